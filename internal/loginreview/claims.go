@@ -29,7 +29,7 @@ func IsPattern(rule loginrules.Rule) bool {
 // Mismatch returns why a deny rule of a login probably matches nobody, or "".
 func Mismatch(login *store.Login, rule loginrules.Rule) string {
 	// Some SSOs have a "|" in their own IDs, so this is only a guess.
-	if sub, prefix := rule["sub"], subjectPrefix(login); strings.Contains(sub, "|") && !strings.HasPrefix(sub, prefix) {
+	if sub, prefix := rule["sub"], subjectPrefix(login); strings.Contains(sub, "|") && prefix != "" && userID(login, sub) == sub {
 		return "the tenant's subjects start with " + prefix
 	}
 	return pasteError(rule)

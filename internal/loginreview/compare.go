@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -167,7 +168,17 @@ func (c *comparison) compareTenant() {
 
 // subjectPrefix returns the text with which the subjects in a tenant's tokens start.
 func subjectPrefix(login *store.Login) string {
-	return cmp.Or(login.Upstream, login.GuardedUpstream) + "|"
+	return (&reader.Login{Upstream: upstreamOf(login), SubjectPrefix: login.SubjectPrefix}).Subject("")
+}
+
+func upstreamOf(login *store.Login) string { return cmp.Or(login.Upstream, login.GuardedUpstream) }
+
+// userID returns the upstream's ID of the user whom a rule's value of sub names.
+func userID(login *store.Login, sub string) string {
+	if id, ok := strings.CutPrefix(sub, upstreamOf(login)+"|"); ok {
+		return id
+	}
+	return strings.TrimPrefix(sub, subjectPrefix(login))
 }
 
 func (c *comparison) compareLogin() {
@@ -175,7 +186,9 @@ func (c *comparison) compareLogin() {
 	if login == nil {
 		return
 	}
-	if len(old.Requires) == 0 && len(login.Requires) > 0 {
+	if old.SubjectPrefix == nil && login.SubjectPrefix != nil {
+		c.add(Upgrade, "cpctl-provider 0.6.0 and earlier refuse all of this tenant's people, because they cannot apply login.subject_prefix; upgrade any that still runs")
+	} else if len(old.Requires) == 0 && len(login.Requires) > 0 {
 		c.add(Upgrade, "cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs")
 	}
 	for _, rule := range without(login.Deny, old.Deny) {
@@ -187,7 +200,10 @@ func (c *comparison) compareLogin() {
 	}
 
 	if was, is := subjectPrefix(old), subjectPrefix(login); c.before.Login != nil && was != is {
-		c.add(GuardRemoved, "every person's subject changes from %sID to %sID, so applications see new users, and rules and revocations about the old subjects stop matching", was, is)
+		c.add(GuardRemoved, "every person's subject changes from %sID to %sID, so applications see new users, and rules and revocations about the old subjects may stop matching", was, is)
+	} else if c.before.Login != nil && upstreamOf(old) != upstreamOf(login) {
+		c.add(GuardRemoved, "the upstream changes from %s to %s under the same login.subject_prefix, so a user of %[2]s inherits the accounts of anyone who had the same ID at %[1]s",
+			upstreamOf(old), upstreamOf(login))
 	}
 	for _, rule := range old.Deny {
 		if !stillDenies(old, login, rule) {
@@ -214,7 +230,7 @@ func stillDenies(old, next *store.Login, rule loginrules.Rule) bool {
 			was, is := rule[name], kept[name]
 			switch name {
 			case "sub":
-				was, is = strings.TrimPrefix(was, subjectPrefix(old)), strings.TrimPrefix(is, subjectPrefix(next))
+				was, is = userID(old, was), userID(next, is)
 			case "email":
 				was, is = strings.ToLower(was), strings.ToLower(is)
 			}

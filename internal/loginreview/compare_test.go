@@ -102,6 +102,10 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"broader rules", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"email": "Bo@acme.example"}]}}`}, nil},
 		{"a renamed upstream", patches{"tenant": `{"login": {"upstream": "staff"}}`}, []string{"!from corp|ID to staff|ID", "!sub=corp|ana of login.deny is lifted"}},
 		{"a renamed upstream and rule", patches{"tenant": `{"login": {"upstream": "staff", "deny": [{"sub": "staff|ana"}, {"groups": "eng"}]}}`}, []string{"!to staff|ID"}},
+		{"a subject prefix", patches{"tenant": `{"login": {"subject_prefix": ""}}`}, []string{"!from corp|ID to ID", "0.6.0 and earlier refuse"}},
+		{"the default prefix, spelled out", patches{"tenant": `{"login": {"subject_prefix": "corp|"}}`}, []string{"0.6.0 and earlier refuse"}},
+		{"another upstream under the same prefix", patches{"tenant": `{"login": {"upstream": "staff", "subject_prefix": "corp|"}}`},
+			[]string{"!a user of staff inherits the accounts of anyone who had the same ID at corp", "0.6.0 and earlier refuse"}},
 		{"a pasted rule", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"groups": "eng"}, {"email": "Cy <cy@acme.example>"}]}}`}, []string{"may match nobody"}},
 
 		{"a removed restriction", patches{"tenant": restrict(ofLedger, ofOthers)}, []string{"!client argo is no longer restricted"}},

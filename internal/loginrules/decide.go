@@ -2,7 +2,8 @@
 // scopes and audience they get, and whether their session has been revoked.
 //
 // The provider and "cpctl tenant access" both call [Decide], so that the command cannot disagree with
-// the tokens. The package reads no clock and does no I/O. Start reading at [Decide].
+// the tokens. A gate applies the same rules to the hashes in a token's [Stamp]. The package reads no clock.
+// Start reading at [Decide].
 package loginrules
 
 import (
@@ -90,12 +91,21 @@ type Decision struct {
 // Decide applies a tenant's login, which must not be nil, to a user's request. With an empty request,
 // it only checks that the user may log in.
 func Decide(login *reader.Login, user User, request Request) Decision {
-	if feature := Unsupported(login); feature != "" {
-		reason := fmt.Sprintf("the tenant's login requires %q, which this version does not support; upgrade it", feature)
-		return Decision{Refusal: &Refusal{Kind: KindUnsupported, Reason: reason}}
+	if refusal := checkSupported(login); refusal != nil {
+		return Decision{Refusal: refusal}
 	}
+	return decide(login, subject{newClaimEvidence(login, user)}, request)
+}
 
-	d := decider{login: login, user: newSubject(login, user), dependsOn: request.DependsOn}
+func checkSupported(login *reader.Login) *Refusal {
+	if feature := Unsupported(login); feature != "" {
+		return &Refusal{Kind: KindUnsupported, Reason: fmt.Sprintf("the tenant's login requires %q, which this version does not support; upgrade it", feature)}
+	}
+	return nil
+}
+
+func decide(login *reader.Login, user subject, request Request) Decision {
+	d := decider{login: login, user: user, dependsOn: request.DependsOn}
 	rule, err := d.user.mayLogIn(login)
 	if err != nil {
 		return Decision{Refusal: &Refusal{Kind: KindLogin, Reason: err.Error()}}
@@ -121,7 +131,7 @@ func Decide(login *reader.Login, user User, request Request) Decision {
 // Unsupported returns something that a login requires and this version does not implement, or "".
 func Unsupported(login *reader.Login) string {
 	for _, feature := range login.Requires {
-		if feature != reader.FeatureRestrict && feature != reader.FeatureSessionRevocations {
+		if !slices.Contains([]string{reader.FeatureRestrict, reader.FeatureSessionRevocations, reader.FeatureSubjectPrefix}, feature) {
 			return feature
 		}
 	}

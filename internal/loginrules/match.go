@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -46,7 +45,7 @@ func (u User) MissingClaim(rules []Rule) string {
 // MatchingRevocations returns the IDs of the session revocations that match a user. A session stores them
 // at the login, as proof that it is newer than those revocations.
 func MatchingRevocations(login *reader.Login, user User) (ids []string) {
-	s := newSubject(login, user)
+	s := subject{newClaimEvidence(login, user)}
 	for _, r := range login.Revocations {
 		if s.isRevokedBy(r) {
 			ids = append(ids, r.ID)
@@ -64,7 +63,7 @@ func RevokedBy(login *reader.Login, user User, atLogin []string) *reader.Session
 	if len(login.Revocations) == 0 {
 		return nil
 	}
-	s := newSubject(login, user)
+	s := subject{newClaimEvidence(login, user)}
 	for i, r := range login.Revocations {
 		if !slices.Contains(atLogin, r.ID) && s.isRevokedBy(r) {
 			return &login.Revocations[i]
@@ -73,25 +72,38 @@ func RevokedBy(login *reader.Login, user User, atLogin []string) *reader.Session
 	return nil
 }
 
-// subject is a user whose claims are prepared for matching.
-type subject struct{ User }
+// evidence answers the questions that rules ask about a user.
+type evidence interface {
+	// has reports whether a claim has a value, as an allow rule requires it.
+	has(name, want string) bool
+	// mentions is the broader test of deny rules and revocations.
+	mentions(name, want string) bool
 
-func newSubject(login *reader.Login, user User) subject {
-	// Operators see the subject with the upstream's name in logs and tokens, so rules may have either form.
-	sub := user.Claims.Text("sub")
-	prepared := make(claims.Set, len(user.Claims)+1)
-	maps.Copy(prepared, user.Claims)
-	prepared["sub"] = []any{sub, login.Upstream + "|" + sub}
-	return subject{User{Claims: prepared, TrustEmail: user.TrustEmail}}
+	// isTruncated reports whether the upstream has left a claim out because of its size.
+	isTruncated(name string) bool
+	hasTruncatedClaims() bool
+	// isUnknown reports whether the user lacks a claim that the provider may have failed to ask for.
+	isUnknown(name string) bool
+
+	emailVerified() bool
+	// describe returns the user's values of a claim, as a suffix for a reason.
+	describe(name string) string
 }
+
+// subject applies rules to a user.
+type subject struct{ evidence }
 
 // mayLogIn returns the rule of login.allow that admits the user, or the reason why they are refused.
 func (s subject) mayLogIn(login *reader.Login) (Rule, error) {
 	if err := s.checkComplete(login.Deny, login.Allow); err != nil {
 		return nil, err
 	}
-	if name := s.unknownClaim(login.Deny...); name != "" {
-		return nil, fmt.Errorf(`login.deny names the claim %q, but the ID token lacks it, and the upstream has "userinfo: false"`, name)
+	for _, rule := range login.Deny {
+		for name := range rule {
+			if s.isUnknown(name) {
+				return nil, fmt.Errorf(`login.deny names the claim %q, but the ID token lacks it, and the upstream has "userinfo: false"`, name)
+			}
+		}
 	}
 	if i := slices.IndexFunc(login.Deny, s.isDeniedBy); i >= 0 {
 		return nil, fmt.Errorf("rule %d of login.deny matches", i+1)
@@ -118,32 +130,16 @@ func (s subject) findAllowing(rules []Rule, list string) (Rule, error) {
 }
 
 func (s subject) isAllowedBy(rule Rule) bool {
-	return s.hasClaims(rule) && (rule["email"] == "" || s.EmailVerified())
+	return s.hasClaims(rule) && (rule["email"] == "" || s.emailVerified())
 }
 
 func (s subject) hasClaims(rule Rule) bool {
 	for name, want := range rule {
-		has := s.Claims.Has(name, want)
-		if !has && name == "email" && want != "" {
-			has = slices.ContainsFunc(claims.Texts(s.Claims[name]), func(got string) bool { return lowerASCII(got) == lowerASCII(want) })
-		}
-		if !has || s.isTruncated(name) {
+		if !s.has(name, want) || s.isTruncated(name) {
 			return false
 		}
 	}
 	return len(rule) > 0
-}
-
-// lowerASCII leaves other letters alone, because Unicode folds some of them to ASCII, such as the Kelvin
-// sign, and an address with one of those belongs to someone else.
-func lowerASCII(s string) string {
-	b := []byte(s)
-	for i, c := range b {
-		if 'A' <= c && c <= 'Z' {
-			b[i] += 'a' - 'A'
-		}
-	}
-	return string(b)
 }
 
 func (s subject) isDeniedBy(rule Rule) bool {
@@ -158,60 +154,16 @@ func (s subject) isDeniedBy(rule Rule) bool {
 // isRevokedBy matches as a deny rule does. A truncated or unknown claim may have any value, so it matches too.
 func (s subject) isRevokedBy(r reader.SessionRevocation) bool {
 	for name, want := range r.Claims {
-		if !s.mentions(name, want) && !s.isTruncated(name) && s.unknownClaim(Rule{name: want}) == "" {
+		if !s.mentions(name, want) && !s.isTruncated(name) && !s.isUnknown(name) {
 			return false
 		}
 	}
 	return true
 }
 
-// mentions matches more broadly than an allow rule does. An email address matches in any case, a group
-// path such as Keycloak's /eng covers /eng/backend, an object matches by its keys (Zitadel's roles) and
-// values, and a name that is ambiguous matches if any of its claims does.
-func (s subject) mentions(name, want string) bool {
-	equal := func(got string) bool {
-		rest, hasPrefix := strings.CutPrefix(got, want)
-		isSubgroup := hasPrefix && strings.HasPrefix(want, "/") && strings.HasPrefix(rest, "/")
-		return got == want || isSubgroup || (name == "email" && strings.EqualFold(got, want))
-	}
-	overridden, _ := s.Claims[ClaimOverridden].(map[string]any)
-	return containsText(s.Claims.Lookup(name), equal) || containsText(claims.Set(overridden).Lookup(name), equal)
-}
-
-// unknownClaim returns a claim that a rule names and that the provider may have failed to ask for, or "".
-func (s subject) unknownClaim(rules ...Rule) string {
-	if s.Claims[ClaimPartial] != true {
-		return ""
-	}
-	return s.MissingClaim(rules)
-}
-
-// containsText reports whether any key or scalar in a JSON value satisfies equal.
-func containsText(value any, equal func(string) bool) bool {
-	switch value := value.(type) {
-	case []any:
-		return slices.ContainsFunc(value, func(item any) bool { return containsText(item, equal) })
-	case map[string]any:
-		for key, item := range value {
-			if equal(key) || containsText(item, equal) {
-				return true
-			}
-		}
-		return false
-	}
-	return equal(claims.Texts(value)[0])
-}
-
-// isTruncated reports whether the upstream refers to another source for a claim (OpenID Connect Core
-// section 5.6.2). Entra ID does that, or sets hasgroups, for a user with too many groups.
-func (s subject) isTruncated(name string) bool {
-	elsewhere, _ := s.Claims["_claim_names"].(map[string]any)
-	return elsewhere[name] != nil || (name == "groups" && s.Claims.Text("hasgroups") == "true")
-}
-
 // checkComplete returns an error if a rule names a truncated claim.
 func (s subject) checkComplete(lists ...[]Rule) error {
-	if s.Claims["_claim_names"] == nil && s.Claims["hasgroups"] == nil {
+	if !s.hasTruncatedClaims() {
 		return nil
 	}
 	for _, name := range claimNames(slices.Concat(lists...)) {
@@ -227,11 +179,7 @@ func (s subject) checkComplete(lists ...[]Rule) error {
 func (s subject) describeClaims(rules []Rule) string {
 	var description strings.Builder
 	for _, name := range claimNames(rules) {
-		if values := s.Claims.Lookup(name); len(values) == 0 {
-			fmt.Fprintf(&description, "; the upstream sent no %s", name)
-		} else {
-			fmt.Fprintf(&description, "; %s is %v", name, values[0])
-		}
+		description.WriteString(s.describe(name))
 	}
 	return description.String()
 }

@@ -3,6 +3,7 @@ package loginrules
 import (
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -57,3 +58,32 @@ func NormalizeResource(uri string) string {
 }
 
 var defaultPorts = map[string]string{"http": ":80", "https": ":443"}
+
+// Resources returns the resources (RFC 8707) that a client may request.
+func Resources(t *reader.Tenant, c *reader.Client) []string {
+	if !c.Registered {
+		return c.Audience
+	}
+	all := slices.Clone(c.Audience)
+	for _, r := range t.Resources {
+		all = append(all, r.URI)
+	}
+	return all
+}
+
+// SameAudience reports whether two URIs differ at most in a trailing slash and in the case of their scheme
+// and host. URL libraries change both. It grants access, so it is stricter than [NormalizeResource].
+func SameAudience(a, b string) bool { return a == b || NormalizeAudience(a) == NormalizeAudience(b) }
+
+// NormalizeAudience returns the form that [SameAudience] compares.
+func NormalizeAudience(uri string) string {
+	scheme, rest, ok := strings.Cut(uri, "://")
+	if !ok {
+		return uri
+	}
+	end := strings.IndexAny(rest, "/?#")
+	if end < 0 {
+		end = len(rest)
+	}
+	return strings.ToLower(scheme+"://"+rest[:end]) + strings.TrimSuffix(rest[end:], "/")
+}

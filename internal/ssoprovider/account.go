@@ -123,10 +123,10 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 	return s.put(ctx, key, saved, saved.Expires)
 }
 
-func newSession(u *upstream, user claims.Set, lifetime time.Duration) *server.Session {
+func newSession(t *reader.Tenant, user claims.Set) *server.Session {
 	now := time.Now()
 	session := &server.Session{
-		ID: rand.Text(), Subject: u.name + "|" + user.Text("sub"), Expires: now.Add(lifetime),
+		ID: rand.Text(), Subject: t.Login.Subject(user.Text("sub")), Expires: now.Add(maxSession(t)),
 		Name: cmp.Or(user.Text("email"), user.Text("preferred_username"), user.Text("name")),
 	}
 	methods := slices.DeleteFunc(claims.Texts(user["amr"]), func(m string) bool { return m == "" || strings.ContainsFunc(m, unicode.IsSpace) })
@@ -167,6 +167,14 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 	}
 	if u.name != a.Upstream || u.Issuer != a.Issuer {
 		return nil, until, fmt.Errorf("%w: the tenant's upstream has changed", errRefused)
+	}
+	if session.Subject != t.Login.Subject(a.Claims.Text("sub")) {
+		return nil, until, fmt.Errorf("%w: the tenant's login.subject_prefix has changed", errRefused)
+	}
+	if err := loginrules.CheckSubject(s.files, t, session.Client, session.Subject); errors.Is(err, loginrules.ErrSubjectTaken) {
+		return nil, until, fmt.Errorf("%w: %w", errRefused, err)
+	} else if err != nil {
+		return nil, until, err
 	}
 	if err := loginrules.CheckUpstream(session.Client, u.name); err != nil {
 		return nil, until, fmt.Errorf("%w: %w", errRefused, err)
@@ -226,16 +234,7 @@ func (p *Provider) restrict(_ context.Context, session provider.Session, user ma
 	var readErr error
 	request := loginrules.Request{
 		Client: session.Client.ClientID, Scopes: requested.Scopes, Audience: requested.Audience, Resources: t.Resources,
-		DependsOn: func(name string) []string {
-			scope, err := p.cache.Scope(t.Slug, name)
-			if err == nil {
-				return scope.DependsOn
-			}
-			if !errors.Is(err, reader.ErrNotFound) {
-				readErr = err
-			}
-			return nil
-		},
+		DependsOn: loginrules.Dependencies(p.cache, t, &readErr),
 	}
 	if requested.Named {
 		request.Named = requested.Audience

@@ -129,7 +129,7 @@ func New(c Config) (p *Provider, err error) {
 		}
 	}
 
-	p.sso = &sso{upstreams: func() map[string]*upstream { return nil }, identify: c.Identify, metrics: p.metrics}
+	p.sso = &sso{files: p.cache, upstreams: func() map[string]*upstream { return nil }, identify: c.Identify, metrics: p.metrics}
 	grantKey := sha256.Sum256(append([]byte("upstream grant "), key[:]...))
 	block, _ := aes.NewCipher(grantKey[:]) // neither call fails with a key of this size
 	p.sso.aead, _ = cipher.NewGCMWithRandomNonce(block)

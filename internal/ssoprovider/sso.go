@@ -42,6 +42,7 @@ const (
 // sso logs users in through their tenant's upstream.
 type sso struct {
 	store     swappingStore
+	files     *reader.Cache
 	upstreams func() map[string]*upstream
 	identify  func(http.ResponseWriter, *http.Request, *provider.Login) claims.Set // see [Config.Identify]
 
@@ -178,7 +179,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 		if user == nil {
 			return nil, nil
 		}
-		session := newSession(u, user, maxSession(t))
+		session := newSession(t, user)
 		return session, s.admit(r.Context(), t, u, session, user, upstreamGrant{})
 	}
 	config, _, err := u.client(callbackURL(t))
@@ -301,7 +302,7 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 		return nil, err
 	}
 	user := mergeClaims(answers.IDToken.Set, answers.Userinfo.Set)
-	session := newSession(u, user, maxSession(t))
+	session := newSession(t, user)
 	if a.missedRevocation(t.Login, loginrules.User{Claims: user}) {
 		slog.Info("sending a user to the upstream again", "tenant", t.Slug, "subject", session.Subject, "reason", errRevoked)
 		return nil, errRevoked

@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -40,6 +41,8 @@ type accessClaims struct {
 	// ClientUID marks a machine token that is not stored. See Options.StatelessMachineTokens.
 	ClientUID string `json:"client_uid,omitempty"`
 	SecretRef string `json:"secret_ref,omitempty"` // of such a token's grant
+
+	Stamp *loginrules.Stamp `json:"cpctl,omitempty"`
 }
 
 // issueAccessToken creates an access token for g, and stores it unless it is stateless. The account is
@@ -73,6 +76,9 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		if stateless {
 			claims.ClientUID, claims.SecretRef = c.UID, g.SecretRef
 		}
+		if claims.Stamp, err = p.stamp(ctx, c, id, &g, u); err != nil {
+			return nil, err
+		}
 		typ := typeJWT
 		if p.options.TypedAccessTokens || len(g.Resources) > 0 {
 			typ = typeAccessToken
@@ -91,6 +97,29 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	})
 }
 
+// stamp returns the claim for gates, or nil. A gate trusts that the person has passed the tenant's current
+// login, so there is none if the application ignores that.
+func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant, u account) (*loginrules.Stamp, error) {
+	t := c.tenant
+	enforcesLogin := t.Login != nil && slices.Contains(p.options.Handles, "login")
+	if !t.Gated || !(g.isMachine() || enforcesLogin) {
+		return nil, nil
+	}
+	s := &loginrules.Stamp{ClientUID: c.UID, Revision: max(c.Revision, t.Revision), Secret: g.SecretRef}
+	if g.isMachine() {
+		return s, nil
+	}
+	var readErr error
+	s.SetPerson(t, tokenID, loginrules.User{Claims: u.claims}, loginrules.Request{Scopes: g.Scopes, DependsOn: loginrules.Dependencies(p.files, t, &readErr)})
+	if readErr != nil {
+		return nil, unavailable(ctx, readErr)
+	}
+	if s.Facts == nil {
+		p.warned.once(ctx, c, "gated", "a person has too many claims for a token, so gates refuse their tokens after every change of the tenant's rules; let the SSO send fewer groups")
+	}
+	return s, nil
+}
+
 // tokenAudience returns the aud claim of an access token, which is the client itself if it has no audience.
 func (c client) tokenAudience(g *grant) []string {
 	if audience := c.audience(g); len(audience) > 0 {
@@ -105,8 +134,12 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 	if err != nil {
 		return "", err
 	}
+	header := jwtHeader{Type: typ}
+	if claims.Stamp != nil {
+		header.Gated = loginrules.StampVersion
+	}
 	if len(userClaims) == 0 {
-		return sign(key, typ, claims)
+		return sign(key, header, claims)
 	}
 	own, err := json.Marshal(claims)
 	if err != nil {
@@ -116,7 +149,7 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 	if err := json.Unmarshal(own, &merged); err != nil {
 		return "", err
 	}
-	return sign(key, typ, merged)
+	return sign(key, header, merged)
 }
 
 // issueUserTokens creates an access token, and an ID token if g has the openid scope. The resource
@@ -173,7 +206,7 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 	if !p.options.Strict {
 		claims["client_id"] = c.ClientID
 	}
-	return sign(key, typeJWT, claims)
+	return sign(key, jwtHeader{Type: typeJWT}, claims)
 }
 
 // sealTokenID returns an opaque access token. The colon remains from a format that had the subject after it.

@@ -100,7 +100,8 @@ type Options struct {
 	// Login.Subject to the pairwise value, and gets that value back in Claims and Logout.
 	//
 	// The value "login" means that the application enforces a tenant's [reader.Login], which the provider
-	// itself does not. Without it, the provider logs a warning when it serves a user of such a tenant.
+	// itself does not. Without it, the provider logs a warning when it serves a user of such a tenant,
+	// and users' tokens do not work at gates.
 	Handles []string
 
 	// TypedAccessTokens sets the typ header of all JWT access tokens to at+jwt (RFC 9068). Without it,

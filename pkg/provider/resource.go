@@ -10,16 +10,7 @@ import (
 )
 
 // resources returns the resources (RFC 8707) that the client may request.
-func (c client) resources() []string {
-	if !c.Registered {
-		return c.Audience
-	}
-	all := slices.Clone(c.Audience)
-	for _, r := range c.tenant.Resources {
-		all = append(all, r.URI)
-	}
-	return all
-}
+func (c client) resources() []string { return loginrules.Resources(c.tenant, c.Client) }
 
 // selectResources returns the entries of allowed that a request's resource parameters name. It
 // ignores the parameters if neither the client nor its tenant has any resources.
@@ -37,7 +28,7 @@ func (p *Provider) selectResources(ctx context.Context, c client, requested, all
 		}
 		i := slices.Index(allowed, uri)
 		if i < 0 {
-			i = slices.IndexFunc(allowed, func(a string) bool { return sameResource(a, uri) })
+			i = slices.IndexFunc(allowed, func(a string) bool { return loginrules.SameAudience(a, uri) })
 		}
 		if i < 0 {
 			return nil, because(oauth.InvalidTarget, "the resource %.200q is not one of %q; see the client's audience, or the tenant's resources for a self-registered client", uri, allowed)
@@ -61,29 +52,13 @@ func (c client) inferResources(requested, allowed []string) []string {
 	}
 	inferred := slices.Clone(requested)
 	for i, uri := range requested {
-		origin := normalizeResource(uri)
-		fitting := slices.DeleteFunc(slices.Clone(allowed), func(a string) bool { return !strings.HasPrefix(normalizeResource(a)+"/", origin+"/") })
+		origin := loginrules.NormalizeAudience(uri)
+		fitting := slices.DeleteFunc(slices.Clone(allowed), func(a string) bool { return !strings.HasPrefix(loginrules.NormalizeAudience(a)+"/", origin+"/") })
 		if isOrigin := strings.Count(origin, "/") == 2; isOrigin && len(fitting) == 1 {
 			inferred[i] = fitting[0]
 		}
 	}
 	return inferred
-}
-
-// sameResource reports whether two URIs differ at most in a trailing slash and in the case of their
-// scheme and host. URL libraries change both.
-func sameResource(a, b string) bool { return normalizeResource(a) == normalizeResource(b) }
-
-func normalizeResource(uri string) string {
-	scheme, rest, ok := strings.Cut(uri, "://")
-	if !ok {
-		return uri
-	}
-	end := strings.IndexAny(rest, "/?#")
-	if end < 0 {
-		end = len(rest)
-	}
-	return strings.ToLower(scheme+"://"+rest[:end]) + strings.TrimSuffix(rest[end:], "/")
 }
 
 // audience returns the services for which the tokens of g are intended. It may be empty.
@@ -105,7 +80,7 @@ func (c client) mayIntrospect(caller string, g *grant, strict bool) bool {
 		return true
 	}
 	for _, r := range c.tenant.Resources {
-		isResource := func(uri string) bool { return sameResource(uri, r.URI) }
+		isResource := func(uri string) bool { return loginrules.SameAudience(uri, r.URI) }
 		if r.IntrospectionClient == caller && slices.ContainsFunc(c.audience(g), isResource) {
 			return true
 		}

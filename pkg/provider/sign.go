@@ -21,12 +21,16 @@ type jwtHeader struct {
 	Alg  string           `json:"alg"`
 	KID  string           `json:"kid"`
 	Type jose.ContentType `json:"typ"`
+
+	// Gated is [loginrules.StampVersion] in an access token that has the claim for gates.
+	Gated int `json:"cpctl,omitempty"`
 }
 
 // sign returns a JWT in the compact serialization (RFC 7515 section 7.1). It does not use go-jose,
 // whose general encoding adds about a tenth to the cost of a token request with ES256.
-func sign(key *reader.SigningKey, typ jose.ContentType, claims any) (string, error) {
-	header, err := json.Marshal(jwtHeader{key.Alg, key.KID, typ})
+func sign(key *reader.SigningKey, h jwtHeader, claims any) (string, error) {
+	h.Alg, h.KID = key.Alg, key.KID
+	header, err := json.Marshal(h)
 	if err != nil {
 		return "", err
 	}

@@ -37,7 +37,7 @@ func TestSignaturesVerifyWithGoJoseForEveryAlgorithm(t *testing.T) {
 		}
 		for size := range 8 { // sign several times, because only half of the numbers in ES512 signatures need padding
 			claim := strings.Repeat("x", 200*size)
-			token, err := sign(key, typeAccessToken, map[string]string{"sub": claim})
+			token, err := sign(key, jwtHeader{Type: typeAccessToken}, map[string]string{"sub": claim})
 			if err != nil {
 				t.Fatalf("%s: %v", alg, err)
 			}

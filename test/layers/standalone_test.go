@@ -10,7 +10,12 @@ import (
 // standalone lists the packages that are used by other programs or without a running
 // node, and what each may import besides the standard library.
 var standalone = map[string][]string{
-	"pkg/reader":               {module + "/internal/base/claims", module + "/internal/base/kinds", module + "/internal/freshness", module + "/internal/base/secrethash"},
+	"pkg/reader": {module + "/internal/base/claims", module + "/internal/base/kinds", module + "/internal/freshness", module + "/internal/base/secrethash"},
+	"pkg/gate": {
+		"github.com/go-jose/go-jose/v4", "github.com/go-jose/go-jose/v4/json",
+		module + "/internal/base/limit", module + "/internal/jwks", module + "/internal/loginrules", module + "/pkg/reader",
+	},
+	"internal/loginrules":      {module + "/internal/base/claims", module + "/pkg/reader"},
 	"internal/freshness":       {},
 	"internal/base/secrethash": {"golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"},
 	"examples/authserver":      {module + "/pkg/reader"},

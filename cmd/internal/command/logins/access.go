@@ -58,7 +58,7 @@ email_verified=false.`,
 			if t.Login == nil {
 				env.Note("tenant %q has no login, so it serves only services", ref.Tenant)
 			} else if sub := user.Claims.Text("sub"); sub != "" {
-				user.Claims["sub"] = strings.TrimPrefix(sub, t.Login.Upstream+"|") // as it appears in tokens
+				user.Claims["sub"] = strings.TrimPrefix(sub, t.Login.Subject("")) // as it appears in tokens
 			}
 			return t.show(env, user, info.Index)
 		})

@@ -1,0 +1,122 @@
+package gate
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/json"
+
+	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/loginrules"
+)
+
+// maxTokenSize leaves room for a token that lists several hundred groups.
+const maxTokenSize = 32 << 10
+
+var (
+	errTooLarge  = invalid("it has more than %d bytes; remove large claims from its scopes", maxTokenSize)
+	errMalformed = invalid("it is not a signed JWT")
+	errOpaque    = invalid("it is opaque; give its client access_token_format=jwt")
+	errIDToken   = invalid("it looks like an ID token; the client must send its access token")
+	errNotGated  = invalid("it lacks the claim for gates; upgrade all providers, give the tenant gated=true, and let the client get a new token")
+	errSignature = invalid("it is not signed with one of the tenant's current keys")
+)
+
+// signedToken is a token whose signature is valid.
+type signedToken struct {
+	Token
+	verifiedBy *keySet
+
+	issuer, id string
+	audience   []string
+	notBefore  time.Time
+	stamp      loginrules.Stamp
+}
+
+// keySet is one version of the tenant's JWKS.
+type keySet struct {
+	text []byte
+	keys []jose.JSONWebKey
+}
+
+// currentKeys returns the same value for as long as the JWKS is unchanged.
+func (g *Gate) currentKeys() (*keySet, error) {
+	text, err := g.files.JWKS(g.options.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	if known := g.keys.Load(); known != nil && bytes.Equal(known.text, text) {
+		return known, nil
+	}
+	parsed, err := jwks.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	set := &keySet{text, parsed.Usable()}
+	g.keys.Store(set)
+	return set, nil
+}
+
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+// verify parses a gated access token, and checks its signature.
+func (s *keySet) verify(token string) (*signedToken, error) {
+	if strings.Count(token, ".") == 4 { // a JWE
+		return nil, errOpaque
+	}
+	jws, err := jose.ParseSignedCompact(token, algorithms)
+	if err != nil {
+		return nil, errMalformed
+	}
+	header := jws.Signatures[0].Protected
+	switch marker := header.ExtraHeaders["cpctl"]; {
+	case marker == nil && header.ExtraHeaders[jose.HeaderType] != "at+jwt":
+		return nil, errIDToken
+	case marker != float64(loginrules.StampVersion):
+		return nil, errNotGated
+	}
+	for _, key := range s.keys {
+		if key.KeyID == header.KeyID && key.Algorithm == header.Algorithm {
+			if payload, err := jws.Verify(key.Key); err == nil {
+				return s.parseClaims(payload)
+			}
+		}
+	}
+	return nil, errSignature
+}
+
+func (s *keySet) parseClaims(payload []byte) (*signedToken, error) {
+	var claims struct {
+		Issuer    string            `json:"iss"`
+		Subject   string            `json:"sub"`
+		Audience  []string          `json:"aud"`
+		Expiry    int64             `json:"exp"`
+		NotBefore int64             `json:"nbf"`
+		ClientID  string            `json:"client_id"`
+		ID        string            `json:"jti"`
+		Scope     string            `json:"scope"`
+		Stamp     *loginrules.Stamp `json:"cpctl"`
+
+		// These come from the upstream, and can have any type.
+		Email         any `json:"email"`
+		EmailVerified any `json:"email_verified"`
+	}
+	// Unlike encoding/json, this decoder does not take an upstream's claim such as AUD for aud.
+	if json.Unmarshal(payload, &claims) != nil || claims.Stamp == nil {
+		return nil, errNotGated
+	}
+	t := &signedToken{
+		Token: Token{
+			Subject: claims.Subject, ClientID: claims.ClientID, IsService: !claims.Stamp.IsPerson(), Scope: claims.Scope, Expiry: time.Unix(claims.Expiry, 0),
+		},
+		verifiedBy: s, issuer: claims.Issuer, id: claims.ID, audience: claims.Audience, notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+	}
+	if claims.EmailVerified == true {
+		t.Email, _ = claims.Email.(string)
+	}
+	return t, nil
+}

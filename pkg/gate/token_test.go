@@ -1,0 +1,91 @@
+package gate
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// testKey is fixed, so that the fuzzer's corpus stays valid.
+var testKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+
+var testKeys = &keySet{keys: []jose.JSONWebKey{{Key: testKey.Public(), KeyID: "k1", Algorithm: "EdDSA"}}}
+
+func signed(t testing.TB, header map[jose.HeaderKey]any, payload string) string {
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: testKey}, &jose.SignerOptions{ExtraHeaders: header})
+	if err != nil {
+		t.Fatal(err)
+	}
+	jws, _ := signer.Sign([]byte(payload))
+	token, _ := jws.CompactSerialize()
+	return token
+}
+
+var gatedHeader = map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 1}
+
+const stamped = `{"sub":"batch","cpctl":{"uid":"u"}}`
+
+func TestVerifyNeedsTheMarkerAndTheClaim(t *testing.T) {
+	valid := signed(t, gatedHeader, stamped)
+	parts := strings.Split(valid, ".")
+	for token, want := range map[string]error{
+		valid:                        nil,
+		signed(t, gatedHeader, `{}`): errNotGated,
+		signed(t, gatedHeader, `{"CPCTL":{"uid":"u"}}`):                                           errNotGated,
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt"}, stamped):                  errNotGated, // 0.6.0 copies an SSO's claim
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 2}, stamped):      errNotGated,
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": []int{}, "cpctl": []int{}}, stamped): errNotGated,
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "JWT"}, stamped):                     errIDToken,
+		signed(t, map[jose.HeaderKey]any{"kid": "k2", "cpctl": 1}, stamped):                       errSignature,
+		parts[0] + ".e30." + parts[2]:                                                             errSignature,
+		"eyJhbGciOiJub25lIiwiY3BjdGwiOjF9." + parts[1] + ".":                                      errMalformed, // alg is none
+		"a.b.c.d.e": errOpaque,
+		"junk":      errMalformed,
+	} {
+		if _, err := testKeys.verify(token); err != want {
+			t.Errorf("%s: got %v, want %v", token, err, want)
+		}
+	}
+}
+
+func TestTokenHasOnlyAVerifiedAddress(t *testing.T) {
+	for claims, want := range map[string]string{
+		`"email":"a@x","email_verified":true`: "a@x", `"email":"a@x","email_verified":false`: "", `"email":"a@x"`: "", `"email":["a@x"],"email_verified":true`: "",
+	} {
+		if token, err := testKeys.verify(signed(t, gatedHeader, `{"cpctl":{},`+claims+`}`)); err != nil || token.Email != want {
+			t.Errorf("%s: got %+v, %v", claims, token, err)
+		}
+	}
+}
+
+func TestCacheIsBounded(t *testing.T) {
+	g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: 1000})
+	for i := range 200 {
+		g.remember(strings.Repeat("x", i), &verdict{})
+		g.remember(strings.Repeat("x", i), &verdict{})
+	}
+	var size int
+	for token := range g.verdicts {
+		size += len(token)
+	}
+	if size != g.size || size > 1000 || size < 800 {
+		t.Errorf("the cache has %d bytes, and counts %d", size, g.size)
+	}
+}
+
+func FuzzVerify(f *testing.F) {
+	f.Add(signed(f, gatedHeader, stamped), []byte(stamped))
+	f.Add("a.b.c", []byte(`{"cpctl":{"facts":"AAAA"},"aud":"x","email":7}`))
+	f.Fuzz(func(t *testing.T, text string, payload []byte) {
+		token, err := testKeys.verify(text)
+		if (err == nil && token.Subject != "batch") || (err != nil && !errors.Is(err, ErrInvalid)) {
+			t.Errorf("got %+v, %v", token, err)
+		}
+		if _, err := testKeys.parseClaims(payload); err != nil && !errors.Is(err, ErrInvalid) {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,307 @@
+//go:build linux
+
+package provider
+
+import (
+	"bufio"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/gate"
+	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
+)
+
+// middlewareWorld is a gated tenant whose resource ledger is protected by package gate, beside the provider's mirror.
+type middlewareWorld struct {
+	*world
+	p    *replica
+	gate *gate.Gate
+}
+
+func newMiddlewareWorld(t *testing.T) middlewareWorld {
+	w := middlewareWorld{world: newAccessWorld(t)}
+	w.cpctl("tenant", "update", "acme", "--set", "gated=true")
+	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience="+ledger)
+	flags := w.newMirror()
+	w.p = startReplica(t, append(flags, "--login-rate", "0")...)
+	w.gate = newGate(t, flags[1], ledger, "api")
+	return w
+}
+
+func newGate(t *testing.T, dir, resource string, scopes ...string) *gate.Gate {
+	files, err := reader.Open(dir)
+	must(t, err)
+	g, err := gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: resource, Scopes: scopes})
+	must(t, err)
+	return g
+}
+
+func (w middlewareWorld) change(command string) {
+	w.t.Helper()
+	w.cpctl(append(strings.Fields(command), "--wait")...)
+}
+
+func (w middlewareWorld) personToken(query string, l ssoLogin) string {
+	u := newUser(w.t, w.p)
+	return u.redeem(u.approve(u.get(w.sso.authenticate(u.authorize(query), l)))).want(http.StatusOK).field("access_token")
+}
+
+func (w middlewareWorld) serviceToken() string {
+	return newUser(w.t, w.p).machineToken(w.batchSecret).want(http.StatusOK).field("access_token")
+}
+
+// wantRefused checks the reason for each token. An empty one means that the token is accepted.
+func (w middlewareWorld) wantRefused(reason string, tokens ...string) {
+	w.t.Helper()
+	for _, token := range tokens {
+		if _, err := w.gate.Check(token); (err == nil) != (reason == "") || (err != nil && (!errors.Is(err, gate.ErrInvalid) || !strings.Contains(err.Error(), reason))) {
+			w.t.Errorf("got %v, want %q", err, reason)
+		}
+	}
+}
+
+func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	ana, ben, batch := w.personToken(allScopes, person("ana", "sre")), w.personToken("", person("ben")), w.serviceToken()
+	if got, err := w.gate.Check(ana); err != nil || got.Subject != "corp|ana" || got.ClientID != "app" || got.Email != "ana@acme.test" || got.IsService {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	if got, err := w.gate.Check(batch); err != nil || got.Subject != "batch" || !got.IsService {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+
+	const tenant, app = "tenant update acme ", "client update app -t acme "
+	for _, c := range []struct {
+		change, undo, reason string
+		refused, accepted    []string
+	}{
+		{tenant + `--add login.deny={"groups":"sre"}`, tenant + "--set login.deny=null", "login.deny", []string{ana}, []string{ben, batch}},
+		{tenant + `--set login.allow=[{"groups":"sre"}]`, tenant + `--set login.allow=[{"groups":"eng"}]`, "login.allow", []string{ben}, []string{ana, batch}},
+		{tenant + `--add login.restrict={"scope":"admin","allow":[]}`, tenant + "--set login.restrict=null", "scope admin", []string{ana}, []string{ben}},
+		{tenant + `--add login.restrict={"resource":"` + ledger + `","allow":[{"groups":"sre"}]}`, tenant + "--set login.restrict=null", "resource", []string{ben}, []string{ana, batch}},
+		{tenant + "--set login.upstream=other", tenant + "--set login.upstream=corp", "upstream", []string{ana}, []string{batch}},
+		{tenant + "--set login.subject_prefix=x", tenant + "--set login.subject_prefix=null", "prefix", []string{ana}, []string{batch}},
+		{tenant + "--set state=suspended", tenant + "--set state=active", "suspended", []string{ana, batch}, nil},
+		{tenant + "--set issuer=https://new.acme.test", tenant + "--set issuer=" + issuer, "issuer", []string{ana, batch}, nil},
+		{"client disable app -t acme", "client enable app -t acme", "disabled", []string{ana, ben}, []string{batch}},
+		{app + "--remove scopes=root", app + "--add scopes=root", "scope root", []string{ana}, []string{ben}},
+		{app + "--remove audience=" + ledger, app + "--add audience=" + ledger, "no longer use", []string{ana, ben}, []string{batch}},
+		{app + "--add identity_providers=other", app + "--set identity_providers=[]", "identity_providers", []string{ana}, []string{batch}},
+	} {
+		w.change(c.change)
+		w.wantRefused(c.reason, c.refused...)
+		w.wantRefused("", c.accepted...)
+		w.change(c.undo)
+		w.wantRefused("", ana, ben, batch)
+	}
+
+	w.change("session revoke -t acme --claim email=ANA@acme.test --yes")
+	w.wantRefused("revocation", ana)
+	w.wantRefused("", ben, w.personToken("", person("ana")))
+	w.change("client secret rotate batch -t acme --secret-out " + w.Dir + "/second.secret")
+	w.wantRefused("", batch)
+	w.change("client secret revoke batch s1 -t acme --yes")
+	w.wantRefused("secret", batch)
+	w.change("client delete app -t acme --yes")
+	w.wantRefused("deleted", ben)
+	w.change("client create app -t acme --public --redirect-uri " + appCallback + " --scope api --add audience=" + ledger)
+	w.wantRefused("created again", ben)
+
+	ben = w.personToken("", person("ben"))
+	w.wantRefused("", ben)
+	kids := strings.Fields(string(w.Must(w.Servers(0), "key", "list", "-t", "acme", "-o", "name").Stdout))
+	w.change("key revoke -t acme --yes " + strings.Join(kids, " "))
+	w.wantRefused("current keys", ben)
+}
+
+// The provider's introspection shows what it would grant under the new rules.
+func TestMiddlewareDecidesLikeTheProvider(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	seeds := uint64(15)
+	if long.Run() {
+		seeds = 60
+	}
+	var tokens []string
+	var accepted, refused int
+	for seed := range seeds {
+		random := rand.New(rand.NewPCG(seed, 0))
+		pick := func(items ...string) string { return items[random.IntN(len(items))] }
+		rule := func() string {
+			return pick(`{"groups":"a"}`, `{"groups":"/b"}`, `{"groups":"/b/c"}`, `{"email":"P1@acme.test"}`, `{"sub":"corp|p2"}`, `{"groups":"a","sub":"p0"}`)
+		}
+		w.change(`tenant update acme --set login={"allow":[{"groups":"eng"}],"deny":null,"restrict":null}`)
+		for range 2 {
+			tokens = append(tokens, w.personToken(pick("", allScopes), person(pick("p0", "p1", "p2"), pick("a", "/b", "/b/c", "d"), pick("a", "e"))))
+		}
+		tokens = tokens[max(0, len(tokens)-12):]
+
+		target := pick(`"client":"app"`, `"scope":"admin"`, `"scope":"root"`, `"resource":"`+ledger+`"`)
+		w.change(pick(
+			"tenant update acme --add login.deny="+rule(), "tenant update acme --set login.allow=["+rule()+"]",
+			"tenant update acme --add login.restrict={"+target+`,"allow":[`+rule()+"]}",
+			"session revoke -t acme --yes --claim "+pick("groups=/b", "email=p1@acme.test", "sub=p0"),
+		))
+		for _, token := range tokens {
+			info := newUser(t, w.p).asBatch(w.batchSecret, "/oauth/introspect", "token", token).want(http.StatusOK)
+			want := info.field("scope") == payload(t, token).field("scope") && strings.Contains(info.text, ledger)
+			_, err := w.gate.Check(token)
+			if (err == nil) != want {
+				t.Fatalf("seed %d: the gate returns %v, and the provider %s for %s", seed, err, info.text, payload(t, token).text)
+			}
+			if want {
+				accepted++
+			} else {
+				refused++
+			}
+		}
+	}
+	if min(accepted, refused) < 20 {
+		t.Errorf("%d tokens were accepted and %d refused", accepted, refused)
+	}
+}
+
+func TestMiddlewareResponses(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	handler := w.gate.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, "hello "+gate.From(r.Context()).Subject)
+	}))
+	send := func(method, path string, headers ...string) page {
+		r, response := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
+		for i := 0; i < len(headers); i += 2 {
+			r.Header.Add(headers[i], headers[i+1])
+		}
+		handler.ServeHTTP(response, r)
+		return page{t: t, status: response.Code, text: fmt.Sprint(response.Header(), response.Body)}
+	}
+	with := func(token string) page { return send("GET", "/mcp", "Authorization", "bearer "+token) }
+
+	const metadata = "/.well-known/oauth-protected-resource/mcp"
+	send("GET", "/mcp").want(http.StatusUnauthorized, `Bearer scope="api", resource_metadata="https://ledger.acme.test`+metadata+`"`)
+	send("GET", metadata).want(http.StatusOK, `"authorization_servers":["`+issuer+`"]`, `"resource":"`+ledger+`"`, `"scopes_supported":["api"]`)
+	send("GET", metadata+"/../../../mcp").want(http.StatusUnauthorized)
+	send("OPTIONS", "/mcp", "Access-Control-Request-Method", "POST").want(http.StatusNoContent, "Authorization")
+	send("POST", "/mcp", "Access-Control-Request-Method", "POST").want(http.StatusUnauthorized)
+
+	// An SSO cannot supply the claim, even through a scope.
+	w.change("scope update api -t acme --add claims=cpctl --add claims=CPCTL")
+	login := person("ana")
+	login.userinfo["cpctl"], login.userinfo["CPCTL"] = map[string]any{"secret": "forged"}, "forged"
+	u := newUser(t, w.p)
+	tokens := u.redeem(u.approve(u.get(w.sso.authenticate(u.authorize(allScopes), login))))
+	token := tokens.field("access_token")
+	if text := payload(t, token).text + payload(t, tokens.field("id_token")).text; strings.Contains(text, "forged") {
+		t.Errorf("the tokens have the SSO's claim: %s", text)
+	}
+	with(token).want(http.StatusOK, "hello corp|ana")
+	send("GET", "/mcp", "Authorization", "Bearer "+token, "Authorization", "Bearer other").want(http.StatusUnauthorized)
+	with(w.personToken("scope=admin", person("ben"))).want(http.StatusForbidden, `error="insufficient_scope", scope="api"`)
+	with("junk").want(http.StatusUnauthorized, `error="invalid_token"`)
+	w.wantRefused("ID token", tokens.field("id_token"))
+	w.wantRefused("more than", token+strings.Repeat("A", 32<<10))
+	w.wantRefused("audience", w.personToken("resource=batch", person("ben")))
+
+	for offset, reason := range map[time.Duration]string{-time.Hour: "not valid yet", time.Hour: "expired"} {
+		at := time.Now().Add(offset)
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(at))
+			if _, err := newGate(t, w.Dir+"/mirror1", ledger).Check(token); err == nil || !strings.Contains(err.Error(), reason) {
+				t.Errorf("got %v, want %q", err, reason)
+			}
+		})
+	}
+
+	w.change("client update app -t acme --set access_token_format=opaque")
+	w.wantRefused("access_token_format=jwt", w.personToken("", person("ben")))
+	w.change("tenant update acme --set gated=false")
+	plain := w.serviceToken()
+	w.wantRefused("gated=true", plain)
+	if header, _ := base64.RawURLEncoding.DecodeString(strings.Split(plain, ".")[0]); strings.Contains(string(header)+payload(t, plain).text, "cpctl") {
+		t.Errorf("the token of a tenant that is not gated has grown: %s", plain)
+	}
+
+	w.change("tenant delete acme --yes")
+	with(token).want(http.StatusServiceUnavailable, "Retry-After")
+}
+
+func TestMiddlewareDoesNotRejectATokenThatIsNewerThanItsFiles(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	lagging := w.StartMirror("lagging", w.mirrorToken)
+	lagging.Stop()
+	w.change("client update batch -t acme --add scopes=admin")
+	if _, err := newGate(t, lagging.Dir, ledger).Check(w.serviceToken()); err == nil || errors.Is(err, gate.ErrInvalid) || !strings.Contains(err.Error(), "newer") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMiddlewareAbortsStreams(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	stream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, "first\n")
+		http.NewResponseController(w).Flush()
+		for r.URL.Path == "/flood" { // until the caller's buffers are full
+			if _, err := w.Write(make([]byte, 1<<16)); err != nil {
+				return
+			}
+		}
+		<-r.Context().Done()
+	})
+	server := httptest.NewServer(w.gate.Wrap(stream))
+	t.Cleanup(server.Close)
+	open := func(name, path string) (ended chan error) {
+		request, _ := http.NewRequestWithContext(t.Context(), "GET", server.URL+path, nil)
+		request.Header.Set("Authorization", "Bearer "+w.personToken("", person(name)))
+		response, err := server.Client().Do(request)
+		must(t, err)
+		body := bufio.NewReader(response.Body)
+		_, err = body.ReadString('\n')
+		must(t, err)
+		ended = make(chan error, 1)
+		if path != "/flood" {
+			go func() { _, err := body.ReadByte(); ended <- err }()
+		}
+		return ended
+	}
+	ana, ben := open("ana", "/"), open("ben", "/")
+	open("eve", "/flood")
+	w.change("session revoke -t acme --claim sub=ana --yes")
+	poll.Until(t, live.Patience, "the stream ends", func() bool { return len(ana) > 0 })
+	if err := <-ana; err == io.EOF {
+		t.Error("the aborted response looks complete")
+	}
+	w.change("session revoke -t acme --claim sub=eve --yes")
+	must(t, w.gate.Sweep(t.Context()))
+	if len(ben) > 0 {
+		t.Errorf("a bystander's stream has ended: %v", <-ben)
+	}
+
+	token, now := w.personToken("", person("ben")), time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		g := newGate(t, w.Dir+"/mirror1", ledger)
+		accepted, err := g.Check(token)
+		must(t, err)
+		r := httptest.NewRequest("GET", "/", nil)
+		r.Header.Set("Authorization", "Bearer "+token)
+		g.Wrap(stream).ServeHTTP(httptest.NewRecorder(), r)
+		if late := time.Since(accepted.Expiry); late < 5*time.Minute || late > 5*time.Minute+time.Second {
+			t.Errorf("the stream ended %s after its token expired", late)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package jwks
 
 import (
 	"crypto/fips140"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,6 +44,21 @@ func Parse(text []byte) (Set, error) {
 // toBase64URL converts the standard base64 that some issuers use for their keys.
 var toBase64URL = strings.NewReplacer("=", "", "+", "-", "/", "_")
 
+// coordinateSizes has the length of a coordinate on each curve, in bytes.
+var coordinateSizes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
+
+// restoreLeadingZeros pads the coordinates of an EC key, which Gitea encodes without their leading zeros.
+func restoreLeadingZeros(fields map[string]any) {
+	curve, _ := fields["crv"].(string)
+	for _, name := range []string{"x", "y"} {
+		encoded, _ := fields[name].(string)
+		value, err := base64.RawURLEncoding.DecodeString(encoded)
+		if missing := coordinateSizes[curve] - len(value); err == nil && len(value) > 0 && missing > 0 {
+			fields[name] = base64.RawURLEncoding.EncodeToString(append(make([]byte, missing), value...))
+		}
+	}
+}
+
 func parseKey(raw json.RawMessage) (key Key) {
 	var fields map[string]any
 	if json.Unmarshal(raw, &fields) != nil {
@@ -53,6 +69,7 @@ func parseKey(raw json.RawMessage) (key Key) {
 			fields[name] = toBase64URL.Replace(value)
 		}
 	}
+	restoreLeadingZeros(fields)
 	raw, err := json.Marshal(fields)
 	if err == nil {
 		// go-jose compares x5t with a SHA-1 hash, which would panic with GODEBUG=fips140=only.

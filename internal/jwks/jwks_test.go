@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"maps"
 	"strings"
@@ -51,6 +52,16 @@ func TestParseSkipsKeysThatCannotVerify(t *testing.T) {
 		if c.skipped != "" && (len(usable) != 0 || !strings.Contains(set[0].Skipped.Error(), c.skipped)) {
 			t.Errorf("%s: skipped because of %v, want %q", c.text, set[0].Skipped, c.skipped)
 		}
+	}
+}
+
+func TestParseAcceptsCoordinatesWithoutLeadingZeros(t *testing.T) {
+	// The x coordinate of the base point of P-521 starts with a zero byte.
+	base := elliptic.P521().Params()
+	encode := base64.RawURLEncoding.EncodeToString
+	text := `{"keys": [{"kty": "EC", "crv": "P-521", "x": "` + encode(base.Gx.Bytes()) + `", "y": "` + encode(base.Gy.Bytes()) + `"}]}`
+	if set, err := Parse([]byte(text)); err != nil || len(set.Usable()) != 1 {
+		t.Errorf("got %v and %v", set, err)
 	}
 }
 

@@ -70,7 +70,11 @@ func Convert(files []File, options Options) (*Result, error) {
 			r.widenPolicy(o)
 		}
 	}
-	return r, r.validate(r.Objects)
+	if err := r.validate(r.Objects); err != nil {
+		return r, err
+	}
+	r.noteProviderDifferences()
+	return r, nil
 }
 
 // addExport converts an export into the tenant with the given slug.

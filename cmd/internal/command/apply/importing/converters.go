@@ -19,6 +19,7 @@ var converters = map[rules.Converter]func(o *Object, n *Note, value any){
 	rules.Auth0SubjectDN:        convertAuth0SubjectDN,
 	rules.Auth0TokenLifetime:    convertAuth0TokenLifetime,
 	rules.AutheliaIssuer:        convertAutheliaIssuer,
+	rules.AutheliaPolicy:        convertAutheliaPolicy,
 	rules.IdentityServerScopes:  convertIdentityServerScopes,
 	rules.IdentityServerSecrets: convertIdentityServerSecrets,
 	rules.KeycloakBrowserFlow:   convertKeycloakBrowserFlow,
@@ -29,17 +30,6 @@ var converters = map[rules.Converter]func(o *Object, n *Note, value any){
 	rules.KeycloakScopeMappers:  convertKeycloakScopeMappers,
 	rules.KeycloakSubjectDN:     convertKeycloakSubjectDN,
 	rules.UAAAudience:           convertUAAAudience,
-}
-
-func convertAutheliaIssuer(o *Object, n *Note, url any) {
-	issuer := strings.TrimSuffix(textOf(url), "/")
-	if !hasPlaceholder(issuer) {
-		issuer = strings.ToLower(issuer)
-	}
-	o.target["issuer"] = issuer
-	if cookies := objects(o.get("session.cookies")); len(cookies) > 1 {
-		n.set(Changed, rules.Breaking, "each of the %d cookie domains has its own issuer, but a tenant has only one", len(cookies))
-	}
 }
 
 // convertUAAAudience adds the part of each scope before its last dot to the audience.

@@ -47,6 +47,7 @@ var codeExamples = []codeExample{
 	{"session.cookies.authelia_url", `{"session":{"cookies":[{"authelia_url":%s}]},"identity_providers":{"oidc":{"clients":[{"client_id":"a"}]}}}`, `"https://Auth.example/"`, `""`, `"issuer":"https://auth.example"`},
 	{"identity_providers.oidc.lifespans.custom", `{"identity_providers":{"oidc":{"lifespans":{"custom":{%s:{"access_token":"7m"}}},"clients":[{"client_id":"a","lifespan":"short"}]}}}`, `"short"`, `"long"`, `"access_token_ttl":"7m"`},
 	{"lifespan", `{"identity_providers":{"oidc":{"lifespans":{"custom":{"short":{"access_token":"7m"}}},"clients":[{"client_id":"a","lifespan":%s}]}}}`, `"short"`, `""`, `"access_token_ttl":"7m"`},
+	{"authorization_policy", `{"identity_providers":{"oidc":{"authorization_policies":{"few":{"default_policy":%s}},"clients":[{"client_id":"a","authorization_policy":"few"}]}}}`, `"deny"`, `"two_factor"`, `{"client":"a","allow":[]}`},
 
 	// Dex
 	{"secretEnv", `{"staticClients":[{"id":"a","secretEnv":%s}]}`, `"A_SECRET"`, `""`, "env=A_SECRET"},

@@ -10,7 +10,8 @@
 //  3. apply.go applies the rules, which set manifest fields through target.go. converters.go has the
 //     conversions that need code.
 //  4. client.go, redirect.go and tenant.go resolve what depends on several fields.
-//  5. validate.go removes whatever "cpctl apply" would reject.
+//  5. validate.go removes whatever "cpctl apply" would reject, and provider.go reports what
+//     cpctl-provider would.
 //
 // Each step records notes on the [Object], and report.go turns them into the report.
 package importing

@@ -70,10 +70,9 @@ func convertKeycloakMappers(o *Object, n *Note, mappers any) {
 	for _, mapper := range objects(mappers) {
 		config, _ := mapper["config"].(map[string]any)
 		get := func(name string) string { return textOf(config[name]) }
-		claim := get("claim.name")
+		claim := keycloakClaim(get("claim.name"), get("usermodel.clientRoleMapping.clientId"))
 		isPairwise := mapper["protocolMapper"] == "oidc-sha256-pairwise-sub-mapper"
 		changesSubject := claim == "sub" || isPairwise
-		isTopLevelClaim := claim != "" && !strings.Contains(claim, ".")
 
 		switch {
 		case mapper["protocolMapper"] == "oidc-audience-mapper":
@@ -87,38 +86,61 @@ func convertKeycloakMappers(o *Object, n *Note, mappers any) {
 				o.target["subject_type"] = "pairwise"
 				o.set("sector_identifier_uri", n, config["sectorIdentifierUri"])
 			}
-		case !isClient && isTopLevelClaim:
+		case mapper["protocolMapper"] == "oidc-audience-resolve-mapper":
+			o.note(textOf(mapper["name"]), NotImported, rules.Notice, "`aud` had the clients whose roles a user has; add such APIs to each client's `audience`")
+		case !isClient && claim != "":
 			o.set("claims", n, []any{claim})
 		default:
 			lostClaims = append(lostClaims, cmp.Or(claim, textOf(mapper["name"])))
 		}
 	}
 	if len(lostClaims) > 0 && n.Decide {
-		n.Detail += "; the authorization server must add these claims: " + strings.Join(lostClaims, ", ")
+		n.Detail += "; the SSO must send these claims, and a scope must list them: " + strings.Join(lostClaims, ", ")
 	} else if len(lostClaims) > 0 {
-		n.set(NotImported, rules.Notice, "the authorization server must add these claims: %s", strings.Join(lostClaims, ", "))
+		n.set(NotImported, rules.Notice, "the SSO must send these claims, and a scope must list them: %s", strings.Join(lostClaims, ", "))
 	}
 }
 
-// convertKeycloakRoleScopes reports the scopes that Keycloak granted only to users with certain roles.
-// mappings is a list for the realm's roles, or an object with a list for each client's roles.
+// keycloakClaim converts the claim of a mapper, in which a backslash escapes a dot. Unless the mapper is for
+// one client, ${client_id} stands for all of them, so the result is the object that contains them.
+func keycloakClaim(name, client string) string {
+	if client != "" {
+		name = strings.ReplaceAll(name, "${client_id}", client)
+	}
+	name, _, _ = strings.Cut(name, ".${client_id}")
+	return strings.ReplaceAll(name, `\.`, ".")
+}
+
+// convertKeycloakRoleScopes reports the scopes that Keycloak granted only to users with certain roles. Any of
+// a scope's realm roles and client roles suffices, so the rule that applies first reports both kinds.
 func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
-	n.set(NotImported, rules.Minor, "the authorization server manages roles and permissions")
-	report := func(prefix string, list any) {
+	n.set(NotImported, rules.Minor, "the SSO manages roles and permissions")
+	if _, isByClient := mappings.(map[string]any); isByClient && len(objects(o.get("scopeMappings"))) > 0 {
+		return
+	}
+
+	roles, allow, everyone := map[string][]string{}, map[string][]map[string]string{}, map[string]bool{} // by scope
+	collect := func(prefix, claim string, list any) {
 		for _, mapping := range objects(list) {
-			scope, roles := textOf(mapping["clientScope"]), words(mapping["roles"])
-			everyoneHasOne := prefix == "" && slices.ContainsFunc(roles, o.isKeycloakDefaultRole)
-			if scope != "" && len(roles) > 0 && !everyoneHasOne {
-				o.note("scope "+scope, NotImported, rules.Decision,
-					"only users with the role %s got this scope; the authorization server must enforce that", prefix+strings.Join(roles, " or "+prefix))
+			scope := textOf(mapping["clientScope"])
+			for _, role := range words(mapping["roles"]) {
+				roles[scope] = append(roles[scope], prefix+role)
+				allow[scope] = append(allow[scope], map[string]string{claim: role})
+				everyone[scope] = everyone[scope] || (prefix == "" && o.isKeycloakDefaultRole(role))
 			}
 		}
 	}
-
-	report("", mappings)
-	byClient, _ := mappings.(map[string]any)
+	collect("", "realm_access.roles", o.get("scopeMappings"))
+	byClient, _ := o.get("clientScopeMappings").(map[string]any)
 	for _, client := range sortedKeys(byClient) {
-		report(client+"/", byClient[client])
+		collect(client+"/", "resource_access."+client+".roles", byClient[client])
+	}
+
+	for _, scope := range sortedKeys(roles) {
+		if scope != "" && !everyone[scope] {
+			o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s",
+				strings.Join(roles[scope], " or "), restrictAdvice(kinds.Scope, scope, allow[scope]))
+		}
 	}
 }
 
@@ -153,13 +175,13 @@ func convertKeycloakBrowserFlow(o *Object, n *Note, alias any) {
 
 	switch steps := addedKeycloakSteps(flows, textOf(alias), false); {
 	case len(steps) > 0:
-		n.set(NotImported, rules.Decision, "logins required %s; the authorization server must enforce that", strings.Join(steps, ", "))
+		n.set(NotImported, rules.Decision, "logins required %s; the SSO must enforce that", strings.Join(steps, ", "))
 	case textOf(alias) != "browser":
-		n.set(NotImported, rules.Decision, "the authorization server must enforce the steps of this login flow, such as a second factor")
+		n.set(NotImported, rules.Decision, "the SSO must enforce the steps of this login flow, such as a second factor")
 	case slices.ContainsFunc(objects(o.get("users")), hasKeycloakSecondFactor):
-		n.set(NotImported, rules.Decision, "some users log in with a second factor; the authorization server must keep requiring it")
+		n.set(NotImported, rules.Decision, "some users log in with a second factor; the SSO must keep requiring it")
 	default:
-		n.set(NotImported, rules.Notice, "users who have set up a second factor need the same from the authorization server")
+		n.set(NotImported, rules.Notice, "users who have set up a second factor need the same from the SSO")
 	}
 }
 

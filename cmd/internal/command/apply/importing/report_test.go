@@ -40,7 +40,7 @@ func TestReportIgnoresHarmlessDefaults(t *testing.T) {
 		"offlineSessionIdleTimeout":%d,"clients":[{"clientId":"a","redirectUris":["*"]}]}`
 
 	report := reportOf(t, false, fmt.Sprintf(realm, 2592000))
-	wantParts(t, "defaults", report, "!"+sectionTitles[decisions], "!loginTheme", "!realm_access", "tenant: issuer: ", "browserFlow, roles")
+	wantParts(t, "defaults", report, "!"+sectionTitles[decisions], "!loginTheme", "!realm_access", "tenant:\n    - issuer: ", "browserFlow, roles")
 	if !strings.HasPrefix(report, sectionTitles[actions]+"\n  a:\n    - redirect URI *: ") {
 		t.Errorf("the report does not start with the broken login:\n%s", report)
 	}
@@ -52,7 +52,7 @@ func TestReportIgnoresHarmlessDefaults(t *testing.T) {
 func TestReportSummarizesRestrictiveDefaults(t *testing.T) {
 	const config = `{"session":{"inactivity":"2m"},"identity_providers":{"oidc":{"clients":[{"client_id":"a"}]}}}`
 	wantParts(t, config, reportOf(t, false, config),
-		"session.inactivity: the authorization server must expire", "defaults of Authelia (see -o wide): session.expiration, session.remember_me, regulation.max_retries")
+		"session.inactivity: cpctl-provider has no idle timeout", "defaults of Authelia (see -o wide): session.expiration, session.remember_me, regulation.max_retries")
 }
 
 func TestReportNeverShowsSecrets(t *testing.T) {

@@ -8,6 +8,7 @@ func appAuth() *Format {
 			"application, not a server, so the application also needs the URL of the new issuer.",
 		RejectUnknownFields: true,
 		Loopback:            AnyPortIfNative,
+		CannotBeUpstream:    true,
 		Server:              otherServer(),
 		Client:              appAuthClient(),
 	}

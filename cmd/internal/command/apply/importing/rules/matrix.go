@@ -46,7 +46,7 @@ func matrixClient() []Rule {
 			Source: "data-model/src/tokens.rs"},
 		{Field: "refresh token use", Implicit: true, Action: Drop, Severity: Decision,
 			DefaultIf: []Default{{Value: "on", When: []Condition{IsOn("redirect_uris")}}},
-			Text:      "refresh tokens were single-use; the authorization server must rotate them", Source: "authorization_grant.rego"},
+			Text:      "refresh tokens were single-use; cpctl-provider rotates only those of public clients", Source: "authorization_grant.rego"},
 		{Field: "grants for itself", Implicit: true, Action: Drop, Severity: Decision,
 			DefaultIf: []Default{{Value: "client_credentials", When: []Condition{IsOn("redirect_uris"), IsNot("client_auth_method", "none")}}},
 			Text:      "the client could get these scopes only on behalf of a user; remove `client_credentials` from `grant_types` if it is unused", Source: "authorization_grant.rego"},

@@ -10,6 +10,7 @@ func openShift() *Format {
 		RejectUnknownFields: true,
 		SettingsHint:        "compare them with the cluster's OAuth resource",
 		Loopback:            AnyPortOnIP,
+		CannotBeUpstream:    true,
 		Server:              otherServer(),
 		Client:              openShiftClient(),
 	}
@@ -24,8 +25,6 @@ func openShiftClient() []Rule {
 		{Field: "metadata", Action: Drop, Severity: Minor, Text: "Kubernetes metadata", Source: "oauth/v1/types.go"},
 		{Field: "secret", Action: Copy, To: []string{"client_secret"},
 			Text: "a client without a secret is public", Source: "registrystorage/storage.go"},
-		{Field: "secret", Action: Drop,
-			Text: "if the application sends its secret in the request body, set `client_secret_post`", Source: "registrystorage/storage.go"},
 		{Field: "token_endpoint_auth_method", Implicit: true, Default: "none", Action: Copy, To: []string{"token_endpoint_auth_method"},
 			DefaultIf: []Default{{Value: "client_secret_basic", When: []Condition{IsOn("secret")}}},
 			Source:    "registrystorage/storage.go"},

@@ -48,6 +48,10 @@ type Format struct {
 	// clients. It is empty if the server has no such settings.
 	SettingsHint string
 
+	// CannotBeUpstream is true if the files are not those of an OpenID provider, which could keep
+	// identifying people for cpctl-provider.
+	CannotBeUpstream bool
+
 	// Loopback is how the server matches redirect URIs on a loopback host.
 	Loopback Loopback
 	// EmptyListIsMissing is true if the server uses a field's default in place of an empty list.
@@ -199,6 +203,7 @@ const (
 	Auth0SubjectDN        Converter = "Auth0 subject DN"
 	Auth0TokenLifetime    Converter = "Auth0 token lifetime"
 	AutheliaIssuer        Converter = "Authelia issuer"
+	AutheliaPolicy        Converter = "Authelia policy"
 	IdentityServerScopes  Converter = "IdentityServer scopes"
 	IdentityServerSecrets Converter = "IdentityServer secrets"
 	KeycloakBrowserFlow   Converter = "Keycloak browser flow"

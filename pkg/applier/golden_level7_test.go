@@ -23,6 +23,7 @@ func TestGoldenLogOfLevel7FeaturesReplays(t *testing.T) {
 		apply(true, w.createTenant("acme", `{"gated": true, "login": {"upstream": "corp", "allow": [{"groups": "eng"}], "subject_prefix": ""}}`)...)
 		apply(true, w.updateTenant("acme", `{"login": {"subject_prefix": "user:"}}`))
 		apply(true, w.updateTenant("acme", `{"gated": false, "login": {"subject_prefix": null}}`))
+		apply(true, w.createClient("acme", "shop", `{"token_endpoint_auth_method": "none", "redirect_uris": ["http://shop.localhost:3000/cb"]}`))
 		return entries
 	})
 }

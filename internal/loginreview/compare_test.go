@@ -138,6 +138,11 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 			if err != nil || !slices.EqualFunc(findings, c.want, matches) {
 				t.Errorf("got %q, %v; want %q", findings, err, c.want)
 			}
+			// A single write reads less, but misses only the client that an apply leaves behind.
+			single, _ := Compare(Change{Before: img, Docs: change.Docs})
+			if c.name != "a new ID without --prune" && !slices.Equal(single, findings) {
+				t.Errorf("without manifests, got %q", single)
+			}
 			refused := len(c.want) > 0 && c.want[0][0] == '!'
 			if err := Guard(change); errors.Is(err, store.ErrRefused) != refused {
 				t.Errorf("the guard returns %v", err)

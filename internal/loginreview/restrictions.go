@@ -78,6 +78,9 @@ func (c *comparison) affectsTargets() bool {
 	}
 	for ref, next := range c.changed {
 		old := c.stored(ref)
+		if old == nil && c.Manifests == nil && !c.namesAPI(ref.Name, field[[]string](next, "audience")) {
+			continue // only an apply can leave behind the client that a new one replaces
+		}
 		isTarget := ref.Kind == kinds.Client || ref.Kind == kinds.Scope
 		isRegistered := field[bool](old, "registered") || field[bool](next, "registered")
 		changesItself := (old == nil) != (next == nil) || !sameList(old, next, "grant_types") || !sameList(old, next, "depends_on")
@@ -86,6 +89,14 @@ func (c *comparison) affectsTargets() bool {
 		}
 	}
 	return false
+}
+
+// namesAPI reports whether a client's ID or audience may be another name of a restricted resource.
+func (c *comparison) namesAPI(id string, audience []string) bool {
+	introspects := func(r store.Resource) bool {
+		return r.IntrospectionClient == id || slices.Contains(audience, r.IntrospectionClient)
+	}
+	return slices.ContainsFunc(c.after.Resources, introspects) || find(c.after.Login.Restrict, store.Restriction{Resource: id}) != nil
 }
 
 // targets returns the targets of a version of the tenant, once the documents in changed are written.

@@ -103,6 +103,9 @@ func TestWaitFlagCoversTheAffectedTenants(t *testing.T) {
 		for i := range w.Waits {
 			w.Waits[i].WaitMS, w.Waits[i].ElapsedMS = 0, 0
 		}
+		for i := range want {
+			want[i].SeparateGates = true
+		}
 		if !reflect.DeepEqual(w.Waits, want) {
 			t.Errorf("%s: waited for %+v, want %+v", args, w.Waits, want)
 		}
@@ -131,6 +134,12 @@ func TestWaitFlagOutput(t *testing.T) {
 	}{
 		{"confirmed in the second round", disable, answers{{Nodes: three, Mirrors: slow}, {Nodes: three, Mirrors: cluster.Tally{Confirmed: 41}}}, 0,
 			"in effect on 3 of 3 nodes and 41 of 41 mirrors\n", ""},
+		{"mirrors and gates", disable, answers{{Nodes: three, Mirrors: cluster.Tally{Confirmed: 2}, Gates: cluster.Tally{Confirmed: 40}}}, 0,
+			"in effect on 3 of 3 nodes, 2 of 2 mirrors and 40 of 40 gates\n", ""},
+		{"a connected gate does not confirm", disable + " --timeout 200ms", answers{{Nodes: three, Gates: slow}}, 10,
+			"in effect on 3 of 3 nodes and 40 of 41 gates\nunconfirmed: gate login/a is slow\n",
+			"cpctl: the change was applied, but 1 connected gate did not confirm it\n  see: cpctl cluster mirrors\n"},
+		{"rotate with only gates", rotate, answers{{Nodes: three, Gates: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 gates\n", ""},
 		{"no mirrors", disable, answers{{Nodes: three}}, 0, "in effect on 3 of 3 nodes\n", ""},
 		{"JSON", disable + " -o json", answers{{Nodes: three}}, 0, "", "in effect on 3 of 3 nodes\n"},
 		{"a connected mirror does not confirm", disable + " --timeout 200ms", answers{{Nodes: three, Mirrors: slow}}, 10,

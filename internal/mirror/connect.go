@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -100,9 +101,12 @@ func (m *Mirror) round(ctx context.Context, first string) outcome {
 			return outcome{next: address}
 		}
 
+		wrongRole, _ := errors.AsType[roleError](err)
 		switch {
 		case ctx.Err() != nil:
 			return outcome{}
+		case wrongRole.err != nil && m.Status().Connections == 0: // a wrong replacement does not stop a running process
+			return outcome{fatal: wrongRole.err}
 		case err == nil:
 			return result
 		case result.followed && reasonOf(err) == protocol.Renew:
@@ -272,12 +276,38 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 }
 
 // admit obtains a certificate with the mirror's trust or token.
-func (q *request) admit(ctx context.Context, address string) (pki.Credentials, error) {
+func (q *request) admit(ctx context.Context, address string) (credentials pki.Credentials, err error) {
+	grant, create := "token "+q.token.ID, "cpctl token create"
 	if q.cfg.Trust != nil {
-		return q.logIn(ctx, address)
+		grant, create = "trust "+q.cfg.Trust.Name, "cpctl trust create"
+		credentials, err = q.logIn(ctx, address)
+	} else {
+		credentials, err = protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
 	}
-	return protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+
+	id, err := credentials.Identity()
+	if want := roleOf(q.cfg.Gate); err == nil && id.Role != want {
+		return pki.Credentials{}, roleError{store.Errorf(store.CodeDenied, "%s is for a %s, not for a %s", grant, id.Role, want).
+			WithHint("create one that is: %s --role %s", create, want)}
+	}
+	return credentials, err
 }
+
+func roleOf(gate bool) access.Role {
+	if gate {
+		return access.Gate
+	}
+	return access.Mirror
+}
+
+// roleError reports that a gate has a mirror's token or trust, or the reverse.
+type roleError struct{ err *store.Error }
+
+func (e roleError) Error() string { return e.err.Error() }
+func (e roleError) Unwrap() error { return e.err }
 
 // checkCluster returns an error if the mirror has the state of a cluster other than the token's.
 func (q *request) checkCluster(clusterID string) error {

@@ -38,6 +38,9 @@ type record struct {
 	// ClusterID is empty until the first state arrives, and never changes afterward.
 	ClusterID string `json:"cluster_id,omitempty"`
 
+	// Gate is set if the directory is a gate's. It does not change once ClusterID is set.
+	Gate bool `json:"gate,omitempty"`
+
 	// Generation is the generation of the published files.
 	Generation uint64 `json:"generation,omitempty"`
 
@@ -168,6 +171,17 @@ func (d *dataDir) readRecord() error {
 			WithHint("empty %s; the mirror fetches everything again", store.ShellWord(d.path))
 	}
 	d.saved = d.record
+	return nil
+}
+
+// claim marks the directory as a gate's or a mirror's, unless it has the state of the other. A gate must
+// not keep a mirror's secret hashes, and a provider must not read a gate's redacted documents.
+func (d *dataDir) claim(gate bool) error {
+	if r := &d.record; r.ClusterID != "" && r.Gate != gate {
+		return store.Errorf(store.CodeRefused, "%s is the data directory of a %s", d.path, roleOf(r.Gate)).
+			WithHint("give the %s its own --data-dir, or empty this one", roleOf(gate))
+	}
+	d.record.Gate = gate
 	return nil
 }
 

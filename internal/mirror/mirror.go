@@ -30,6 +30,10 @@ type Config struct {
 	// Trust, if not nil, is used instead of Token.
 	Trust *Trust
 
+	// Gate requires the token or trust of a gate, for which the cluster redacts the documents. Otherwise
+	// that of a mirror is required. Neither accepts the other's data directory.
+	Gate bool
+
 	// DataDir holds the copy of the state. FilesDir is the parent of data/, and defaults to DataDir.
 	DataDir  string
 	FilesDir string
@@ -131,6 +135,10 @@ func Open(cfg Config) (_ *Mirror, err error) {
 	if m.dir, err = openDataDir(cfg.Disk, cfg.DataDir, cfg.FilesGroup != 0); err != nil {
 		return nil, err
 	}
+	if err := m.dir.claim(cfg.Gate); err != nil {
+		m.Close()
+		return nil, err
+	}
 	if err := m.openOutputs(); err != nil {
 		m.Close()
 		return nil, err
@@ -199,7 +207,8 @@ func (m *Mirror) loadCopy() (err error) {
 }
 
 // Run publishes the stored state and then follows the cluster until ctx is done. It returns an error
-// only if the files cannot be published at all, or cannot be withdrawn. Call it once.
+// only if the token has the wrong role from the start, or if the files cannot be published at all or
+// cannot be withdrawn. Call it once.
 func (m *Mirror) Run(ctx context.Context) error {
 	m.resume(ctx)
 	m.loadUses()

@@ -28,7 +28,8 @@ type Role string
 //
 // A mirror receives the documents of the tenants that its token covers, over the mirror stream. The
 // permission table grants a mirror nothing, and nodes accept a mirror's certificate only for the
-// mirror protocol.
+// mirror protocol. A gate is a mirror that receives only what it needs to check access tokens. That
+// role requires cluster level 7.
 const (
 	Node     Role = "node"
 	Admin    Role = "admin"
@@ -40,7 +41,11 @@ const (
 
 	Registrar Role = "registrar"
 	Mirror    Role = "mirror"
+	Gate      Role = "gate"
 )
+
+// Mirrors reports whether the role is for the mirror protocol, as those of mirrors and gates are.
+func (r Role) Mirrors() bool { return r == Mirror || r == Gate }
 
 // Actor is an authenticated caller and the origin of its call. A node forwards the actor along with
 // a request, so that the receiving node authorizes the original caller and not the forwarding node.

@@ -18,7 +18,7 @@ func MirrorPath(id string) string { return MirrorsPrefix + id + ".json" }
 func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 	var existing mutation.MirrorRecord
 	exists := ch.System(MirrorPath(t.ID), &existing)
-	if exists && existing.Hash == t.Hash && existing.Name == t.Name && existing.CreatedBy == ch.Actor {
+	if exists && existing.Hash == t.Hash && existing.Name == t.Name && existing.Gate == t.Gate && existing.CreatedBy == ch.Actor {
 		return nil
 	}
 
@@ -29,6 +29,8 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
 	case t.AllTenants == (len(t.Tenants) > 0):
 		return store.Errorf(store.CodeInvalid, "a mirror token is either for a list of tenants or for all tenants")
+	case t.Gate && t.SigningKeys:
+		return store.Errorf(store.CodeInvalid, "a gate cannot receive signing keys")
 	}
 
 	record := mutation.MirrorRecord{MirrorToken: t, TenantUIDs: map[string]string{}, CreatedAt: ch.Time, CreatedBy: ch.Actor}

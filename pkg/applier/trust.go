@@ -56,7 +56,7 @@ func (ch *change) createTrust(t mutation.Trust) error {
 
 	// Mirrors are served according to a mirror token without a secret, which has the trust's ID.
 	if m := t.Mirror; m != nil {
-		token := mutation.MirrorToken{ID: t.ID, Name: t.Name, AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys}
+		token := mutation.MirrorToken{ID: t.ID, Name: t.Name, AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys, Gate: t.Role == "gate"}
 		if err := ch.createMirrorToken(token); err != nil {
 			return err
 		}

@@ -23,6 +23,9 @@ type Mirror struct {
 	TokenName string `json:"token_name"`
 	MirrorScope
 
+	// Gate is set if the token is a gate's. No provider can use the files of such a mirror.
+	Gate bool `json:"gate,omitempty"`
+
 	State string `json:"state"`
 
 	// Revision is the last one that the mirror has confirmed. Changes to other tenants do not advance it.
@@ -94,6 +97,10 @@ type WaitRequest struct {
 	// ElapsedMS is the time since the first of the repeated requests. A mirror that was disconnected
 	// in that time for being unresponsive still counts as pending.
 	ElapsedMS int64 `json:"elapsed_ms,omitempty"`
+
+	// SeparateGates counts gates in [WaitAnswer.Gates]. Otherwise they count as mirrors, so that a caller
+	// that does not know of gates still waits for them.
+	SeparateGates bool `json:"separate_gates,omitempty"`
 }
 
 // WaitAnswer reports where a change is in effect.
@@ -101,9 +108,10 @@ type WaitAnswer struct {
 	Index   uint64 `json:"index"`
 	Nodes   Tally  `json:"nodes"`
 	Mirrors Tally  `json:"mirrors"`
+	Gates   Tally  `json:"gates,omitzero"` // see [WaitRequest.SeparateGates]
 
-	// MirrorsUnknown is set if a member is unreachable and the tenants have a mirror token, so that
-	// there may be more mirrors than were counted.
+	// MirrorsUnknown is set if a member is unreachable and the tenants have a token for mirrors or
+	// gates, so that there may be more of them than were counted.
 	MirrorsUnknown bool `json:"mirrors_unknown,omitempty"`
 
 	// AllMirrored is set if a member is unreachable and each of the tenants has a mirror token.

@@ -26,8 +26,11 @@ type Status struct {
 	// RevocationsEvicted is as in [SideEffects].
 	RevocationsEvicted int `json:"revocations_evicted,omitempty"`
 
-	// Mirrors is nil if no mirror token was ever created.
+	// Mirrors is nil if no token for a mirror or a gate was ever created. It does not count gates.
 	Mirrors *MirrorSummary `json:"mirrors,omitempty"`
+
+	// Gates is nil if no token for a gate was ever created.
+	Gates *MirrorSummary `json:"gates,omitempty"`
 }
 
 // NodeStatus describes one member, as seen by the responding node.
@@ -58,7 +61,9 @@ type NodeStatus struct {
 	MakesBackups bool `json:"makes_backups,omitempty"`
 
 	// Mirrors counts the member's own mirrors. It is nil if [Status.Mirrors] is, or if they are unknown.
+	// Gates does the same for its gates.
 	Mirrors *MirrorSummary `json:"mirrors,omitempty"`
+	Gates   *MirrorSummary `json:"gates,omitempty"`
 }
 
 // Leaving describes a member removal that has started but not finished.

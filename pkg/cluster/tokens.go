@@ -15,7 +15,7 @@ type TokenRequest struct {
 	Tenant string         `json:"tenant,omitempty"`
 	TTL    store.Duration `json:"ttl"` // how long the token is valid; 0 for a mirror token that does not expire
 
-	// Mirror must be set if the token's role is "mirror", and must be nil otherwise.
+	// Mirror must be set if the token's role is "mirror" or "gate", and must be nil otherwise.
 	Mirror *MirrorScope `json:"mirror,omitempty"`
 }
 
@@ -63,7 +63,7 @@ type Token struct {
 	RevokedAt store.Time `json:"revoked_at"`
 	RevokedBy string     `json:"revoked_by"`
 
-	// Mirror is set for a mirror token. Tenant is then empty.
+	// Mirror is set for the token of a mirror or a gate. Tenant is then empty.
 	Mirror *MirrorScope `json:"mirror,omitempty"`
 }
 

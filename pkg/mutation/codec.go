@@ -205,6 +205,9 @@ func (d *decoder) command() Command {
 			if r, ok := v.(*Rekey); ok && !slices.Contains(rekeySteps, r.Step) {
 				d.fail("unknown sys.rekey step %q", r.Step)
 			}
+			if isForGates(v) && c.Level < GateLevel {
+				d.fail("the role gate requires cluster level %d, but the command was written for level %d", GateLevel, c.Level)
+			}
 			if r, ok := v.(*Raise); ok && r.Level > Level {
 				d.fail("command raises the cluster level to %d, but this version of cpctl supports up to level %d", r.Level, Level)
 			}

@@ -5,6 +5,10 @@ import "github.com/cpctl/cpctl/pkg/store"
 // MirrorLevel is the level that introduced mirror tokens.
 const MirrorLevel uint32 = 4
 
+// GateLevel is the level that introduced tokens and trusts for gates. An earlier version would send
+// a gate everything that a mirror receives.
+const GateLevel uint32 = 7
+
 // MirrorToken is the payload of sys.token.mirror. Any number of mirrors can use the token until it
 // expires or is revoked with sys.token.revoke. The cluster stores only a hash of its secret.
 type MirrorToken struct {
@@ -16,6 +20,7 @@ type MirrorToken struct {
 	SigningKeys bool       `json:"signing_keys,omitempty"`
 	ExpiresAt   store.Time `json:"expires_at,omitempty"` // 0 if the token does not expire
 	Authority   string     `json:"authority"`            // ID of the CA that the token pins
+	Gate        bool       `json:"gate,omitempty"`       // the holders are gates; requires GateLevel
 }
 
 // MirrorRecord is the document system/mirrors/<id>.json. It is never deleted, so that a mirror
@@ -35,6 +40,25 @@ type MirrorRecord struct {
 // OfTrust reports whether the record stands for the [Trust] with the same ID. Such a record has no
 // secret, and is revoked when the trust is deleted.
 func (r *MirrorRecord) OfTrust() bool { return r.Hash == "" }
+
+// Role returns "gate" or "mirror".
+func (t *MirrorToken) Role() string {
+	if t.Gate {
+		return "gate"
+	}
+	return "mirror"
+}
+
+// isForGates reports whether a system payload creates a token or a trust for gates.
+func isForGates(payload any) bool {
+	switch p := payload.(type) {
+	case *MirrorToken:
+		return p.Gate
+	case *Trust:
+		return p.Role == "gate"
+	}
+	return false
+}
 
 // State returns TokenOpen, TokenExpired or TokenRevoked.
 func (r *MirrorRecord) State(now store.Time) string {

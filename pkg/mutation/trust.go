@@ -33,7 +33,7 @@ type Trust struct {
 	Tenant string         `json:"tenant,omitempty"`
 	TTL    store.Duration `json:"ttl"`
 
-	// Mirror is set if and only if the role is mirror.
+	// Mirror is set if and only if the role is mirror or gate.
 	Mirror *TrustedMirrors `json:"mirror,omitempty"`
 
 	// Authority is the ID of the newest CA whose fingerprint was printed when the trust was created.

@@ -137,7 +137,7 @@ func (id Identity) check() error {
 		if id.Tenant != "" {
 			return fmt.Errorf("role backup cannot be bound to a tenant")
 		}
-	case access.Mirror:
+	case access.Mirror, access.Gate:
 		if id.Tenant != "" || !TokenID(cmp.Or(id.Trust, id.Name)) {
 			return fmt.Errorf("a mirror's certificate must name a token and no tenant")
 		}

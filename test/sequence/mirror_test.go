@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// A mirrorToken is a token for the mirrors of one tenant.
+// A mirrorToken is a token for the mirrors or gates of one tenant.
 type mirrorToken struct {
 	tenant, tenantUID string
 	id, file          string // id is a shell variable
@@ -38,7 +38,8 @@ func (w *world) createMirrorToken() *mirrorToken {
 		return nil
 	}
 	t := &mirrorToken{tenant: w.tenant, tenantUID: w.now.tenants[w.tenant].UID, file: w.newFile("token")}
-	r := w.write("token create --role mirror --name login -t %s --out %s -o json", t.tenant, t.file)
+	role := []string{"mirror", "gate"}[len(w.mirrorTokens)%2]
+	r := w.write("token create --role %s --name login -t %s --out %s -o json", role, t.tenant, t.file)
 	if !r.ok() {
 		return nil
 	}

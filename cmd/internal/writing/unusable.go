@@ -26,7 +26,7 @@ const (
 	// maxAdviceTime limits the requests for a warning. It allows for a member that does not respond.
 	maxAdviceTime = 5 * time.Second
 
-	// maxClientWarnings limits the clients that one command warns about.
+	// maxClientWarnings limits the clients or tenants that one command warns about.
 	maxClientWarnings = 10
 )
 
@@ -49,7 +49,7 @@ func (w *Wait) WarnUnmirrored(ctx context.Context, e *cli.Env, c cli.Cluster, sl
 
 	received := map[string]bool{} // the leader warns about a token that names an earlier tenant with the same slug
 	for _, m := range list.Items {
-		if m.State == cluster.MirrorDisconnected {
+		if m.State == cluster.MirrorDisconnected || m.Gate {
 			continue
 		}
 		if m.AllTenants {
@@ -69,6 +69,25 @@ func (w *Wait) WarnUnmirrored(ctx context.Context, e *cli.Env, c cli.Cluster, sl
 	}
 	e.Note("warning: no connected mirror receives %s; give a mirror a new token with -t %s or --all-tenants: cpctl token create --role mirror",
 		who, store.ShellWord(missing[0]))
+}
+
+// WarnUngated warns about the first of a gate's tenants whose access tokens it would refuse.
+func WarnUngated(ctx context.Context, e *cli.Env, c cli.Cluster, slugs []string) {
+	ctx, cancel := context.WithTimeout(ctx, maxAdviceTime)
+	defer cancel()
+	warnings := 0
+	for _, slug := range slugs {
+		var t reader.Tenant
+		answer, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Tenant, Tenant: slug, Name: slug})
+		if err != nil || json.Unmarshal(answer.Document, &t) != nil || warnings == maxClientWarnings {
+			return
+		}
+		if !t.Gated {
+			e.Note("warning: tenant %s is not gated, so gates refuse all its access tokens; to change that: cpctl tenant update %s --set gated=true",
+				slug, store.ShellWord(slug))
+			warnings++
+		}
+	}
 }
 
 // Client is a client that a command has written.
@@ -145,7 +164,7 @@ func (k clientCheck) signingAlgorithms(ctx context.Context, slug string) []strin
 		return algorithms
 	}
 	k.algorithms[slug] = nil
-	if answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}}); err != nil || answer.Mirrors.Total() == 0 {
+	if answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}, SeparateGates: true}); err != nil || answer.Mirrors.Total() == 0 {
 		return nil
 	}
 	read := func(kind string, into any) bool {

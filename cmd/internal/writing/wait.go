@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,8 +65,8 @@ type Wait struct {
 // AddWait adds --wait and --wait-all to a command.
 func AddWait(cmd *cobra.Command) *Wait {
 	w := &Wait{cmd: cmd}
-	cmd.Flags().VarPF(w, "wait", "", "wait until the change is in effect on all reachable nodes and connected mirrors").NoOptDefVal = "true"
-	cmd.Flags().BoolVar(&w.all, "wait-all", false, "like --wait, but exit 10 if any node or mirror is still unconfirmed or unknown at --timeout")
+	cmd.Flags().VarPF(w, "wait", "", "wait until the change is in effect on all reachable nodes and connected mirrors and gates").NoOptDefVal = "true"
+	cmd.Flags().BoolVar(&w.all, "wait-all", false, "like --wait, but exit 10 if any node, mirror or gate is still unconfirmed or unknown at --timeout")
 	return w
 }
 
@@ -160,6 +161,7 @@ func (w *Wait) poll(ctx context.Context, c cli.Cluster) error {
 		w.changes = changeSet{any: true, latest: true, allTenants: true}
 	}
 	req, began := w.changes.request(), time.Now()
+	req.SeparateGates = true
 	for {
 		req.WaitMS, req.ElapsedMS = waitRound.Milliseconds(), time.Since(began).Milliseconds()
 		if deadline, ok := ctx.Deadline(); ok {
@@ -196,12 +198,14 @@ func (w *Wait) poll(ctx context.Context, c cli.Cluster) error {
 	}
 }
 
-// hasMirrors reports whether the affected tenants have mirrors, or may have some on unreachable members.
-func (w *Wait) hasMirrors() bool { return w.answer.Mirrors.Total() > 0 || w.answer.MirrorsUnknown }
+// hasMirrors reports whether the affected tenants have mirrors or gates, or may have some on unreachable members.
+func (w *Wait) hasMirrors() bool {
+	return w.answer.Mirrors.Total()+w.answer.Gates.Total() > 0 || w.answer.MirrorsUnknown
+}
 
 // pendingError returns the error for what is still pending in w.answer, or nil if nothing is.
 func (w *Wait) pendingError() error {
-	nodes, mirrors := &w.answer.Nodes, &w.answer.Mirrors
+	nodes, mirrors, gates := &w.answer.Nodes, &w.answer.Mirrors, &w.answer.Gates
 	missing := nodes.Pending
 	if w.all || (w.EveryNode && !w.answer.AllMirrored) { // mirrors are unknown only if a node is absent
 		missing += nodes.Absent
@@ -215,37 +219,54 @@ func (w *Wait) pendingError() error {
 		}
 		return store.Errorf(store.CodeUnavailable, "the change was applied, but is not yet in the published files of %s", which).
 			WithHint("see: cpctl cluster status")
-	case w.all && mirrors.Absent > 0:
-		return absentMirrorsError(mirrors)
-	case mirrors.Pending > 0:
-		return store.Errorf(store.CodeUnavailable, "the change was applied, but %s did not confirm it", output.Plural(mirrors.Pending, "connected mirror")).
+	case w.all && mirrors.Absent+gates.Absent > 0:
+		return absentMirrorsError(mirrors, gates)
+	case mirrors.Pending+gates.Pending > 0:
+		return store.Errorf(store.CodeUnavailable, "the change was applied, but %s did not confirm it", countMirrors(mirrors.Pending, gates.Pending, "connected ")).
 			WithHint("see: cpctl cluster mirrors")
 	}
 	return nil
 }
 
-// absentMirrorsError names the first mirrors that fail --wait-all, and says how to dismiss them.
-func absentMirrorsError(mirrors *cluster.Tally) error {
+// countMirrors returns a phrase such as "1 mirror and 2 gates". It omits a count of zero.
+func countMirrors(mirrors, gates int, adjective string) string {
+	var parts []string
+	if mirrors > 0 {
+		parts = append(parts, output.Plural(mirrors, adjective+"mirror"))
+	}
+	if gates > 0 {
+		parts = append(parts, output.Plural(gates, adjective+"gate"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// absentMirrorsError names the first mirrors and gates that fail --wait-all, and says how to dismiss them.
+func absentMirrorsError(mirrors, gates *cluster.Tally) error {
 	var names []string
 	dismissible := ""
-	for _, u := range mirrors.Unconfirmed[:min(len(mirrors.Unconfirmed), maxListed)] {
+	unconfirmed := slices.Concat(mirrors.Unconfirmed, gates.Unconfirmed)
+	for _, u := range unconfirmed[:min(len(unconfirmed), maxListed)] {
 		if u.Dismissible {
 			dismissible += " " + store.ShellWord(u.Name)
 		}
 		names = append(names, u.Name)
 	}
 
-	count := mirrors.Pending + mirrors.Absent
-	message := fmt.Sprintf("the change was applied, but %s did not confirm it", output.Plural(count, "mirror"))
+	missingMirrors, missingGates := mirrors.Pending+mirrors.Absent, gates.Pending+gates.Absent
+	count, noun := missingMirrors+missingGates, "mirror"
+	if missingMirrors == 0 {
+		noun = "gate"
+	}
+	message := fmt.Sprintf("the change was applied, but %s did not confirm it", countMirrors(missingMirrors, missingGates, ""))
 	if len(names) > 0 {
 		message += ": " + listSome(names, count)
 	}
 	hint := "see: cpctl cluster mirrors"
 	switch {
 	case dismissible != "":
-		hint += "\nif a mirror and its server are gone for good, an admin can dismiss it:\n  cpctl cluster dismiss" + dismissible
+		hint += "\nif a " + noun + " and its server are gone for good, an admin can dismiss it:\n  cpctl cluster dismiss" + dismissible
 	case len(names) < count:
-		hint += "\nan admin can dismiss a mirror that is gone for good: cpctl cluster dismiss --help"
+		hint += "\nan admin can dismiss a " + noun + " that is gone for good: cpctl cluster dismiss --help"
 	}
 	return store.Errorf(store.CodeUnavailable, "%s", message).WithHint("%s", hint)
 }
@@ -284,13 +305,20 @@ func (w *Wait) printSummary(e *cli.Env) {
 		return
 	}
 
-	nodes, mirrors := &w.answer.Nodes, &w.answer.Mirrors
-	summary := fmt.Sprintf("in effect on %d of %s", nodes.Confirmed, output.Plural(nodes.Total(), "node"))
-	if mirrors.Total() > 0 {
-		summary += fmt.Sprintf(" and %d of %s", mirrors.Confirmed, output.Plural(mirrors.Total(), "mirror"))
+	nodes, mirrors, gates := &w.answer.Nodes, &w.answer.Mirrors, &w.answer.Gates
+	ratio := func(t *cluster.Tally, noun string) string {
+		return fmt.Sprintf("%d of %s", t.Confirmed, output.Plural(t.Total(), noun))
 	}
-	lines := append([]string{summary}, unconfirmedLines(nodes, "node")...)
-	lines = append(lines, unconfirmedLines(mirrors, "mirror")...)
+	summary := "in effect on " + ratio(nodes, "node")
+	switch {
+	case mirrors.Total() > 0 && gates.Total() > 0:
+		summary += ", " + ratio(mirrors, "mirror") + " and " + ratio(gates, "gate")
+	case mirrors.Total() > 0:
+		summary += " and " + ratio(mirrors, "mirror")
+	case gates.Total() > 0:
+		summary += " and " + ratio(gates, "gate")
+	}
+	lines := slices.Concat([]string{summary}, unconfirmedLines(nodes, "node"), unconfirmedLines(mirrors, "mirror"), unconfirmedLines(gates, "gate"))
 	if w.answer.MirrorsUnknown {
 		lines = append(lines, "unknown: any mirrors that are connected to an unreachable node")
 	}

@@ -60,7 +60,7 @@ func (d departures) add(m Mirror) {
 			return
 		}
 		m = Mirror{Host: "overflow-" + m.TokenID, TokenID: m.TokenID, TokenName: m.TokenName, AllTenants: m.AllTenants, Tenants: m.Tenants,
-			DisconnectedAt: m.DisconnectedAt, Reason: ReasonOverflow}
+			Gate: m.Gate, DisconnectedAt: m.DisconnectedAt, Reason: ReasonOverflow}
 	}
 	d[m.key()] = m
 }

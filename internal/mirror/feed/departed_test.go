@@ -24,7 +24,7 @@ func (w *world) afterCrash(path string) []Mirror {
 func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
 	run(t, func(w *world) {
 		path := filepath.Join(w.TempDir(), FileName)
-		w.feed.Keep(disk.Real{}, path)
+		w.Cleanup(w.feed.Keep(disk.Real{}, path))
 		w.must(w.newMirror(w.token("acme")).dial())
 		mirrors := w.afterCrash(path)
 		w.wantEqual("mirrors", len(mirrors), 1)
@@ -35,7 +35,7 @@ func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
 func TestNodeWithAFullDiskServesOnlyMirrorsThatItHasSaved(t *testing.T) {
 	run(t, func(w *world) {
 		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
-		w.feed.Keep(d, path)
+		w.Cleanup(w.feed.Keep(d, path))
 		token := w.token("acme")
 		known, unknown := w.connect(token), w.newMirror(token)
 		d.Set(func(string, string) error { return syscall.ENOSPC })
@@ -59,7 +59,7 @@ func TestMirrorsThatConnectTogetherShareWrites(t *testing.T) {
 	run(t, func(w *world) {
 		const count = 2000
 		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
-		w.feed.Keep(d, path)
+		w.Cleanup(w.feed.Keep(d, path))
 		token, writes := w.token("acme"), 0
 		d.Set(func(call, _ string) error {
 			if call == "create" {

@@ -15,7 +15,8 @@
 // The feed keeps a digest for each tenant and updates it in every round, so a mirror that reconnects
 // costs one comparison per tenant. While no mirror is connected, the feed does no work at all.
 //
-// Access is decided by the token's record in the image that is being sent (token.go).
+// Access is decided by the token's record in the image that is being sent (token.go). A gate is a
+// mirror whose token entitles it only to redacted documents, which have their own digests (redact.go).
 //
 // The node remembers its mirrors in a file (departed.go).
 //

@@ -166,7 +166,8 @@ func (n fakeNode) PrivateJWKAt(_ *store.Image, _, kid string) ([]byte, error) {
 }
 
 func (n fakeNode) SignMirror(id string, csr []byte) (*cluster.Enrolment, error) {
-	cert, _, err := n.w.ca.Sign(csr, pki.Identity{Role: access.Mirror, Name: id, ClusterID: "c1", Generation: 2}, time.Hour, time.Now())
+	token, _ := readToken(n.w.feed.inbox.latest(), id)
+	cert, _, err := n.w.ca.Sign(csr, pki.Identity{Role: access.Role(token.Role()), Name: id, ClusterID: "c1", Generation: 2}, time.Hour, time.Now())
 	return &cluster.Enrolment{CertPEM: cert}, err
 }
 

@@ -37,6 +37,7 @@ type Mirror struct {
 	AllTenants  bool     `json:"all_tenants,omitempty"`
 	Tenants     []string `json:"-"` // must not be modified
 	SigningKeys bool     `json:"signing_keys,omitempty"`
+	Gate        bool     `json:"gate,omitempty"`
 
 	// Index and Revision identify the last state that the mirror has confirmed on this connection.
 	// They do not advance with changes to other tenants. Index is not stored, because a recovery
@@ -90,6 +91,7 @@ func (f *Feed) Mirrors() []Mirror {
 func (f *Feed) Wait(ctx context.Context, index uint64, tenants []string) []Mirror {
 	// Once the round for the index has run, a mirror that has confirmed all its updates is current.
 	f.Node.WaitApplied(ctx, index)
+	f.prepareRound()
 	f.mu.Lock()
 	f.advance()
 	f.checkTokens()

@@ -23,7 +23,7 @@ type change struct {
 	paths      []string
 	size       int // of the paths and their documents
 
-	frames []byte // the encoded documents, once a group has needed them
+	frames, gateFrames []byte // the encoded documents, once a group has needed them
 }
 
 // advance runs a round: it moves the feed to the node's latest image and queues the resulting
@@ -102,6 +102,11 @@ func (f *Feed) comparePaths(prev *store.Image, paths []string) []*change {
 		f.digests.Replace(old, next)
 
 		slug := protocol.TenantOf(path)
+		if _, known := f.gateDigests[slug]; known && f.hasGates(slug) {
+			f.gateDigests.Replace(redact(old), redact(next))
+		} else {
+			delete(f.gateDigests, slug)
+		}
 		if len(f.byTenant[slug])+len(f.byTenant[allTenants]) == 0 {
 			continue
 		}
@@ -133,6 +138,9 @@ func (f *Feed) compareDigests() (changes []*change) {
 	for slug := range old {
 		changes = append(changes, &change{slug: slug, reset: true})
 	}
+	for _, c := range changes {
+		delete(f.gateDigests, c.slug)
+	}
 	return changes
 }
 
@@ -160,8 +168,9 @@ func (f *Feed) tenantsOf(token *mutation.MirrorRecord) []string {
 // newUpdate returns the update that brings a token's mirrors to f.img. f.mu must be held.
 func (f *Feed) newUpdate(token *mutation.MirrorRecord, changes []*change) *item {
 	commit := protocol.Commit{Index: f.img.Index, Term: f.img.Term, Revision: f.img.Revision(), Digest: f.img.DataSum()}
-	if !token.AllTenants {
-		commit.Digest = f.digests.Sum(f.tenantsOf(token))
+	if token.Gate || !token.AllTenants {
+		tenants := f.tenantsOf(token)
+		commit.Digest = f.digestsFor(token, tenants).Sum(tenants)
 	}
 	update := &item{index: commit.Index, commit: protocol.AppendCommit(nil, commit)}
 
@@ -175,24 +184,32 @@ func (f *Feed) newUpdate(token *mutation.MirrorRecord, changes []*change) *item 
 	}
 
 	for _, c := range changes {
-		if c.frames == nil {
+		frames := &c.frames
+		if token.Gate {
+			frames = &c.gateFrames
+		}
+		if *frames == nil {
 			for _, path := range c.paths {
-				c.frames = protocol.AppendDoc(c.frames, docAt(f.img, path))
+				*frames = protocol.AppendDoc(*frames, docFor(token, path, f.img.Get(path)))
 			}
 		}
 		if len(changes) == 1 {
-			update.frames = c.frames // shared with the other tokens of this tenant
+			update.frames = *frames // shared with the other tokens of this tenant
 		} else {
-			update.frames = append(update.frames, c.frames...)
+			update.frames = append(update.frames, *frames...)
 		}
 	}
 	return update
 }
 
-// docAt returns the document at a path, or its deletion.
-func docAt(img *store.Image, path string) protocol.Doc {
-	if doc := img.Get(path); doc != nil {
-		return protocol.Doc{Path: path, Bytes: doc.Bytes}
+// docFor returns a document as a token's mirrors receive it, or its deletion if doc is nil. Every
+// document that is sent comes from here.
+func docFor(token *mutation.MirrorRecord, path string, doc *store.Doc) protocol.Doc {
+	switch {
+	case doc == nil:
+		return protocol.Doc{Path: path}
+	case token.Gate:
+		doc = redact(doc)
 	}
-	return protocol.Doc{Path: path}
+	return protocol.Doc{Path: path, Bytes: doc.Bytes}
 }

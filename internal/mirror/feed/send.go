@@ -140,7 +140,7 @@ func (w *sender) addChange(img *store.Image, c *change) {
 		w.buf = protocol.AppendReset(w.buf, c.slug)
 	}
 	for _, path := range c.paths {
-		if !w.addDoc(docAt(img, path)) {
+		if !w.addDoc(docFor(w.session.token, path, img.Get(path))) {
 			return
 		}
 	}
@@ -149,7 +149,7 @@ func (w *sender) addChange(img *store.Image, c *change) {
 	}
 	for _, prefix := range protocol.Prefixes(c.slug) {
 		for doc := range img.Scan(prefix) {
-			if !w.addDoc(protocol.Doc{Path: doc.Path, Bytes: doc.Bytes}) {
+			if !w.addDoc(docFor(w.session.token, doc.Path, doc)) {
 				return
 			}
 		}
@@ -238,7 +238,7 @@ func (s *session) event(it *item, eventType, target string) audit.Event {
 	return audit.Event{
 		Actor: s.identity.String(), Serial: s.identity.Serial, Source: m.Address,
 		Type: eventType, Target: target, Index: it.index, Result: audit.OK,
-		Message: fmt.Sprintf("mirror %q on host %q", m.TokenName, m.Host),
+		Message: fmt.Sprintf("%s %q on host %q", s.identity.Role, m.TokenName, m.Host),
 	}
 }
 

@@ -39,7 +39,7 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	}
 
 	id, err := pki.IdentityOf(cert)
-	if err != nil || id.Role != access.Mirror {
+	if err != nil || !id.Role.Mirrors() {
 		return reject(conn, goodbyef(protocol.Invalid, "the certificate is not a mirror's"))
 	}
 	streams := f.shares.add(tokenID(id), 1)
@@ -68,6 +68,9 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	f.Log.Debug("a mirror connected", "token", s.token.ID, "host", hello.Host, "from", conn.RemoteAddr().String())
 
 	s.decoder.OnUses = func(uses []cluster.Use) {
+		if s.token.Gate { // it issues no tokens, and must not be able to make an abandoned client look used
+			return
+		}
 		img := f.inbox.latest()
 		f.ReportUses(slices.DeleteFunc(uses, func(u cluster.Use) bool { return !s.token.Covers(img, u.Tenant) }))
 	}
@@ -130,6 +133,8 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 		return nil, goodbyef(protocol.Behind, "%v", behind)
 	case goodbye != nil:
 		return nil, goodbye
+	case token.Gate != (id.Role == access.Gate):
+		return nil, goodbyef(protocol.Invalid, "the certificate has the role %s, but token %s does not", id.Role, token.ID)
 	}
 	if ok, _ := f.connects.Take(token.ID, 1, time.Now()); !ok {
 		return nil, goodbyef(protocol.Busy, "the mirrors of token %s reconnect too often", token.ID)
@@ -146,19 +151,21 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	} else if err != nil {
 		return nil, goodbyef(protocol.Slow, "cannot read the mirror's hello: %v", err)
 	}
+	f.prepareJoin(img, token)
 	return hello, nil
 }
 
 // join registers a session and queues its welcome, its first update and a heartbeat.
 func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	beat := f.heartbeat()
+	f.prepareRound()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	defer f.stopIfIdle()
 
 	if f.img == nil {
 		f.img, _, _ = f.inbox.take(true)
-		f.digests = protocol.DigestsOf(f.img)
+		f.digests, f.gateDigests = protocol.DigestsOf(f.img), protocol.Digests{}
 		wake(f.inbox.wake) // starts the periodic checks
 	}
 	f.advance()
@@ -182,16 +189,17 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	s.status = Mirror{
 		Instance: hello.Instance, Runs: hello.Runs, Host: hello.Host, Version: hello.Version, Address: s.conn.RemoteAddr().String(),
 		TokenID: token.ID, TokenName: token.Name, AllTenants: token.AllTenants, Tenants: token.Tenants,
-		SigningKeys: token.SigningKeys && hello.SigningKeys, ConnectedAt: time.Now(),
+		SigningKeys: token.SigningKeys && hello.SigningKeys, Gate: token.Gate, ConnectedAt: time.Now(),
 	}
 	s.status.StartedAt = s.acceptedAt.Add(-min(max(time.Duration(hello.UptimeMS)*time.Millisecond, 0), maxUptime))
 	s.status.HeardAt, s.lastAck = s.acceptedAt, s.acceptedAt
 	s.signingKeys = s.status.SigningKeys
 
 	tenants := f.tenantsOf(token)
+	digests := f.digestsFor(token, tenants)
 	var differing []*change
 	for _, slug := range tenants {
-		if hello.Digests[slug] != f.digests[slug] {
+		if hello.Digests[slug] != digests[slug] {
 			differing = append(differing, &change{slug: slug, reset: true, all: true})
 		}
 	}
@@ -251,6 +259,6 @@ func (f *Feed) stopIfIdle() {
 		return
 	}
 	f.inbox.take(false)
-	f.img, f.digests, f.cluster = nil, nil, clusterInfo{}
+	f.img, f.digests, f.gateDigests, f.cluster = nil, nil, nil, clusterInfo{}
 	f.keys.forgetAll()
 }

@@ -95,6 +95,7 @@ func readToken(img *store.Image, id string) (*mutation.MirrorRecord, *protocol.G
 	if !img.System(applier.MirrorPath(id), token) {
 		return token, unknownToken(id)
 	}
+	token.SigningKeys = token.SigningKeys && !token.Gate // the applier rejects such a token too
 	return token, checkToken(token)
 }
 
@@ -114,7 +115,7 @@ func checkToken(token *mutation.MirrorRecord) *protocol.Goodbye {
 // unknownToken is the response of a node that lacks a token's record. It never means "revoked",
 // because the node may only be lagging.
 func unknownToken(id string) *protocol.Goodbye {
-	return goodbyef(protocol.UnknownToken, "token %s is not a mirror token of this cluster; to create one: cpctl token create --role mirror", id)
+	return goodbyef(protocol.UnknownToken, "token %s is not a mirror token of this cluster; to create one: cpctl token create --role mirror (or --role gate)", id)
 }
 
 // allTenants is the key in Feed.byTenant for tokens that cover all tenants. It is not a valid slug.
@@ -127,12 +128,12 @@ type group struct {
 	sessions map[*session]struct{}
 }
 
-// slugs returns the group's keys in Feed.byTenant.
-func (g *group) slugs() []string {
-	if g.token.AllTenants {
+// slugsOf returns the keys of a token's group in Feed.byTenant.
+func slugsOf(token *mutation.MirrorRecord) []string {
+	if token.AllTenants {
 		return []string{allTenants}
 	}
-	return g.token.Tenants
+	return token.Tenants
 }
 
 // check ends the group's sessions and returns false unless the token is valid in img.
@@ -174,8 +175,11 @@ func (f *Feed) add(s *session) {
 	if g == nil {
 		g = &group{token: s.token, doc: f.img.Get(applier.MirrorPath(s.token.ID)), sessions: map[*session]struct{}{}}
 		f.groups[s.token.ID] = g
-		for _, slug := range g.slugs() {
+		for _, slug := range slugsOf(g.token) {
 			f.byTenant[slug] = append(f.byTenant[slug], g)
+			if g.token.Gate {
+				f.gates[slug]++
+			}
 		}
 	}
 	g.sessions[s] = struct{}{}
@@ -190,10 +194,15 @@ func (f *Feed) remove(s *session) {
 	}
 
 	delete(f.groups, s.token.ID)
-	for _, slug := range g.slugs() {
+	for _, slug := range slugsOf(g.token) {
 		f.byTenant[slug] = slices.DeleteFunc(f.byTenant[slug], func(other *group) bool { return other == g })
 		if len(f.byTenant[slug]) == 0 {
 			delete(f.byTenant, slug)
+		}
+		if g.token.Gate {
+			if f.gates[slug]--; f.gates[slug] == 0 {
+				delete(f.gates, slug)
+			}
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -121,7 +120,7 @@ func admit(ctx context.Context, dial DialFunc, address string, config *tls.Confi
 	if err != nil {
 		return pki.Credentials{}, err
 	}
-	if id.Role != access.Mirror { // an older version ignores EnrolRequest.Mirror
+	if !id.Role.Mirrors() { // an older version ignores EnrolRequest.Mirror
 		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + name + " is for " + id.String() + ", not for a mirror"}
 	}
 	return pki.Credentials{CertPEM: e.CertPEM, KeyPEM: keyPEM, CAPEM: e.CAPEM}, nil

@@ -15,10 +15,10 @@ import (
 
 func newClusterDismiss(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "dismiss [MIRROR...]", Short: "Stop waiting for mirrors that are gone for good",
+		Use: "dismiss [MIRROR...]", Short: "Stop waiting for mirrors and gates that are gone for good",
 		Long: `Make the members forget disconnected mirrors, so that --wait-all no longer waits for them. First
 make sure that their servers are stopped: a mirror that is only cut off still accepts revoked
-secrets. A dismissed mirror counts again when it reconnects.
+secrets. A dismissed mirror counts again when it reconnects. Gates are dismissed in the same way.
 
 MIRROR is TOKEN/NAME, as --wait prints it, or only NAME. It stands for every disconnected mirror
 with that name. The command needs no leader, and is written to the audit log.
@@ -30,7 +30,7 @@ member did not take part; run the command again when that member is back.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var req cluster.DismissRequest
-	cmd.Flags().BoolVar(&req.All, "all", false, "dismiss all disconnected mirrors")
+	cmd.Flags().BoolVar(&req.All, "all", false, "dismiss all disconnected mirrors and gates")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if req.Names = names; req.All == (len(names) > 0) {
 			return cli.Usagef("specify either mirrors or --all").WithHint("see: cpctl cluster mirrors")

@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,9 +16,9 @@ import (
 
 func newClusterMirrors(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "mirrors", Short: "List the mirrors and their lag",
+		Use: "mirrors", Short: "List the mirrors and gates, and their lag",
 		Long: "List the mirrors that are connected to any member, and the disconnected ones that --wait-all\n" +
-			"still waits for. This works even without a leader.\n\n" +
+			"still waits for. This works even without a leader. Gates are listed too, with the ROLE gate.\n\n" +
 			"LAG is the age of the oldest update that a mirror has not confirmed. A mirror is lagging if\n" +
 			"that is five seconds or more. REVISION is the last revision that it confirmed; changes to other\n" +
 			"tenants do not advance it. SINCE is the time since it connected or disconnected.\n\n" +
@@ -56,6 +57,10 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 
 func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {
 	t := output.Table{Titles: []string{"MIRROR", "TOKEN", "TENANTS", "NODE", "STATE", "REVISION>", "LAG>", "SINCE>"}}
+	hasGates := slices.ContainsFunc(mirrors, func(m cluster.Mirror) bool { return m.Gate })
+	if hasGates {
+		t.Titles = slices.Insert(t.Titles, 1, "ROLE")
+	}
 	wide := e.Flags.Output == cli.FormatWide
 	if wide {
 		t.Titles = append(t.Titles, "KEYS", "ADDRESS", "VERSION", "INSTANCE")
@@ -75,6 +80,11 @@ func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {
 		}
 
 		row := []string{m.Name, m.TokenName, tenants, m.Node, state, strconv.FormatUint(m.Revision, 10), lag, e.When(since)}
+		if m.Gate {
+			row = slices.Insert(row, 1, "gate")
+		} else if hasGates {
+			row = slices.Insert(row, 1, "mirror")
+		}
 		if wide {
 			row = append(row, output.YesNo(m.SigningKeys), m.Address, m.Version, m.Instance)
 		}

@@ -110,6 +110,9 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 	if st.Mirrors != nil {
 		lines = append(lines, output.Pair{"mirrors", mirrorsText(st.Mirrors)})
 	}
+	if st.Gates != nil {
+		lines = append(lines, output.Pair{"gates", mirrorsText(st.Gates)})
+	}
 	if text := levelText(st); text != "" || e.Flags.Output == cli.FormatWide {
 		lines = append(lines, output.Pair{"level", fmt.Sprint(max(st.Level, mutation.FoundingLevel)) + text})
 	}

@@ -71,6 +71,9 @@ a certificate. It allows nothing else.
 The mirror role is for "cpctl mirror". It receives the files of its token's tenants, and their
 active private keys if the token was created with --signing-keys. It allows nothing else.
 
+The gate role is for "cpctl gate". It receives only the fields that are needed to check access
+tokens, and no private keys, secret hashes or settings. It allows nothing else.
+
 The node role is for cluster members. When a member forwards a request, the role of the
 original caller applies.
 

@@ -24,8 +24,8 @@ import (
 // NewToken returns the command "cpctl token".
 func NewToken(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login, registrar and mirror tokens",
-		Long: "Manage join, login, registrar and mirror tokens.\n\n" +
+		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login, registrar, mirror and gate tokens",
+		Long: "Manage join, login, registrar, mirror and gate tokens.\n\n" +
 			"A join token lets one node join (\"cpctl node --join HOST:PORT\"), and a login token lets one\n" +
 			"person log in (\"cpctl login\"). Each works once. The token contains the fingerprint of the\n" +
 			"cluster's CA, so its holder can verify the cluster. The cluster stores only a hash of the\n" +
@@ -33,7 +33,7 @@ func NewToken(env *cli.Env) *cobra.Command {
 			"A registrar token (--role registrar) is reusable. Programs use it to register clients over\n" +
 			"HTTP (\"cpctl node --public\").\n\n" +
 			"Any number of mirrors (\"cpctl mirror\") can share a mirror token to receive the files of its\n" +
-			"tenants.",
+			"tenants. Gates (\"cpctl gate\") share a gate token in the same way.",
 	}, newTokenCreate(env), newTokenList(env), newTokenRevoke(env))
 }
 
@@ -49,25 +49,28 @@ const (
 // roles lists the roles that a token can grant.
 var roles = []string{
 	string(access.Node), string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader),
-	string(access.Backup), string(access.Auditor), string(access.Registrar), string(access.Mirror),
+	string(access.Backup), string(access.Auditor), string(access.Registrar), string(access.Mirror), string(access.Gate),
 }
 
 func newTokenCreate(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a token for a node, person, registrar or mirror",
-		Long: "Create a token for a node, person, registrar or mirror. The token is printed to stdout, or\n" +
-			"written to the file given by --out (mode 0600).\n\n" +
+		Use: "create", Short: "Create a token for a node, person, registrar, mirror or gate",
+		Long: "Create a token for a node, person, registrar, mirror or gate. The token is printed to stdout,\n" +
+			"or written to the file given by --out (mode 0600).\n\n" +
 			"--name identifies the holder, and --role sets their permissions (see \"cpctl help roles\"). Use\n" +
 			"-t SLUG to bind an operator, verifier, reader or auditor to one tenant.\n\n" +
 			"A registrar is always bound to a tenant. Its token is valid for any number of registrations\n" +
 			"until it expires (after 90 days by default) or is revoked.\n\n" +
 			"A mirror token is for the tenants given by -t, which can be repeated, or for --all-tenants. With\n" +
 			"--signing-keys, its mirrors also receive the active private keys. It is valid for any number of\n" +
-			"mirrors until it is revoked, unless --ttl is given.",
+			"mirrors until it is revoked, unless --ttl is given.\n\n" +
+			"A gate token is like a mirror token, but its holders receive only what is needed to check access\n" +
+			"tokens: no private keys, secret hashes or settings.",
 		Example: "  cpctl token create --role node --name n2 --out n2.token\n" +
 			"  cpctl token create --role operator --name ana -t acme --ttl 15m --out ana.token\n" +
 			"  cpctl token create --role registrar --name partners -t acme --out partners.token\n" +
-			"  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token",
+			"  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token\n" +
+			"  cpctl token create --role gate --name ledger -t acme --out gate.token",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.TokenRequest
@@ -76,23 +79,23 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(roles...))
 	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique within the role")
 	ttl := cli.Duration(defaultTokenTTL)
-	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror token has no maximum, and never expires without --ttl)")
+	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror or gate token has no maximum, and never expires without --ttl)")
 	var scope cluster.MirrorScope
-	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror: send all current and future tenants, and the platform's own keyset")
+	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror or gate: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&scope.SigningKeys, "signing-keys", false, "for a mirror: also send the active private signing keys")
 	out := fs.String("out", "", "write the token to a new `FILE` with mode 0600 (default: stdout)")
 	writing.AddWait(cmd).Stderr = true // stdout may hold the token
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch role := access.Role(args.Role); {
-		case role == access.Mirror && fs.Changed("ttl") && ttl <= 0:
-			return cli.Usagef("--ttl must be greater than 0").WithHint("omit --ttl for a mirror token that does not expire")
-		case role == access.Mirror:
+		case role.Mirrors() && fs.Changed("ttl") && ttl <= 0:
+			return cli.Usagef("--ttl must be greater than 0").WithHint("omit --ttl for a %s token that does not expire", role)
+		case role.Mirrors():
 			args.Mirror = &scope
 			if !fs.Changed("ttl") {
 				ttl = 0
 			}
 		case scope.AllTenants || scope.SigningKeys:
-			return cli.Usagef("--all-tenants and --signing-keys require --role mirror")
+			return cli.Usagef("--all-tenants and --signing-keys require --role mirror").WithHint("--all-tenants also works with --role gate")
 		case role == access.Registrar && !fs.Changed("ttl"):
 			ttl = cli.Duration(defaultRegistrarTTL)
 		}
@@ -104,7 +107,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest, ttl cli.Duration, out string) error {
 	switch {
 	case args.Role == "":
-		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, backup, auditor, registrar or mirror")
+		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, backup, auditor, registrar, mirror or gate")
 	case args.Name == "":
 		return cli.Usagef("--name is required").WithHint("pass --name with the name of the node or person")
 	case out == "" && env.Flags.Output == cli.FormatName:
@@ -116,7 +119,7 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	given := env.Flags.TenantGiven
 	switch mirror := args.Mirror; {
 	case mirror != nil:
-		if err := checkMirrorTenants(given, mirror.AllTenants); err != nil {
+		if err := checkMirrorFlags(args.Role, given, mirror.AllTenants, mirror.SigningKeys); err != nil {
 			return err
 		}
 		if given {
@@ -128,16 +131,30 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return createToken(ctx, env, c, args, out) })
 }
 
-// checkMirrorTenants requires exactly one of --tenant and --all-tenants.
-func checkMirrorTenants(some, all bool) error {
+// checkMirrorFlags requires exactly one of --tenant and --all-tenants, and no --signing-keys for a gate.
+func checkMirrorFlags(role string, some, all, signingKeys bool) error {
 	switch {
+	case signingKeys && access.Role(role) == access.Gate:
+		return cli.Usagef("--signing-keys cannot be used with --role gate").WithHint("omit it; a gate needs only the public keys")
 	case some && all:
 		return cli.Usagef("--tenant and --all-tenants cannot be used together")
 	case !some && !all:
-		return cli.Usagef("--role mirror requires --tenant or --all-tenants").WithHint("pass -t SLUG, which can be repeated, or -A for all tenants")
+		return cli.Usagef("--role %s requires --tenant or --all-tenants", role).WithHint("pass -t SLUG, which can be repeated, or -A for all tenants")
 	}
 	return nil
 }
+
+// explainUnknownGate replaces the error with which versions before 0.7.0 reject the role gate.
+func explainUnknownGate(role string, err error) error {
+	if access.Role(role) != access.Gate || !strings.Contains(err.Error(), "only role mirror can") {
+		return err
+	}
+	return store.Errorf(store.CodeRefused, "the leader runs an earlier version, which does not support gates").
+		WithHint("upgrade all nodes first; see: cpctl cluster status")
+}
+
+// gateFlags are the flags that "cpctl gate" needs in addition to those of a mirror.
+const gateFlags = " -t TENANT --listen HOST:PORT --resource URL --to API_URL"
 
 func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.TokenRequest, out string) error {
 	var file *cli.PendingFile
@@ -162,7 +179,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 	args.ID, args.Hash = t.ID, t.Hash()
 	created, err := writing.Call(ctx, e, c, cli.Cluster.CreateToken, args)
 	if err != nil {
-		return err
+		return explainUnknownGate(args.Role, err)
 	}
 
 	t.CA, err = pki.Fingerprint([]byte(created.CA))
@@ -213,9 +230,12 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		if created.ExpiresAt != 0 {
 			until = created.ExpiresAt.Std().Format(time.RFC3339)
 		}
-		e.Note("any number of mirrors can use the token, until %s; next, %s", until, nextStep(ctx, c, args, out))
+		e.Note("any number of %ss can use the token, until %s; next, %s", args.Role, until, nextStep(ctx, c, args, out))
 		if args.Mirror.SigningKeys {
 			writing.NoteKeylessTenants(ctx, e, c, args.Mirror.Tenants)
+		}
+		if access.Role(args.Role) == access.Gate {
+			writing.WarnUngated(ctx, e, c, args.Mirror.Tenants)
 		}
 		return err
 	}
@@ -257,9 +277,12 @@ func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, fil
 		return fmt.Sprintf("on the new node: cpctl node --name %s --listen HOST:PORT --join %s --token-file %s", store.ShellWord(args.Name), store.ShellWord(servers), store.ShellWord(file))
 	}
 	if args.Mirror != nil {
-		command := fmt.Sprintf("on each server: cpctl mirror --server %s --token-file %s --data-dir DIR", store.ShellWord(servers), store.ShellWord(file))
+		command := fmt.Sprintf("on each server: cpctl %s --server %s --token-file %s --data-dir DIR", store.ShellWord(args.Role), store.ShellWord(servers), store.ShellWord(file))
 		if args.Mirror.SigningKeys {
 			command += " --keys-dir KEYS_DIR"
+		}
+		if access.Role(args.Role) == access.Gate {
+			command += gateFlags
 		}
 		return command
 	}
@@ -337,7 +360,7 @@ func newTokenRevoke(env *cli.Env) *cobra.Command {
 		Use: "revoke ID...", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke a token",
 		Long: "Revoke a token. A join or login token can be revoked only before it is used.\n\n" +
 			"Revoking a mirror token disconnects its mirrors. Unless their token file holds a new token by\n" +
-			"then, they delete their private keys and withdraw their files.",
+			"then, they delete their private keys and withdraw their files. The same goes for gates.",
 		Example: "  cpctl token revoke 5f3a9c1e",
 		Args:    cli.SeveralArgs("ID"), ValidArgsFunction: completeTokens(env),
 	}

@@ -25,7 +25,7 @@ const maxTrustFile = 256 << 10
 // trustRoles lists the roles that a trust can grant.
 var trustRoles = []string{
 	string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader),
-	string(access.Auditor), string(access.Backup), string(access.Mirror),
+	string(access.Auditor), string(access.Backup), string(access.Mirror), string(access.Gate),
 }
 
 // ownerClaims lists, for issuers at which anyone can open an account, the claims that are known to
@@ -57,7 +57,7 @@ func newTrustCreate(env *cli.Env) *cobra.Command {
 			"must identify the caller; for GitHub, that is repository_id or repository_owner_id. A claim\n" +
 			"that is a list must contain the value. Use . or / to name a nested claim.\n\n" +
 			"Use -t SLUG to bind an operator, verifier, reader or auditor to one tenant. A trust for mirrors\n" +
-			"is for the tenants given by -t, which can be repeated, or for --all-tenants.",
+			"or gates is for the tenants given by -t, which can be repeated, or for --all-tenants.",
 		Example: "  cpctl trust create shop-ci --issuer github --claim repository_id=456789 --role operator -t acme\n" +
 			"  cpctl trust create staff --issuer https://sso.example.com --client-id cpctl --claim groups=ops --role admin",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
@@ -71,9 +71,9 @@ func newTrustCreate(env *cli.Env) *cobra.Command {
 	fs.StringArrayVar(&t.Scopes, "scope", nil, "for people: request `SCOPE` in addition to openid and email (repeatable)")
 	fs.StringVar(&t.Role, "role", "", "`ROLE` of the callers: "+strings.Join(trustRoles, ", "))
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(trustRoles...))
-	fs.Var(&f.ttl, "ttl", "`DURATION` until a certificate expires, at most 24h (default: 15m; 8h for people; 1h, the maximum, for mirrors)")
+	fs.Var(&f.ttl, "ttl", "`DURATION` until a certificate expires, at most 24h (default: 15m; 8h for people; 1h, the maximum, for mirrors and gates)")
 	fs.Lookup("ttl").DefValue = "0" // keeps the help from adding another default
-	fs.BoolVarP(&f.mirrors.AllTenants, "all-tenants", "A", false, "for mirrors: send all current and future tenants, and the platform's own keyset")
+	fs.BoolVarP(&f.mirrors.AllTenants, "all-tenants", "A", false, "for mirrors and gates: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&f.mirrors.SigningKeys, "signing-keys", false, "for mirrors: also send the active private signing keys")
 	fs.StringVar(&f.jwksFile, "jwks-file", "", "store the issuer's public keys from `FILE`, and never contact the issuer")
 	fs.StringVar(&f.caFile, "issuer-ca-file", "", "verify the issuer's TLS certificate with the CAs in `FILE` instead of the system's")
@@ -121,17 +121,17 @@ func (f *trustFlags) complete(e *cli.Env, name string) (err error) {
 
 	// Use only an explicit -t. A default tenant would restrict the trust by accident.
 	switch given := e.Flags.TenantGiven; {
-	case access.Role(t.Role) == access.Mirror:
-		if err := checkMirrorTenants(given, f.mirrors.AllTenants); err != nil {
+	case access.Role(t.Role).Mirrors():
+		if err := checkMirrorFlags(t.Role, given, f.mirrors.AllTenants, f.mirrors.SigningKeys); err != nil {
 			return err
 		}
 		if t.Mirror = &f.mirrors; given {
 			t.Mirror.Tenants = e.Flags.Tenants
 		}
 	case f.mirrors.AllTenants || f.mirrors.SigningKeys:
-		return cli.Usagef("--all-tenants and --signing-keys require --role mirror")
+		return cli.Usagef("--all-tenants and --signing-keys require --role mirror").WithHint("--all-tenants also works with --role gate")
 	case given && len(e.Flags.Tenants) > 1:
-		return cli.Usagef("only a trust for mirrors can have several tenants").WithHint("create one trust for each tenant")
+		return cli.Usagef("only a trust for mirrors or gates can have several tenants").WithHint("create one trust for each tenant")
 	case given:
 		t.Tenant = e.Flags.Tenant
 	}
@@ -162,7 +162,7 @@ func readTrustFile(e *cli.Env, path string) (string, error) {
 func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation.Trust) error {
 	created, err := writing.Call(ctx, e, c, cli.Cluster.CreateTrust, wanted)
 	if err != nil {
-		return err
+		return explainUnknownGate(wanted.Role, err)
 	}
 
 	t := created.Trust
@@ -170,6 +170,9 @@ func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation
 	warnIfUnowned(e, &t.Trust)
 	if t.Mirror != nil && t.Mirror.SigningKeys {
 		defer writing.NoteKeylessTenants(ctx, e, c, t.Mirror.Tenants)
+	}
+	if access.Role(t.Role) == access.Gate {
+		defer writing.WarnUngated(ctx, e, c, t.Mirror.Tenants)
 	}
 	command := trustLoginCommand(ctx, e, c, &t.Trust, created.Fingerprints)
 	doc := writing.Document("trust", t, output.Field{"ca_fingerprints", created.Fingerprints}, output.Field{"command", command}, output.Field{"index", created.Index})
@@ -238,6 +241,9 @@ func trustLoginCommand(ctx context.Context, e *cli.Env, c cli.Cluster, t *mutati
 		flags += " --data-dir DIR"
 		if t.Mirror.SigningKeys {
 			flags += " --keys-dir KEYS_DIR"
+		}
+		if access.Role(t.Role) == access.Gate {
+			return "cpctl gate --server " + flags + gateFlags
 		}
 		return "cpctl mirror --server " + flags
 	}

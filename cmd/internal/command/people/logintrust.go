@@ -74,7 +74,7 @@ func (l *login) describe(ctx context.Context, trust rpc.TrustLogin) (*cluster.Tr
 	defer cancel()
 	info, err := trust.Describe(ctx)
 	if err == nil && info.Mirror {
-		return nil, cli.Usagef("trust %q is for mirrors", trust.Trust).WithHint("use it with: cpctl mirror --trust %s", store.ShellWord(trust.Trust))
+		return nil, cli.Usagef("trust %q is for mirrors or gates", trust.Trust).WithHint("use it with cpctl gate, or with: cpctl mirror --trust %s", store.ShellWord(trust.Trust))
 	}
 	return info, err
 }

@@ -131,20 +131,21 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 			one("revision", "Revision of the state of this node.", float64(own.Revision))
 			one("clock_skew_seconds", "How far this node's clock is ahead of the median of the voters' clocks; 0 if the difference is small.",
 				(time.Duration(own.ClockSkewMS) * time.Millisecond).Seconds())
-			g.mirrors(own.Mirrors)
+			g.mirrors("mirror", own.Mirrors)
+			g.mirrors("gate", own.Gates)
 		}
 	}
 }
 
-// mirrors writes the metrics of the mirrors that this node serves. s is nil if there are none.
-func (g families) mirrors(s *cluster.MirrorSummary) {
+// mirrors writes the metrics of the mirrors or gates that this node serves. s is nil if there are none.
+func (g families) mirrors(role string, s *cluster.MirrorSummary) {
 	if s == nil {
 		s = new(cluster.MirrorSummary)
 	}
-	g.gauge("mirrors_connected", "Number of mirrors that are connected to this node.")(float64(s.Connected))
-	g.gauge("mirrors_lagging", "Number of this node's mirrors that have left an update unconfirmed for five seconds or more.")(float64(s.Lagging))
-	g.gauge("mirrors_disconnected", "Number of mirrors that left this node, are not connected to any member, and are still awaited by --wait-all.")(float64(s.Disconnected))
-	g.gauge("mirrors_max_lag_seconds", "Age of the oldest update that a mirror of this node has not confirmed.")((time.Duration(s.MaxLagMS) * time.Millisecond).Seconds())
+	g.gauge(role+"s_connected", "Number of "+role+"s that are connected to this node.")(float64(s.Connected))
+	g.gauge(role+"s_lagging", "Number of this node's "+role+"s that have left an update unconfirmed for five seconds or more.")(float64(s.Lagging))
+	g.gauge(role+"s_disconnected", "Number of "+role+"s that left this node, are not connected to any member, and are still awaited by --wait-all.")(float64(s.Disconnected))
+	g.gauge(role+"s_max_lag_seconds", "Age of the oldest update that a "+role+" of this node has not confirmed.")((time.Duration(s.MaxLagMS) * time.Millisecond).Seconds())
 }
 
 func (g families) members(nodes []cluster.NodeStatus) {

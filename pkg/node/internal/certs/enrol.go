@@ -216,8 +216,8 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now store.Time) (t mutation.TokenRecord, again bool, err error) {
 	var mirror mutation.MirrorRecord
 	if img.System(applier.MirrorPath(req.Token), &mirror) && pki.TokenMatches(mirror.Hash, req.Secret) {
-		return t, false, store.Errorf(store.CodeDenied, "token %s is for mirrors, and cannot be used to join or log in", mirror.ID).
-			WithHint("to start a mirror: cpctl mirror --server HOST:PORT --token-file FILE")
+		return t, false, store.Errorf(store.CodeDenied, "token %s is for %ss, and cannot be used to join or log in", mirror.ID, mirror.Role()).
+			WithHint("to start a %[1]s: cpctl %[1]s --server HOST:PORT --token-file FILE", mirror.Role())
 	}
 	if !pki.TokenID(req.Token) || !img.System(applier.TokenPath(req.Token), &t) || !pki.TokenMatches(t.Hash, req.Secret) {
 		return t, false, applier.UnknownToken(req.Token)

@@ -31,6 +31,7 @@ func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest
 		AllTenants:  req.Mirror.AllTenants,
 		Tenants:     slices.Compact(slices.Sorted(slices.Values(req.Mirror.Tenants))),
 		SigningKeys: req.Mirror.SigningKeys,
+		Gate:        access.Role(req.Role) == access.Gate,
 	}
 
 	// The level cannot be lowered again, so do not raise it for a mistyped tenant.
@@ -42,7 +43,11 @@ func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest
 			return nil, store.NotFound(store.Ref{Kind: kinds.Tenant, Tenant: slug})
 		}
 	}
-	if err := i.RaiseLevel(ctx, mutation.MirrorLevel, "a mirror token"); err != nil {
+	level := mutation.MirrorLevel
+	if token.Gate {
+		level = mutation.GateLevel
+	}
+	if err := i.RaiseLevel(ctx, level, "a "+req.Role+" token"); err != nil {
 		return nil, err
 	}
 
@@ -55,13 +60,15 @@ func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest
 	return i.changeToken(ctx, req.ID, by, mutation.SysTokenMirror, token)
 }
 
-// CheckMirrorScope validates the parts of a token request that are specific to the role mirror.
+// CheckMirrorScope validates the parts of a token request that are specific to the roles mirror and gate.
 func CheckMirrorScope(req cluster.TokenRequest) error {
 	scope := req.Mirror
 	switch {
 	case scope == nil, req.Tenant != "", scope.AllTenants == (len(scope.Tenants) > 0):
-		return store.Errorf(store.CodeInvalid, "role mirror requires either a list of tenants or all tenants").
+		return store.Errorf(store.CodeInvalid, "role %s requires either a list of tenants or all tenants", req.Role).
 			WithHint("use -t SLUG, which can be repeated, or --all-tenants")
+	case scope.SigningKeys && access.Role(req.Role) == access.Gate:
+		return store.Errorf(store.CodeInvalid, "a gate cannot receive signing keys").WithHint("omit --signing-keys; a gate needs only the public keys")
 	case len(scope.Tenants) > maxMirrorTenants:
 		return store.Errorf(store.CodeInvalid, "a mirror token can list at most %d tenants", maxMirrorTenants).WithHint("use --all-tenants")
 	case req.TTL < 0 || req.TTL > store.Duration(maxRegistrarLife*100):
@@ -98,10 +105,15 @@ func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, err
 		return nil, err
 	}
 
+	var token mutation.MirrorRecord
+	if !i.Node.Image().System(applier.MirrorPath(tokenID), &token) {
+		return nil, store.Errorf(store.CodeUnavailable, "this node does not have token %s yet", tokenID)
+	}
+
 	// Vary the lifetime, so that mirrors that started together do not keep reconnecting together.
 	life := min(i.TTL, MaxMirrorLife)
 	life -= rand.N(life / 4)
-	return i.SignWithoutRecord(csr, pki.Identity{Role: access.Mirror, Name: tokenID}, i.Clock().Add(life))
+	return i.SignWithoutRecord(csr, pki.Identity{Role: access.Role(token.Role()), Name: tokenID}, i.Clock().Add(life))
 }
 
 // mirrorTokensOfOldCA describes the valid mirror tokens that pin a CA other than the active one. A

@@ -3,7 +3,6 @@ package certs
 import (
 	"context"
 
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 )
@@ -11,7 +10,7 @@ import (
 // CheckPeer returns an error if the certificate of a connection was revoked, or its node
 // was removed.
 func (h *Holder) CheckPeer(c *port.Conn) error {
-	if c.Peer.Role == access.Mirror { // the feed ends the stream itself, so that the mirror learns why
+	if c.Peer.Role.Mirrors() { // the feed ends the stream itself, so that the mirror learns why
 		return nil
 	}
 	if why, _ := Refusal(h.Node.Image(), c.Peer.Serial, c.Peer.NodeID); why != nil {

@@ -123,14 +123,14 @@ func checkToken(req cluster.TokenRequest) error {
 		return store.Errorf(store.CodeInvalid, "a token's ID must have 16 hex digits, and its hash must have 64 hex digits")
 	}
 
-	if access.Role(req.Role) == access.Mirror {
-		if err := records.CheckName("mirror name", req.Name); err != nil {
+	if access.Role(req.Role).Mirrors() {
+		if err := records.CheckName(req.Role+" name", req.Name); err != nil {
 			return err
 		}
 		return CheckMirrorScope(req)
 	}
 	if req.Mirror != nil {
-		return store.Errorf(store.CodeInvalid, "only role mirror can have a list of tenants or receive signing keys")
+		return store.Errorf(store.CodeInvalid, "only a mirror or a gate can have a list of tenants, and only a mirror can receive signing keys")
 	}
 
 	most := maxTokenLife
@@ -146,7 +146,7 @@ func checkToken(req cluster.TokenRequest) error {
 		}
 		most = maxRegistrarLife
 	default:
-		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader, backup, auditor, registrar and mirror; see: cpctl help roles")
+		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader, backup, auditor, registrar, mirror and gate; see: cpctl help roles")
 	}
 
 	if err := records.CheckName(req.Role+" name", req.Name); err != nil {

@@ -115,9 +115,9 @@ func MirrorWarnings(img *store.Image, now store.Time, newUIDs map[string]string)
 		if !img.System(doc.Path, &token) || token.State(now) != mutation.TokenOpen {
 			continue
 		}
-		grant, remedy := fmt.Sprintf("token %s (%s)", token.ID, token.Name), "cpctl token create --role mirror"
+		grant, remedy := fmt.Sprintf("token %s (%s)", token.ID, token.Name), "cpctl token create --role "+store.ShellWord(token.Role())
 		if token.OfTrust() {
-			grant, remedy = "trust "+token.Name, "cpctl trust create --role mirror"
+			grant, remedy = "trust "+token.Name, "cpctl trust create --role "+store.ShellWord(token.Role())
 		}
 		for _, slug := range token.Tenants {
 			if uid, isNew := newUIDs[slug]; !isNew || uid == token.TenantUIDs[slug] {
@@ -126,8 +126,8 @@ func MirrorWarnings(img *store.Image, now store.Time, newUIDs map[string]string)
 			if len(warnings) == maxMirrorWarnings {
 				return append(warnings, "warning: more mirrors are affected; see: cpctl cluster mirrors")
 			}
-			warnings = append(warnings, fmt.Sprintf("warning: the mirrors of %s do not receive the new tenant %s, because it is for an earlier tenant "+
-				"with that slug; to replace it: %s", grant, slug, remedy))
+			warnings = append(warnings, fmt.Sprintf("warning: the %ss of %s do not receive the new tenant %s, because it is for an earlier tenant "+
+				"with that slug; to replace it: %s", token.Role(), grant, slug, remedy))
 		}
 	}
 	return warnings

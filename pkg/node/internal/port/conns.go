@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -84,7 +83,7 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 	}
 	c.open[conn] = true
 	// An open connection must not extend a login with a trust. A mirror's stream ends by itself.
-	if id.Trust != "" && id.Role != access.Mirror {
+	if id.Trust != "" && !id.Role.Mirrors() {
 		now := time.Now
 		if c.Now != nil {
 			now = c.Now

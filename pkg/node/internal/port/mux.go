@@ -222,7 +222,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 // out of calls, streams and the HTTP API. Those handlers assume that every certificate has a record
 // through which it can be revoked, and a mirror's certificate has none.
 func checkMirror(peer pki.Identity, protocol string) error {
-	if (peer.Role == access.Mirror) != (protocol == ProtocolMirror) {
+	if peer.Role.Mirrors() != (protocol == ProtocolMirror) {
 		return fmt.Errorf("%s may not use protocol %s", peer, protocol)
 	}
 	return nil

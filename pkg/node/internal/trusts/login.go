@@ -50,9 +50,9 @@ func (s *Service) Login(ctx context.Context, req cluster.LoginRequest) (*cluster
 	}
 	switch {
 	case t.Mirror != nil && !req.Mirror:
-		return nil, store.Errorf(store.CodeDenied, "trust %q is for mirrors", t.Name).WithHint("use it with: cpctl mirror --trust %s", store.ShellWord(t.Name))
+		return nil, store.Errorf(store.CodeDenied, "trust %q is for %ss", t.Name, t.Role).WithHint("use it with: cpctl %s --trust %s", store.ShellWord(t.Role), store.ShellWord(t.Name))
 	case t.Mirror == nil && req.Mirror:
-		return nil, store.Errorf(store.CodeDenied, "trust %q is not for mirrors", t.Name).WithHint("create one that is: cpctl trust create NAME --role mirror")
+		return nil, store.Errorf(store.CodeDenied, "trust %q is not for mirrors or gates", t.Name).WithHint("create one that is: cpctl trust create NAME --role mirror (or --role gate)")
 	}
 	key, err := pki.CSRKey(req.CSR)
 	if err != nil {

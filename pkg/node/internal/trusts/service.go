@@ -67,7 +67,11 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 		}
 	}
 	before := s.node.Image()
-	if err := s.issuer.RaiseLevel(ctx, mutation.TrustLevel, "a trust"); err != nil {
+	level, feature := mutation.TrustLevel, "a trust"
+	if access.Role(t.Role) == access.Gate {
+		level, feature = mutation.GateLevel, "a trust for gates"
+	}
+	if err := s.issuer.RaiseLevel(ctx, level, feature); err != nil {
 		return nil, err
 	}
 

@@ -84,8 +84,8 @@ func normalize(t *mutation.Trust, clusterID string) error {
 
 func normalizeRole(t *mutation.Trust) error {
 	role := access.Role(t.Role)
-	if t.Mirror != nil && role != access.Mirror {
-		return invalid("only role mirror can have a list of tenants or receive signing keys")
+	if t.Mirror != nil && !role.Mirrors() {
+		return invalid("only a mirror or a gate can have a list of tenants, and only a mirror can receive signing keys")
 	}
 
 	ttl, most := defaultTTL, maxTTL
@@ -103,20 +103,20 @@ func normalizeRole(t *mutation.Trust) error {
 				return invalid("%v", err)
 			}
 		}
-	case access.Mirror:
+	case access.Mirror, access.Gate:
 		if t.ClientID != "" {
-			return invalid("--client-id is for people and cannot be used with role mirror")
+			return invalid("--client-id is for people and cannot be used with role %s", role)
 		}
 		m := cmp.Or(t.Mirror, &mutation.TrustedMirrors{})
 		m.Tenants = slices.Compact(slices.Sorted(slices.Values(m.Tenants)))
-		scope := &cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: m.Tenants}
-		if err := certs.CheckMirrorScope(cluster.TokenRequest{Tenant: t.Tenant, Mirror: scope}); err != nil {
+		scope := &cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys}
+		if err := certs.CheckMirrorScope(cluster.TokenRequest{Role: t.Role, Tenant: t.Tenant, Mirror: scope}); err != nil {
 			return err
 		}
 		ttl, most = certs.MaxMirrorLife, certs.MaxMirrorLife
 	default:
 		return invalid("a trust cannot grant the role %.64q", t.Role).
-			WithHint("use admin, operator, verifier, reader, auditor, backup or mirror; see: cpctl help roles")
+			WithHint("use admin, operator, verifier, reader, auditor, backup, mirror or gate; see: cpctl help roles")
 	}
 
 	t.TTL = cmp.Or(t.TTL, store.Duration(ttl))

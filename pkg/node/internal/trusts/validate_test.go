@@ -25,7 +25,7 @@ func TestCreateRejectsUnsafeTrusts(t *testing.T) {
 		{"admin cannot be bound", func(t *trust) { t.Role = "admin" }},
 		{"backup cannot be bound", func(t *trust) { t.Role = "backup" }},
 		{"either a list of tenants or all", func(t *trust) { t.Role, t.Tenant = "mirror", "" }},
-		{"only role mirror", func(t *trust) { t.Mirror = &mutation.TrustedMirrors{SigningKeys: true} }},
+		{"only a mirror or a gate", func(t *trust) { t.Mirror = &mutation.TrustedMirrors{SigningKeys: true} }},
 		{`tenant "globex" not found`, func(t *trust) { t.Tenant = "globex" }},
 		{"invalid trust name", func(t *trust) { t.Name = "../cluster" }},
 		{"--ttl must be between", func(t *trust) { t.TTL = store.Duration(25 * time.Hour) }},

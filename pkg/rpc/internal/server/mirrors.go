@@ -228,7 +228,7 @@ func timeOrNone(t time.Time) store.Time {
 func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
 	out := cluster.Mirror{
 		Instance: m.Instance, Name: m.Host, Version: m.Version,
-		Node: node, Address: m.Address, TokenID: m.TokenID, TokenName: m.TokenName,
+		Node: node, Address: m.Address, TokenID: m.TokenID, TokenName: m.TokenName, Gate: m.Gate,
 		MirrorScope: cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: append([]string{}, m.Tenants...), SigningKeys: m.SigningKeys},
 		State:       cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: timeOrNone(m.ConnectedAt),
 	}
@@ -371,7 +371,7 @@ func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsR
 	return list, nil
 }
 
-// everHadMirrors reports whether a mirror token was ever created.
+// everHadMirrors reports whether a token for mirrors or gates was ever created.
 func everHadMirrors(img *store.Image) bool {
 	for range img.Scan(applier.MirrorsPrefix) {
 		return true
@@ -379,26 +379,48 @@ func everHadMirrors(img *store.Image) bool {
 	return false
 }
 
-// addTo adds the counts of mirrors to the status of the cluster and of each member that responded.
-func (all *survey) addTo(st *cluster.Status) {
-	st.Mirrors = new(cluster.MirrorSummary)
-	for _, member := range all.unreachable {
-		st.Mirrors.Unknown = append(st.Mirrors.Unknown, member.Name)
-	}
-
-	byNode := map[string]*cluster.MirrorSummary{}
-	for i := range st.Nodes {
-		if n := &st.Nodes[i]; !slices.Contains(st.Mirrors.Unknown, cmp.Or(n.Name, n.ID)) {
-			n.Mirrors = new(cluster.MirrorSummary)
-			byNode[n.Name] = n.Mirrors
+func everHadGates(img *store.Image) bool {
+	for doc := range img.Scan(applier.MirrorsPrefix) {
+		var token struct{ Gate bool }
+		if json.Unmarshal(doc.Bytes, &token) == nil && token.Gate {
+			return true
 		}
 	}
+	return false
+}
 
-	for i := range all.mirrors {
-		m := &all.mirrors[i]
-		m.countIn(st.Mirrors)
-		if summary := byNode[m.Node]; summary != nil {
-			m.countIn(summary)
+// addTo adds the counts of mirrors and gates to the status of the cluster and of each member that responded.
+func (all *survey) addTo(st *cluster.Status, withGates bool) {
+	var unknown []string
+	for _, member := range all.unreachable {
+		unknown = append(unknown, member.Name)
+	}
+	summarize := func(node string) (mirrors, gates *cluster.MirrorSummary) {
+		mirrors, gates = new(cluster.MirrorSummary), new(cluster.MirrorSummary)
+		if node == "" {
+			mirrors.Unknown, gates.Unknown = unknown, unknown
+		}
+		for i := range all.mirrors {
+			switch m := &all.mirrors[i]; {
+			case node != "" && m.Node != node:
+				continue
+			case m.Gate:
+				m.countIn(gates)
+			default:
+				m.countIn(mirrors)
+			}
+		}
+		if !withGates {
+			gates = nil
+		}
+		return mirrors, gates
+	}
+
+	st.Mirrors, st.Gates = summarize("")
+	for i := range st.Nodes {
+		n := &st.Nodes[i]
+		if name := cmp.Or(n.Name, n.ID); !slices.Contains(unknown, name) {
+			n.Mirrors, n.Gates = summarize(name)
 		}
 	}
 }

@@ -215,7 +215,7 @@ func (s *Server) recordUnreadable(by access.Actor, method string) {
 
 // Refused records a rejected connection from a caller whose certificate this cluster issued.
 func (s *Server) Refused(by access.Actor, protocol string, err error) {
-	if by.Role == access.Mirror { // its token yields any number of certificates, so suppress repeats per token
+	if by.Role.Mirrors() { // its token yields any number of certificates, so suppress repeats per token
 		by.Serial = ""
 	}
 	s.recordRefusal(by, "connect", protocol, err)

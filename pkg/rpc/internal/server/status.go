@@ -30,7 +30,7 @@ func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.St
 	calls.Wait()
 
 	if mirrors != nil {
-		mirrors.addTo(st)
+		mirrors.addTo(st, everHadGates(s.node.Image()))
 	}
 	st.RevocationsEvicted = revocation.Evicted(s.node.Image())
 	addWarnings(st, CertsOf(s.node.Image(), now), by.Actor, now)

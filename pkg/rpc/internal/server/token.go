@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -28,7 +27,7 @@ func mirrorTokenOf(r *mutation.MirrorRecord, img *store.Image, now store.Time) c
 			scope.Deleted = append(scope.Deleted, slug)
 		}
 	}
-	return cluster.Token{ID: r.ID, Role: string(access.Mirror), Name: r.Name, State: r.State(now), ExpiresAt: r.ExpiresAt,
+	return cluster.Token{ID: r.ID, Role: r.Role(), Name: r.Name, State: r.State(now), ExpiresAt: r.ExpiresAt,
 		CreatedAt: r.CreatedAt, CreatedBy: r.CreatedBy, RevokedAt: r.RevokedAt, RevokedBy: r.RevokedBy, Mirror: scope}
 }
 

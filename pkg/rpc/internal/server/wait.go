@@ -58,10 +58,19 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 	}
 
 	all.markIncomplete(img, req.Tenants)
+	var mirrors, gates []mirrorReport
+	for _, m := range all.mirrors {
+		if m.Gate && req.SeparateGates {
+			gates = append(gates, m)
+		} else {
+			mirrors = append(mirrors, m)
+		}
+	}
 	answer := &cluster.WaitAnswer{
 		Index:   req.Index,
 		Nodes:   all.tallyNodes(ctx.Err() != nil),
-		Mirrors: tallyMirrors(all.mirrors, img, by.Tenant),
+		Mirrors: tallyMirrors(mirrors, img, by.Tenant),
+		Gates:   tallyMirrors(gates, img, by.Tenant),
 	}
 	selectsMirrors := req.AllTenants || len(req.Tenants) > 0
 	answer.MirrorsRemembered = !all.forgetful || !selectsMirrors || !everHadMirrors(img)
@@ -182,7 +191,7 @@ func unmirroredLogins(img *store.Image, req *cluster.WaitRequest, mirrors []mirr
 	tokens, mirrored := map[string]bool{}, map[string]bool{}
 	for i := range mirrors {
 		m := &mirrors[i]
-		if !m.Confirmed || tokens[m.TokenID] {
+		if !m.Confirmed || m.Gate || tokens[m.TokenID] {
 			continue
 		}
 		if m.AllTenants {
@@ -224,8 +233,8 @@ func tokenCovers(img *store.Image, id, tenant string) bool {
 	return img.System(applier.MirrorPath(id), &token) && token.Covers(img, tenant)
 }
 
-// mirroredTenants reports whether some of a request's tenants have a valid mirror token, and
-// whether all of them do.
+// mirroredTenants reports whether some of a request's tenants have a valid token for mirrors or
+// gates, and whether all of them have one for mirrors.
 func mirroredTenants(img *store.Image, req *cluster.WaitRequest) (some, all bool) {
 	var tokens []mutation.MirrorRecord
 	for doc := range img.Scan(applier.MirrorsPrefix) {
@@ -239,10 +248,11 @@ func mirroredTenants(img *store.Image, req *cluster.WaitRequest) (some, all bool
 	for _, tenant := range selectedTenants(img, req) {
 		// The mirrors of a tenant that was just deleted serve it until they receive the deletion.
 		deleted := img.TenantUID(tenant) == ""
-		mirrored := slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool {
+		covers := func(token mutation.MirrorRecord) bool {
 			return token.Covers(img, tenant) || (deleted && slices.Contains(token.Tenants, tenant))
-		})
-		some, all = some || mirrored, all && mirrored
+		}
+		some = some || slices.ContainsFunc(tokens, covers)
+		all = all && slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool { return !token.Gate && covers(token) })
 	}
 	return some, some && all
 }

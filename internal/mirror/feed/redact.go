@@ -1,0 +1,231 @@
+package feed
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"weak"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// A gate runs beside an API, on a machine that is trusted less than a provider's. It receives only the
+// fields in the types below, so a new field of a document stays private until it is added here. The
+// members of a cluster must agree on these fields, or a gate fetches everything again when it moves.
+
+type gateHeader struct {
+	FormatVersion string `json:"format_version"`
+	Kind          string `json:"kind"`
+	Revision      uint64 `json:"revision"`
+}
+
+type gateTenant struct {
+	gateHeader
+	Slug                string          `json:"slug"`
+	UID                 string          `json:"uid"`
+	State               string          `json:"state"`
+	Issuer              string          `json:"issuer"`
+	Gated               bool            `json:"gated"`
+	Login               json.RawMessage `json:"login,omitempty"`
+	SessionRevocations  json.RawMessage `json:"session_revocations,omitempty"`
+	Resources           json.RawMessage `json:"resources,omitempty"`
+	RegistrationScopes  []string        `json:"registration_scopes,omitempty"`
+	ClientMetadataHosts []string        `json:"client_metadata_hosts,omitempty"`
+}
+
+type gateClient struct {
+	gateHeader
+	Tenant            string   `json:"tenant"`
+	ClientID          string   `json:"client_id"`
+	UID               string   `json:"uid"`
+	Enabled           bool     `json:"enabled"`
+	GrantTypes        []string `json:"grant_types,omitempty"`
+	Scopes            []string `json:"scopes,omitempty"`
+	Audience          []string `json:"audience,omitempty"`
+	IdentityProviders []string `json:"identity_providers,omitempty"`
+	Secrets           []struct {
+		ID        string     `json:"id"`
+		State     string     `json:"state"`
+		CreatedAt store.Time `json:"created_at"`
+		ExpiresAt store.Time `json:"expires_at"`
+	} `json:"secrets,omitempty"`
+	EndedSecrets []struct {
+		ID      string     `json:"id"`
+		EndedAt store.Time `json:"ended_at"`
+		EndedBy actorRole  `json:"ended_by"`
+	} `json:"ended_secrets,omitempty"`
+
+	// These decide which scopes and resources a self-registered client has.
+	Registered    bool      `json:"registered,omitempty"`
+	FirstParty    bool      `json:"first_party,omitempty"`
+	AuthMethod    string    `json:"token_endpoint_auth_method"`
+	DefaultScopes []string  `json:"default_scopes,omitempty"`
+	LockedFields  []string  `json:"locked_fields,omitempty"`
+	Applied       *struct{} `json:"applied,omitempty"`
+	UpdatedBy     actorRole `json:"updated_by"`
+}
+
+type gateScope struct {
+	gateHeader
+	Tenant    string   `json:"tenant"`
+	Name      string   `json:"name"`
+	DependsOn []string `json:"depends_on,omitempty"`
+}
+
+// gateKeyset is needed although a gate reads only jwks.json. A change of the keyset evicts the JWKS from
+// the reader's cache, and on a full disk the publisher removes a JWKS whose keyset has a revoked key.
+type gateKeyset struct {
+	gateHeader
+	Tenant string    `json:"tenant"`
+	Keys   []gateKey `json:"keys,omitempty"`
+	More   []gateKey `json:"more,omitempty"`
+}
+
+type gateKey struct {
+	KID   string `json:"kid"`
+	State string `json:"state"`
+}
+
+// actorRole decodes an actor without the name: "admin/ana" becomes "admin/".
+type actorRole string
+
+func (r *actorRole) UnmarshalText(actor []byte) error {
+	if i := bytes.IndexByte(actor, '/'); i >= 0 {
+		actor = actor[:i+1]
+	}
+	*r = actorRole(actor)
+	return nil
+}
+
+// redactions maps a weak pointer to a document to its redacted copy. Documents are immutable, so each is
+// redacted once for all rounds and gates. An entry is removed when no image has the document anymore.
+var redactions sync.Map
+
+// redact returns a published document as a gate receives it. doc may be nil. Only the path, the bytes
+// and the digest of the result are set.
+func redact(doc *store.Doc) *store.Doc {
+	if doc == nil {
+		return nil
+	}
+	key := weak.Make(doc)
+	if cached, ok := redactions.Load(key); ok {
+		return cached.(*store.Doc)
+	}
+
+	var kept any = new(gateHeader)
+	switch ref, _ := store.ParsePath(doc.Path); ref.Kind {
+	case kinds.JWKS: // anyone can download it
+		return doc
+	case kinds.Tenant:
+		kept = new(gateTenant)
+	case kinds.Client:
+		kept = new(gateClient)
+	case kinds.Scope:
+		kept = new(gateScope)
+	case kinds.Keyset:
+		kept = new(gateKeyset)
+	}
+	if json.Unmarshal(doc.Bytes, kept) != nil {
+		kept = new(gateHeader) // a gate takes this for a damaged file, and admits nobody with it
+	}
+	text, _ := json.MarshalIndent(kept, "", "  ") // whatever was decoded can be encoded
+	text = append(text, '\n')
+
+	redacted := &store.Doc{Path: doc.Path, Bytes: text, Sum: store.Sum(doc.Path, text)}
+	if _, raced := redactions.LoadOrStore(key, redacted); !raced {
+		runtime.AddCleanup(doc, func(key weak.Pointer[store.Doc]) { redactions.Delete(key) }, key)
+	}
+	return redacted
+}
+
+// hasGates reports whether a gate of a tenant is connected. f.mu must be held.
+func (f *Feed) hasGates(slug string) bool { return f.gates[slug]+f.gates[allTenants] > 0 }
+
+// digestsFor returns the digests of what a token's mirrors receive of some tenants. f.mu must be held.
+func (f *Feed) digestsFor(token *mutation.MirrorRecord, tenants []string) protocol.Digests {
+	if !token.Gate {
+		return f.digests
+	}
+	for _, slug := range tenants {
+		if _, known := f.gateDigests[slug]; known {
+			continue
+		}
+		for _, prefix := range protocol.Prefixes(slug) {
+			for doc := range f.img.Scan(prefix) {
+				f.gateDigests.Replace(nil, redact(doc))
+			}
+		}
+	}
+	return f.gateDigests
+}
+
+// Redacting a large tenant takes seconds, and other mirrors must not wait that long for f.mu. The
+// following functions fill the cache beforehand. Documents that change in between are redacted with f.mu held.
+
+// prepareJoin redacts the documents of a gate's tenants, unless the token already has a connected gate.
+func (f *Feed) prepareJoin(img *store.Image, token *mutation.MirrorRecord) {
+	f.mu.Lock()
+	prepared := f.groups[token.ID] != nil
+	f.mu.Unlock()
+	if token.Gate && !prepared {
+		for _, slug := range slugsOf(token) {
+			f.prepareTenant(img, slug)
+		}
+	}
+}
+
+// prepareRound redacts the documents that the next round sends to gates.
+func (f *Feed) prepareRound() {
+	f.mu.Lock()
+	if len(f.gates) == 0 {
+		f.mu.Unlock()
+		return
+	}
+	img, paths, replaced := f.inbox.peek()
+	paths = slices.DeleteFunc(paths, func(path string) bool {
+		return strings.HasPrefix(path, store.SystemPrefix) || !f.hasGates(protocol.TenantOf(path))
+	})
+	var tenants []string
+	if replaced {
+		tenants = slices.Collect(maps.Keys(f.gates))
+	}
+	f.mu.Unlock()
+
+	for i, path := range paths {
+		f.prepareDoc(i, img.Get(path))
+	}
+	for _, slug := range tenants {
+		f.prepareTenant(img, slug)
+	}
+}
+
+// prepareTenant redacts the documents of a tenant, or of allTenants.
+func (f *Feed) prepareTenant(img *store.Image, slug string) {
+	prefixes, count := protocol.Prefixes(slug), 0
+	if slug == allTenants {
+		prefixes = [2]string{"keys/", "tenants/"}
+	}
+	for _, prefix := range prefixes {
+		for doc := range img.Scan(prefix) {
+			f.prepareDoc(count, doc)
+			count++
+		}
+	}
+}
+
+// prepareDoc redacts the nth of many documents. The caller may be the goroutine that sends the heartbeats.
+func (f *Feed) prepareDoc(n int, doc *store.Doc) {
+	redact(doc)
+	if n%1024 == 1023 {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.keepAlive()
+	}
+}

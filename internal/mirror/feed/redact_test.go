@@ -1,0 +1,242 @@
+package feed
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// gateToken creates a gate's token. Its record allows signing keys, which the feed must ignore.
+func (w *world) gateToken(tenants ...string) *token {
+	w.Helper()
+	t := w.token(tenants...)
+	t.record.Gate = true
+	w.putToken(t)
+	w.commit()
+	e, err := w.admit(t.Token)
+	w.must(err)
+	t.cert, err = pki.Credentials{CertPEM: e.CertPEM}.Leaf()
+	w.must(err)
+	return t
+}
+
+// plantCanaries sets every field of v, including those that later versions add. Each text names its field.
+func plantCanaries(v reflect.Value, path string) {
+	canary := "canary:" + path + ";"
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString("admin/" + canary)
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int, reflect.Int64:
+		v.SetInt(1e9)
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		plantCanaries(v.Elem(), path)
+	case reflect.Map:
+		value := reflect.New(v.Type().Elem()).Elem()
+		plantCanaries(value, path)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(reflect.ValueOf(canary), value)
+	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			v.SetBytes([]byte(`{"x": "` + canary + `"}`))
+			return
+		}
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		plantCanaries(v.Index(0), path)
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if field.IsExported() {
+				plantCanaries(value, strings.TrimSuffix(path+"."+name, "."))
+			}
+		}
+	}
+}
+
+func withCanaries[T any](name string) *T {
+	doc := new(T)
+	plantCanaries(reflect.ValueOf(doc).Elem(), name)
+	return doc
+}
+
+// putCanaries replaces a document of each kind in acme. The version makes all of them differ from the last ones.
+func (w *world) putCanaries(version uint64) {
+	tenant, client := withCanaries[store.Tenant]("tenant"), withCanaries[store.Client]("client")
+	scope, keyset := withCanaries[store.Scope]("scope"), withCanaries[store.Keyset]("keyset")
+	tenant.UID, keyset.Keys[0].State = "acme-1", store.KeyActive
+	tenant.Revision, client.Revision, scope.Revision, keyset.Revision = version, version, version, version
+	w.put(store.TenantPath("acme"), tenant)
+	w.put(store.ClientPath("acme", "web"), client)
+	w.put(store.ScopePath("acme", "api"), scope)
+	w.put(store.KeysetPath("acme"), keyset)
+}
+
+var canaryPattern = regexp.MustCompile(`canary:([a-z0-9_.]+);`)
+
+// takeCanaries returns the fields whose text was on the wire since the last call. All of a login counts as one.
+func (m *mirror) takeCanaries() []string {
+	found := map[string]bool{}
+	for _, match := range canaryPattern.FindAllStringSubmatch(m.received.String(), -1) {
+		if strings.HasPrefix(match[1], "tenant.login.") {
+			match[1] = "tenant.login"
+		}
+		found[match[1]] = true
+	}
+	m.received.Reset()
+	return slices.Sorted(maps.Keys(found))
+}
+
+func TestGateReceivesOnlyTheListedFieldsOnEveryPath(t *testing.T) {
+	kept := strings.Fields(`
+		client.audience client.client_id client.default_scopes client.ended_secrets.id client.format_version client.grant_types
+		client.identity_providers client.kind client.locked_fields client.scopes client.secrets.id client.secrets.state client.tenant
+		client.token_endpoint_auth_method client.uid
+		keyset.format_version keyset.keys.kid keyset.kind keyset.more.kid keyset.more.state keyset.tenant
+		scope.depends_on scope.format_version scope.kind scope.name scope.tenant
+		tenant.client_metadata_hosts tenant.format_version tenant.issuer tenant.kind tenant.login tenant.registration_scopes
+		tenant.resources.introspection_client tenant.resources.uri tenant.session_revocations.claims tenant.session_revocations.id
+		tenant.slug tenant.state`)
+
+	for name, tenants := range map[string][]string{"one tenant": {"acme"}, "all tenants": nil} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *world) {
+				w.putCanaries(1)
+				plain := w.connect(w.token(tenants...))
+				if all := plain.takeCanaries(); !slices.Contains(all, "client.secrets.hash") || !slices.Contains(all, "tenant.settings") {
+					w.Fatalf("a mirror received only %q", all)
+				}
+				gate := w.newMirror(w.gateToken(tenants...))
+				gate.hello.SigningKeys = true
+				w.must(gate.dial())
+
+				for version, path := range []struct {
+					name    string
+					publish func() uint64
+				}{
+					{"the first update", nil},
+					{"a round", w.commit},
+					{"a snapshot", w.install},
+					{"a large round", func() uint64 {
+						w.putClient("acme", "large", strings.Repeat("x", maxEncoded))
+						return w.commit()
+					}},
+				} {
+					if path.publish != nil {
+						w.putCanaries(uint64(version) + 1)
+						path.publish()
+						plain.ack(plain.update()) // it shares the round, and must still get everything
+					}
+					gate.ack(gate.update())
+					w.wantEqual("fields in "+path.name, gate.takeCanaries(), kept)
+					w.wantEqual("private keys after "+path.name, len(gate.keys), 0)
+					w.wantEqual("the mirror's client", string(plain.docs[store.ClientPath("acme", "web")]), string(w.img.Get(store.ClientPath("acme", "web")).Bytes))
+				}
+
+				var client struct {
+					Applied   json.RawMessage
+					UpdatedBy string `json:"updated_by"`
+				}
+				w.must(json.Unmarshal(gate.docs[store.ClientPath("acme", "web")], &client))
+				w.wantEqual("what remains of applied and updated_by", string(client.Applied)+client.UpdatedBy, "{}admin/")
+
+				// The node neither confirms a guess of the complete documents, nor lets them stay.
+				gate.conn.Close()
+				gate.docs = maps.Clone(plain.docs)
+				w.must(gate.dial())
+				gate.update()
+				w.wantEqual("fields after presenting a mirror's digests", gate.takeCanaries(), kept)
+
+				gate.conn.Close()
+				w.must(gate.dial())
+				w.wantEqual("documents for a gate that is current", len(gate.update().Docs), 0)
+			})
+		})
+	}
+}
+
+// Each update's digest is checked by the test's mirror.
+func TestGatesFollowRandomChanges(t *testing.T) {
+	run(t, func(w *world) {
+		random := rand.New(rand.NewPCG(1, 2))
+		plain := w.connect(w.token()) // keeps the feed running while no gate is connected
+		gates := []*mirror{w.newMirror(w.gateToken("acme")), w.newMirror(w.gateToken())}
+		connected := map[*mirror]bool{}
+		for step := range 200 {
+			slug, id := []string{"acme", "globex"}[random.IntN(2)], fmt.Sprint("c", random.IntN(4))
+			switch path := store.ClientPath(slug, id); random.IntN(8) {
+			case 0:
+				w.deleteTenant(slug)
+			case 1:
+				w.putTenant(slug, slug+"-1")
+			case 2:
+				w.delete(path)
+			default:
+				w.put(path, map[string]any{"tenant": slug, "client_id": id, "revision": step, "description": "private"})
+			}
+			w.freeze(random.IntN(5) == 0)
+			plain.drain()
+
+			for _, gate := range gates {
+				if toggle := random.IntN(3) == 0; toggle && connected[gate] {
+					gate.conn.Close()
+					connected[gate] = false
+				} else if toggle {
+					w.must(gate.dial())
+					connected[gate] = true
+				}
+				if !connected[gate] {
+					continue
+				}
+				gate.drain()
+				want := map[string][]byte{}
+				for path := range plain.docs {
+					if gate.token.record.Covers(w.img, protocol.TenantOf(path)) {
+						want[path] = redact(w.img.Get(path)).Bytes
+					}
+				}
+				w.wantEqual(fmt.Sprint("documents at step ", step), gate.docs, want)
+			}
+		}
+	})
+}
+
+func TestGateReportsOfUseAreDropped(t *testing.T) {
+	run(t, func(w *world) {
+		gate := w.connect(w.gateToken("acme"))
+		_, err := gate.conn.Write(protocol.AppendUses(nil, []cluster.Use{{Tenant: "acme", ClientID: "web", Time: 1}}))
+		w.must(err)
+		synctest.Wait()
+		w.locked(func() { w.wantEqual("uses", len(w.uses), 0) })
+	})
+}
+
+func TestRedactionIsKeptAsLongAsItsDocument(t *testing.T) {
+	doc := &store.Doc{Path: store.ClientPath("acme", "web"), Bytes: []byte(`{"client_id": "web"}`)}
+	if first := redact(doc); redact(doc) != first {
+		t.Error("the document was redacted twice")
+	}
+	key := weak.Make(doc)
+	poll.Until(t, time.Minute, "the redaction is removed", func() bool {
+		runtime.GC()
+		_, cached := redactions.Load(key)
+		return !cached
+	})
+}

@@ -37,6 +37,7 @@ const keyPrefix = "cpctl:"
 type Store struct {
 	client  redis.UniversalClient
 	timeout time.Duration // for one operation; zero leaves it to the client
+	stop    func()        // stops followMaster; nil without Sentinel
 }
 
 // defaultTimeout limits an operation, including the wait for a connection.
@@ -44,7 +45,7 @@ const defaultTimeout = 2 * time.Second
 
 // Open returns a store for the server at a URL of the form redis://HOST:PORT/DB, rediss://HOST:PORT/DB
 // (with TLS) or unix:///PATH. If password is not empty, it replaces the password in the URL. Open
-// does not connect to the server; use [Store.Check] to test it.
+// does not wait for a connection; use [Store.Check] to test it.
 //
 // With the parameter master_name, the URL names the sentinels that know the server, as in
 // redis://HOST:26379/DB?master_name=NAME&addr=HOST2:26379&addr=HOST3:26379. Sentinels that need a password
@@ -123,7 +124,30 @@ func openSentinel(serverURL string, password func() string) (*Store, error) {
 	// DialTimeout includes the search for the master, which continues after an operation has timed out. go-redis
 	// abandons a silent sentinel only after two requests to it have failed within that time.
 	options.ReadTimeout, options.DialTimeout = timeout, 5*timeout
-	return &Store{client: redis.NewFailoverClient(options), timeout: timeout}, nil
+	client := redis.NewFailoverClient(options)
+	ctx, stop := context.WithCancel(context.Background())
+	go followMaster(ctx, client.Options())
+	return &Store{client: client, timeout: timeout, stop: stop}, nil
+}
+
+// masterInterval is the delay between checks for a new master.
+const masterInterval = 2 * time.Second
+
+// followMaster dials the master regularly, which closes the connections to a previous one. go-redis learns of a
+// failover from a single sentinel, and replaces a dead sentinel only when it dials.
+func followMaster(ctx context.Context, options *redis.Options) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(masterInterval):
+		}
+		limited, cancel := context.WithTimeout(ctx, options.DialTimeout)
+		if conn, err := options.Dialer(limited, "tcp", ""); err == nil {
+			conn.Close()
+		}
+		cancel()
+	}
 }
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -207,7 +231,12 @@ func (s *Store) Info(ctx context.Context) (map[string]string, error) {
 }
 
 // Close closes the client.
-func (s *Store) Close() error { return s.client.Close() }
+func (s *Store) Close() error {
+	if s.stop != nil {
+		s.stop()
+	}
+	return s.client.Close()
+}
 
 // Put stores a value that expires at the given time.
 func (s *Store) Put(ctx context.Context, key string, value []byte, until time.Time) error {

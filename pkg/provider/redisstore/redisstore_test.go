@@ -60,6 +60,24 @@ func TestSentinelFailover(t *testing.T) {
 	}
 }
 
+func TestSentinelFailoverIsNoticedAfterTheStoresSentinelHasDied(t *testing.T) {
+	t.Parallel()
+	g := redistest.StartGroup(t, "")
+	s := open(t, "redis://"+g.Sentinels[0].Address+"?master_name=main", "")
+	put(t, s, "key", []byte("value"), inAnHour())
+	// Like a master that is cut off from the sentinels, this one keeps its role and its clients.
+	if err := g.Servers[0].Client(t).ACLSetUser(t.Context(), "default", "-replicaof", "-slaveof", "-client|kill").Err(); err != nil {
+		t.Fatal(err)
+	}
+	g.Sentinels[0].Stop()
+	g.Failover(t)
+	master := g.Servers[1].Client(t)
+	poll.Until(t, time.Minute, "a write reaches the new master", func() bool {
+		key := rand.Text()
+		return s.Put(t.Context(), key, nil, inAnHour()) == nil && master.Exists(t.Context(), keyPrefix+key).Val() == 1
+	})
+}
+
 // An outage must not look like a missing value, because a client discards a token that is rejected.
 func TestRedisOutageIsAnErrorNotAMissingValue(t *testing.T) {
 	server := redistest.Start(t)

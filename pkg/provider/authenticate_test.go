@@ -90,7 +90,7 @@ func TestGuessesOfAChosenSecretAreLimitedPerClientAndAddress(t *testing.T) {
 			x.want(x.machineToken("weak", "client_secret", "outdated"), http.StatusUnauthorized, "invalid_client")
 		}
 		x.ok(x.machineToken("weak"))
-		for i := range 8 {
+		for i := range 9 { // the right secret has not counted
 			x.want(x.machineToken("weak", "client_secret", fmt.Sprint("guess", i)), http.StatusUnauthorized, "invalid_client")
 		}
 		x.want(x.machineToken("weak", "client_secret", "one more"), http.StatusTooManyRequests, "slow_down")

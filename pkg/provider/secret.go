@@ -20,7 +20,7 @@ type slowSecrets struct {
 	// hashes limits the checks, each of which can need 19 MiB or more, to half of the cores. Tenants take turns.
 	hashes limit.Queue
 
-	// guesses limits the different secrets that one network can try for one client. A repeated secret
+	// guesses limits the different wrong secrets that one network can try for one client. A repeated secret
 	// counts once, so that a job with an outdated secret does not lock out the others at its address.
 	guesses limit.Buckets
 	counted limit.Once
@@ -64,10 +64,16 @@ func (p *Provider) checkSecret(ctx context.Context, c client, candidates []strin
 		return match, nil
 	}
 	guess := p.derive(fmt.Sprintf("guess %s %q", c.Raw, candidates))
-	if first, _ := p.slow.counted.First(caller+" "+guess, ""); first {
+	// A guess counts before it is checked, so that concurrent ones cannot exceed the limit.
+	first, _ := p.slow.counted.First(caller+" "+guess, "")
+	if first {
 		p.slow.guesses.Add(caller, 1, now)
 	}
-	return p.checkSlowHash(ctx, c, candidates, guess)
+	match, err := p.checkSlowHash(ctx, c, candidates, guess)
+	if first && err == nil {
+		p.slow.guesses.Add(caller, -1, time.Now())
+	}
+	return match, err
 }
 
 // checkSlowHash is the part of checkSecret that waits. guess identifies the candidates and the client's

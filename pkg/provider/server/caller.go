@@ -50,6 +50,19 @@ func (l *limiter) allow(r *http.Request) bool {
 	if l.counts[network] == 0 && len(l.counts) >= maxNetworks {
 		return !l.failClosed
 	}
+	if l.counts[network] >= l.perMinute {
+		return false
+	}
 	l.counts[network]++
-	return l.counts[network] <= l.perMinute
+	return true
+}
+
+// refund stops counting a request that was allowed. Counting only afterward would admit any number of concurrent guesses.
+func (l *limiter) refund(r *http.Request) {
+	network := caller.Network(caller.Parse(r.RemoteAddr))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counts[network] > 0 {
+		l.counts[network]--
+	}
 }

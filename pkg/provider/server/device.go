@@ -46,6 +46,7 @@ func (s *Server) device(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.guesses.refund(r)
 	if login.Client.Registered {
 		cookie := tenantCookie("device", login.Tenant)
 		cookie.Value = login.UserCode
@@ -66,6 +67,9 @@ func (s *Server) mayFillIn(r *http.Request, code string) bool {
 		return false
 	}
 	login, err := s.provider.DeviceLogin(r, code)
+	if err == nil {
+		s.links.refund(r)
+	}
 	return err == nil && !login.Client.Registered
 }
 
@@ -79,6 +83,6 @@ func skipsDeviceCode(r *http.Request, login *provider.Login) bool {
 	return err != nil || cookie.Value != login.UserCode
 }
 
-// guessesPerMinute limits the codes that one caller can try at each replica. User codes are short
+// guessesPerMinute limits the wrong codes that one caller can try at each replica. User codes are short
 // enough to be guessed otherwise (RFC 8628 section 5.1).
 const guessesPerMinute = 10

@@ -115,7 +115,7 @@ type Server struct {
 	sessions sessions
 
 	// starts counts requests that store a new login or logout, attempts the calls of Authenticate,
-	// guesses the user codes that were entered, and links those that came in a URL.
+	// guesses the wrong user codes that were entered, and links those that came in a URL.
 	starts, attempts, guesses, links limiter
 }
 

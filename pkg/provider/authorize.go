@@ -78,7 +78,8 @@ func (p *Provider) checkRedirect(w http.ResponseWriter, r *http.Request, c clien
 	ok := c.AllowsRedirect(uri)
 	if !ok {
 		err := because(oauth.InvalidRequest, "the redirect URI %.200q is not registered", uri)
-		p.showError(w, r, err, http.StatusBadRequest, "The application's redirect URI is not registered: "+uri)
+		// The page omits the URI, because anyone can make it say anything. The log has it.
+		p.showError(w, r, err, http.StatusBadRequest, "The application's redirect URI is not registered. Please contact its administrator.")
 	}
 	return ok
 }
@@ -167,15 +168,27 @@ func errNoChallenge(c client) error {
 
 // newUserGrant returns a grant that a user must approve, and fills in the client's defaults in request.
 func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequest, form url.Values) (*grant, error) {
-	g, err := p.newGrant(ctx, c, form.Get("scope"), true, c.inferResources(form["resource"], c.resources()))
+	scope, resources := form.Get("scope"), c.inferResources(form["resource"], c.resources())
+	// An MCP client that does not know its resource's scopes falls back to those of OpenID Connect. If none of
+	// them is allowed, it gets its default scopes (RFC 6749 section 3.3).
+	isMCP := c.Registered && strings.Join(resources, "") != ""
+	allowed := c.allowed(strings.Fields(scope))
+	if isMCP && hasOpenID(scope) && (len(allowed) == 0 || slices.Equal(allowed, []string{oauth.ScopeOfflineAccess})) {
+		defaults, err := p.defaultScopes(ctx, c, true)
+		if err != nil {
+			return nil, err
+		}
+		scope = strings.Join(slices.Concat([]string{scope}, defaults), " ")
+	}
+	g, err := p.newGrant(ctx, c, scope, true, resources)
 	if err != nil {
 		return nil, err
 	}
 	g.Request, g.Requested = request, form.Get("scope")
 
-	// offline_access is defined by OpenID Connect, so a plain OAuth client does not know to request it.
-	// If the scope is there anyway, the user's consent to it decides.
-	isOpenID := hasOpenID(g.Requested) && slices.Contains(g.Scopes, oauth.ScopeOpenID)
+	// offline_access is defined by OpenID Connect, so a plain OAuth client does not know to request it, and
+	// neither does an MCP client. If the scope is there anyway, the user's consent to it decides.
+	isOpenID := !isMCP && hasOpenID(g.Requested) && slices.Contains(g.Scopes, oauth.ScopeOpenID)
 	request.Offline = !isOpenID && !slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
 
 	if request.ACRValues = strings.Fields(form.Get("acr_values")); len(request.ACRValues) == 0 {

@@ -19,6 +19,9 @@ type client struct {
 	*reader.Client
 	tenant *reader.Tenant
 
+	// scopes are those that a person may grant the client. See [client.asService].
+	scopes []string
+
 	// Only authenticate sets these: how the request presented its credentials, and the secret that matched, if any.
 	method oauth.AuthMethod
 	secret *reader.Secret
@@ -52,7 +55,19 @@ func (p *Provider) client(ctx context.Context, id string) (client, error) {
 	if err := p.checkRequirements(ctx, c); err != nil {
 		return client{}, err
 	}
-	return c, nil
+	var readErr error
+	c.scopes = c.LoginScopes(c.tenant, func(name string) bool {
+		scope, err := p.scope(ctx, name)
+		readErr = cmp.Or(readErr, err)
+		return scope != nil
+	})
+	return c, readErr
+}
+
+// asService returns the client with only the scopes that it may have on its own behalf.
+func (c client) asService() client {
+	c.scopes = c.EffectiveScopes(c.tenant)
+	return c
 }
 
 const (
@@ -169,7 +184,7 @@ func (c client) hasGrantType(t oauth.GrantType) bool { return slices.Contains(c.
 
 // allowed returns those of the scopes that the client may request, without duplicates.
 func (c client) allowed(scopes []string) []string {
-	return intersect(scopes, c.EffectiveScopes(c.tenant))
+	return intersect(scopes, c.scopes)
 }
 
 // intersect returns the elements of list that are also in allowed, in order and without duplicates.

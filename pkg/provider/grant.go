@@ -205,6 +205,9 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 	if loginrules.SecretRevoked(c.Client, g.SecretRef) {
 		return because(oauth.InvalidGrant, "the secret that obtained the token has been revoked")
 	}
+	if g.isMachine() {
+		c = c.asService()
+	}
 	g.Scopes = c.allowed(g.Scopes)
 	if len(g.Resources) > 0 {
 		// An empty list would widen the grant to the client's whole audience.

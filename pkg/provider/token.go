@@ -79,7 +79,7 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 	if c.isPublic() {
 		return nil, because(oauth.InvalidClient, "a public client cannot use client_credentials")
 	}
-	g, err := p.newGrant(ctx, c, form.Get("scope"), p.options.Strict, form["resource"])
+	g, err := p.newGrant(ctx, c.asService(), form.Get("scope"), p.options.Strict, form["resource"])
 	if err != nil {
 		return nil, err
 	}
@@ -299,13 +299,13 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 }
 
 // refreshScopes returns the scopes to grant for the scope parameter of a refresh. Many clients repeat the
-// parameter of their login, so scopes that the login dropped are dropped again.
+// parameter of their login, which then has the same result, even if the login dropped or replaced scopes.
 func (g *grant) refreshScopes(c client, parameter string) ([]string, error) {
 	requested := strings.Fields(parameter)
-	if len(requested) == 0 {
+	atLogin := strings.Fields(g.Requested)
+	if len(requested) == 0 || (slices.Equal(requested, atLogin) && len(g.Scopes) > 0) {
 		return g.Scopes, nil
 	}
-	atLogin := strings.Fields(g.Requested)
 	isNew := func(s string) bool { return !slices.Contains(g.Scopes, s) && !slices.Contains(atLogin, s) }
 	scopes := intersect(requested, g.Scopes)
 	if len(scopes) == 0 || slices.ContainsFunc(c.allowed(requested), isNew) {

@@ -106,6 +106,9 @@ type Client struct {
 	AuthorizationEncryptedResponseAlg     string `json:"authorization_encrypted_response_alg"`
 	AuthorizationEncryptedResponseEnc     string `json:"authorization_encrypted_response_enc"`
 
+	// UpdatedBy is the actor who last changed the client.
+	UpdatedBy string `json:"updated_by"`
+
 	Revision uint64          `json:"revision"`
 	Raw      json.RawMessage `json:"-"`
 }
@@ -158,19 +161,41 @@ func (c *Client) Lifetimes(t *Tenant) (access, id, refresh time.Duration) {
 
 // EffectiveScopes returns the scopes that the client may be granted. A self-registered client loses
 // those that are no longer in the tenant's RegistrationScopes, unless an operator has chosen its scopes
-// or taken it over. The caller must not modify the result.
+// or taken it over. For a person's tokens, see [Client.LoginScopes]. The caller must not modify the result.
 func (c *Client) EffectiveScopes(t *Tenant) []string {
-	if !c.Registered {
-		return c.Scopes
-	}
-	rotated := slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.ID != "s1" })
-	takenOver := len(c.Applied) > 0 || c.FirstParty || rotated
-	if takenOver || slices.Contains(c.LockedFields, "scopes") {
+	if !c.choosesScopes() {
 		return c.Scopes
 	}
 	return slices.DeleteFunc(slices.Clone(c.Scopes), func(s string) bool {
 		return !slices.Contains(t.RegistrationScopes, s) && !slices.Contains(c.DefaultScopes, s) // only operators set default scopes
 	})
+}
+
+// LoginScopes returns the scopes that a person may grant the client. They are its [Client.EffectiveScopes], and
+// for a self-registered client also the tenant's other RegistrationScopes, unless an operator has chosen its
+// scopes or taken it over. MCP clients register with the scopes that they need first, and request more later.
+//
+// The function exists reports whether the tenant has a scope. The caller must not modify the result.
+func (c *Client) LoginScopes(t *Tenant, exists func(scope string) bool) []string {
+	scopes := slices.Clip(c.EffectiveScopes(t))
+	// Below cluster level 4, an operator's change to a public client locks no field.
+	unrecordedChange := c.TokenEndpointAuthMethod == "none" && len(c.LockedFields) == 0 && !strings.HasPrefix(c.UpdatedBy, "registrar/")
+	if !c.choosesScopes() || unrecordedChange {
+		return scopes
+	}
+	for _, name := range t.RegistrationScopes {
+		if !slices.Contains(scopes, name) && exists(name) {
+			scopes = append(scopes, name)
+		}
+	}
+	return scopes
+}
+
+// choosesScopes reports whether the client is self-registered, and no operator has set its scopes or taken it over.
+func (c *Client) choosesScopes() bool {
+	rotated := slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.ID != "s1" })
+	takenOver := len(c.Applied) > 0 || c.FirstParty || rotated
+	return c.Registered && !takenOver && !slices.Contains(c.LockedFields, "scopes")
 }
 
 // RefreshIdleLifetime returns how long a refresh token of the client may stay unused, or 0 if there

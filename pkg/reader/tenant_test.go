@@ -42,3 +42,24 @@ func TestEffectiveScopesFollowRegistrationScopes(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginScopesAddRegistrationScopesUnlessAnOperatorDecides(t *testing.T) {
+	tenant := &reader.Tenant{RegistrationScopes: []string{"read", "new", "deleted"}}
+	for name, c := range map[string]struct {
+		change func(*reader.Client)
+		want   string
+	}{
+		"registered":    {func(*reader.Client) {}, "[read new]"},
+		"labeled":       {func(c *reader.Client) { c.LockedFields, c.UpdatedBy = []string{"labels"}, "unix/0" }, "[read new]"},
+		"below level 4": {func(c *reader.Client) { c.UpdatedBy = "unix/0" }, "[read]"},
+		"created":       {func(c *reader.Client) { c.Registered = false }, "[admin read]"},
+		"locked":        {func(c *reader.Client) { c.LockedFields = []string{"scopes"} }, "[admin read]"},
+		"taken over":    {func(c *reader.Client) { c.FirstParty = true }, "[admin read]"},
+	} {
+		client := &reader.Client{Registered: true, TokenEndpointAuthMethod: "none", UpdatedBy: "registrar/anyone", Scopes: []string{"admin", "read"}}
+		c.change(client)
+		if got := fmt.Sprint(client.LoginScopes(tenant, func(s string) bool { return s != "deleted" })); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -166,6 +166,11 @@ func decodeTenant(objects []reading.Object) (*tenant, error) {
 
 func (t *tenant) dependencies(scope string) []string { return t.dependsOn[scope] }
 
+func (t *tenant) hasScope(name string) bool {
+	_, ok := t.dependsOn[name]
+	return ok
+}
+
 // closedBecause returns why no person can use a target, whatever the rules say, or "".
 func (t *tenant) closedBecause(r row) string {
 	c := t.clients[r.Name]
@@ -265,7 +270,7 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 	switch r.Kind {
 	case loginrules.KindClient:
 		c := t.clients[r.Name]
-		request.Client, request.Scopes, request.Audience = r.Name, c.EffectiveScopes(&t.Tenant), t.audience(c)
+		request.Client, request.Scopes, request.Audience = r.Name, c.LoginScopes(&t.Tenant, t.hasScope), t.audience(c)
 	case loginrules.KindScope:
 		request.Scopes = []string{r.Name}
 	case loginrules.KindResource:

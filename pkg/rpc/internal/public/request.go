@@ -120,7 +120,7 @@ func canGetFirstToken(grants []string) bool {
 }
 
 // chooseScopes gives the client the allowed scopes that it requests, or all of them if it requests
-// none.
+// none. So does an MCP client that falls back to the scopes of OpenID Connect, if those are not allowed.
 func (reg *registration) chooseScopes(allowed []string) error {
 	var scope string
 	if raw := reg.sent[scopeName]; !isEmpty(raw) && json.Unmarshal(raw, &scope) != nil {
@@ -130,6 +130,10 @@ func (reg *registration) chooseScopes(allowed []string) error {
 	scopes := allowed
 	if requested := strings.Fields(scope); len(requested) > 0 {
 		scopes = slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return !slices.Contains(requested, s) })
+		useless := len(scopes) == 0 || slices.Equal(scopes, []string{"offline_access"})
+		if useless && slices.Contains(requested, "openid") {
+			scopes = allowed
+		}
 		if len(scopes) == 0 {
 			choices := cmp.Or(strings.Join(allowed, " "), "none")
 			reg.noScopeErr = invalid("scope: none of the requested scopes is available to self-registered clients (available: " + choices + ")")

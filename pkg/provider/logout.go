@@ -107,7 +107,14 @@ func (p *Provider) parseLogout(r *http.Request) (*pendingLogout, error) {
 	}
 	registered := reader.Client{ApplicationType: c.ApplicationType, RedirectURIs: c.PostLogoutRedirectURIs}
 	if !registered.AllowsRedirect(uri) {
-		return nil, invalidRequest("post_logout_redirect_uri is not registered")
+		err := because(invalidRequest("post_logout_redirect_uri is not registered"), "the post_logout_redirect_uri %.200q is not registered", uri)
+		if p.options.LogoutPage == "" && logout.Subject == "" {
+			return nil, err
+		}
+		// Only the redirect is refused, and the page asks the user (RP-Initiated Logout section 4).
+		p.observe(r, err)
+		logout.SessionID = ""
+		return logout, nil
 	}
 	logout.Target = uri
 	if state := form.Get("state"); state != "" {

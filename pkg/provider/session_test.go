@@ -124,6 +124,7 @@ func TestLogout(t *testing.T) {
 	}
 	check(logout("id_token_hint", hint), bye+"?state=s")
 	check(logout("id_token_hint", hint, "post_logout_redirect_uri", ""), x.base+"/")
+	check(logout("id_token_hint", hint, "post_logout_redirect_uri", bye+"?x=1"), x.base+"/")
 	x.want(logout("client_id", "spa"), 400, "")
 	unverifiable := hint[:len(hint)-8] + "AAAAAAAA"
 	x.want(logout("id_token_hint", unverifiable), 400, "")
@@ -131,13 +132,12 @@ func TestLogout(t *testing.T) {
 
 	x.start(provider.Options{LogoutPage: "/logout"})
 	for _, invalid := range [][]string{
-		{"id_token_hint", hint, "client_id", "other"}, {"id_token_hint", hint, "post_logout_redirect_uri", bye + "?x=1"},
-		{"client_id", "other"}, {"client_id", "unknown"},
+		{"id_token_hint", hint, "client_id", "other"}, {"client_id", "unknown"},
 	} {
 		x.want(logout(invalid...), 400, "")
 		x.equal("the logged-out users", x.loggedOut, "[]")
 	}
-	for id, target := range map[string]string{"spa": bye + "?state=s", "": x.base + "/"} {
+	for id, target := range map[string]string{"spa": bye + "?state=s", "": x.base + "/", "other": x.base + "/"} {
 		page := logout("client_id", id, "id_token_hint", unverifiable).location()
 		if !strings.HasPrefix(page, x.base+"/logout?id=") || x.loggedOut != nil {
 			t.Fatalf("redirected to %s after logging out %v", page, x.loggedOut)

@@ -286,7 +286,7 @@ func rejectsLogoutTo(uri string) func(*relyingParty) {
 	return func(rp *relyingParty) {
 		request := rp.logoutRequest()
 		request.Set("post_logout_redirect_uri", uri)
-		rp.checkLogoutRejected(request)
+		rp.checkHintIgnored(request)
 	}
 }
 
@@ -352,12 +352,6 @@ func (rp *relyingParty) checkHintIgnored(request url.Values) {
 	question := rp.logOut(request).want(http.StatusOK, "Log out?")
 	rp.logIn("prompt=none")
 	rp.post(question.address, "answer", "yes").want(http.StatusOK, issuer, "You are logged out")
-}
-
-func (rp *relyingParty) checkLogoutRejected(request url.Values) {
-	rp.t.Helper()
-	rp.wantErrorPage(rp.logOut(request), "You have not been logged out")
-	rp.logIn("prompt=none")
 }
 
 // logoutRequest logs in, and returns a valid logout request without the omitted parameters.

@@ -216,6 +216,57 @@ func TestLogoutEndsTheSession(t *testing.T) {
 	u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out")
 }
 
+// This SSO responds to select_account with an error page, so the browser does not return.
+func TestLogoutDoesNotLockTheBrowserOut(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	u.logIn(w.sso, ssoLogin{})
+	question := u.get(issuer+"/end_session?client_id=app&post_logout_redirect_uri=https://app.acme.test/unlisted").want(http.StatusOK, "Log out?")
+	p.wantLog(t, "https://app.acme.test/unlisted", "is not registered")
+	u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out").lacks("unlisted")
+
+	u.authorize("").want(http.StatusSeeOther, "prompt=select_account")
+	u.get(w.sso.authenticate(u.authorize("").want(http.StatusSeeOther, "prompt=login"), ssoLogin{})).want(http.StatusOK, "Allow access?")
+	u.authorize("max_age=600").want(http.StatusSeeOther).lacks("prompt=")
+}
+
+func TestErrorPageShowsNoTextFromALink(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	const text = "Call 555-0100"
+	u := newUser(t, p)
+	for _, name := range []string{"redirect_uri", "client_id", "scope", "resource", "response_mode", "response_type"} {
+		response := u.authorize(url.Values{"client_id": {"agent"}, name: {text}}.Encode())
+		if strings.Contains(response.text, "555-0100") {
+			t.Errorf("the page shows the %s:\n%s", name, response.text)
+		}
+	}
+	p.wantLog(t, text, "is not registered")
+
+	w.cpctl("client", "update", "agent", "-t", "acme", "--name", text)
+	w.setLogin(`"allow": [{"groups": "eng"}], "restrict": [{"client": "agent", "allow": []}]`)
+	u.get(w.sso.authenticate(u.authorize("client_id=agent"), ssoLogin{})).want(http.StatusForbidden, "may not use this application").lacks(text)
+}
+
+func TestDeviceCodesCountAsGuessesOnlyIfTheyAreWrong(t *testing.T) {
+	t.Parallel()
+	_, p := startPagesWorld(t)
+	u := newUser(t, p)
+	device := u.post(issuer+"/device_authorization", "client_id", "app", "scope", "api")
+	for range 25 {
+		u.get(device.field("verification_uri_complete")).want(http.StatusOK, `value="`+device.field("user_code"))
+		u.post(issuer+"/device", "user_code", device.field("user_code")).want(http.StatusSeeOther)
+	}
+	var last page
+	for range 21 { // the minute may end once
+		if last = u.post(issuer+"/device", "user_code", "BBBB-BBBB"); last.status != http.StatusBadRequest {
+			break
+		}
+	}
+	last.want(http.StatusTooManyRequests)
+}
+
 func TestDevicePagesHandleRefusalsAndUnverifiedClients(t *testing.T) {
 	t.Parallel()
 	w, p := startPagesWorld(t)

@@ -17,6 +17,10 @@ import (
 const (
 	loggedOut = "logged-out" // the next login offers another account
 	offered   = "offered"    // select_account has just been tried, and some providers ignore it
+
+	// unanswered means that the browser left with select_account after a logout, and has not returned. Some
+	// providers respond to that prompt with an error page of their own.
+	unanswered = "unanswered"
 )
 
 // offeredTime is how long a second request for another account counts as a sign that the first had no effect.
@@ -51,6 +55,9 @@ func addAccountPrompt(w http.ResponseWriter, r *http.Request, login *provider.Lo
 		setAccountCookie(w, login.Tenant, offered, offeredTime)
 	case previous == loggedOut && !clientNamesUser:
 		prompt = []string{"select_account"}
+		setAccountCookie(w, login.Tenant, unanswered, maxSessionLifetime)
+	case previous == unanswered && !clientNamesUser:
+		prompt = []string{"select_account", "login"}
 	}
 	login.Prompt = slices.Concat(login.Prompt, prompt)
 }

@@ -164,7 +164,7 @@ func (s *Server) finishAuthentication(w http.ResponseWriter, r *http.Request, lo
 	if err == nil {
 		err = s.sessions.start(w, r, login.Tenant, session)
 	}
-	if accountCookie(r, login.Tenant) == loggedOut && session != nil {
+	if state := accountCookie(r, login.Tenant); session != nil && (state == loggedOut || state == unanswered) {
 		setAccountCookie(w, login.Tenant, offered, offeredTime)
 	}
 	if err == nil {
@@ -249,6 +249,9 @@ func (s *Server) approve(w http.ResponseWriter, r *http.Request, login *provider
 		return nil
 	case restricted:
 		target := cmp.Or(restriction.Resource, login.Client.ClientName, login.Client.ClientID)
+		if restriction.Resource == "" && login.Client.Registered {
+			target = "this application" // its name could be any sentence
+		}
 		return &Refusal{Message: "Your account may not use " + target + ". Please contact its administrator.", Reason: restriction.Reason}
 	case err != nil:
 		return err

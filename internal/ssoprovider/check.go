@@ -130,6 +130,9 @@ func (p *Provider) checkProvider(ctx context.Context, slugs []string) (r report)
 	if err := p.config.StateError; err != nil {
 		r.problemf("--state-dir: %v", err)
 	}
+	if err := p.config.StateWarning; err != nil {
+		r.warnf("--state-dir: %v", err)
+	}
 	for _, node := range p.config.RegisterNodes {
 		if conn, err := net.DialTimeout("tcp", node, 2*time.Second); err != nil {
 			r.problemf("cannot reach a --register-node: %v", err)

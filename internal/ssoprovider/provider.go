@@ -54,8 +54,9 @@ type Config struct {
 	Redis Redis
 	State State
 
-	// StateError is what is wrong with a state directory that was only checked. [Provider.Check] reports it.
-	StateError error
+	// StateError is what is wrong with a state directory that was only checked. [Provider.Check] reports it,
+	// and also StateWarning, which does not keep the directory from working.
+	StateError, StateWarning error
 
 	TrustedProxies, JWKSNetworks, RegisteredNetworks []netip.Prefix
 	RegisterNodes                                    []string

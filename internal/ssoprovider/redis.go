@@ -30,6 +30,9 @@ func (p *Provider) checkRedis(ctx context.Context, r *report) {
 	case policy != "noeviction":
 		r.warnf("Redis has the maxmemory-policy %s instead of noeviction: %s", policy, risk)
 	}
+	if info["aof_enabled"] == "0" {
+		r.warnf(`Redis lacks "appendonly yes": after a crash, recently revoked tokens are active again`)
+	}
 	if differs, _ := p.secretKeyDiffers(ctx); differs {
 		r.problemf("%s", secretKeyProblem)
 	}

@@ -8,7 +8,7 @@
 // bbolt has no checksums for its data, and a lost entry could be a revocation. So each entry has a
 // checksum, the file has the sum of them all, and [Open] verifies both.
 //
-// This file opens and verifies the directory, and store.go reads and writes entries.
+// This file opens and verifies the directory, store.go reads and writes entries, and shares.go limits them.
 package statedir
 
 import (
@@ -66,7 +66,7 @@ func Open(dir string) (_ *Store, err error) {
 		}
 	}()
 
-	s := &Store{dir: dir, lock: lock, unfinished: provider.NewMemory(), writes: make(chan *write), closing: make(chan struct{})}
+	s := &Store{dir: dir, lock: lock, unfinished: provider.NewMemory(), shares: newShares(), writes: make(chan *write), closing: make(chan struct{})}
 	if _, err := os.Stat(s.KeyFile()); errors.Is(err, fs.ErrNotExist) {
 		if err := disk.Save(disk.Real{}, s.KeyFile(), []byte(rand.Text()+rand.Text()+"\n")); err != nil {
 			return nil, err
@@ -101,6 +101,17 @@ func Check(dir string) error {
 	return db.Close()
 }
 
+// CheckModes returns an error if other users can write to a state directory, which gives them access to every account.
+func CheckModes(dir string) error {
+	for _, name := range []string{".", storeFile, keyFile} {
+		path := filepath.Join(dir, name)
+		if info, err := os.Stat(path); err == nil && info.Mode()&0o022 != 0 {
+			return fmt.Errorf("%s has mode %04o, so other users can log in as anybody; make it writable only by its owner", path, info.Mode().Perm())
+		}
+	}
+	return nil
+}
+
 // create writes an empty store under a temporary name, so that an incomplete file at path always means damage.
 func create(path string) error {
 	temporary := path + ".new"
@@ -125,7 +136,7 @@ func create(path string) error {
 
 // open opens and verifies an existing store, and returns its ID.
 func open(path string, options *bbolt.Options) (db *bbolt.DB, id string, err error) {
-	err = guard(path, func() error {
+	err = guard(func() error {
 		if err := checkMetaPages(path); err != nil {
 			return err
 		}
@@ -151,6 +162,9 @@ func open(path string, options *bbolt.Options) (db *bbolt.DB, id string, err err
 			return nil
 		})
 	})
+	if errors.Is(err, errDamaged) {
+		err = fmt.Errorf("%s is %w; delete it and restart the provider, which logs everybody out", path, err)
+	}
 	return db, id, err
 }
 
@@ -166,6 +180,9 @@ func checkMetaPages(path string) error {
 	page := make([]byte, pageSize)
 	for range 2 {
 		_, err := io.ReadFull(file, page)
+		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+			return err // the file may be intact
+		}
 		sum := fnv.New64a()
 		sum.Write(page[start:end])
 		if err != nil || sum.Sum64() != binary.NativeEndian.Uint64(page[end:]) {
@@ -225,14 +242,11 @@ func (omitKeys) KeyToString([]byte) string   { return "" }
 func (omitKeys) ValueToString([]byte) string { return "" }
 
 // guard calls f, and reports the panics and memory faults that a damaged file causes in bbolt as an error.
-func guard(path string, f func() error) (err error) {
+func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("%w: %.200v", errDamaged, cause)
-		}
-		if errors.Is(err, errDamaged) {
-			err = fmt.Errorf("%s is %w; delete it and restart the provider, which logs everybody out", path, err)
 		}
 	}()
 	return f()

@@ -191,10 +191,95 @@ func TestDamageWhileRunningIsAnError(t *testing.T) {
 	must(t, os.Truncate(filepath.Join(dir, storeFile), 2*pageSize))
 	_, getErr := s.Get(t.Context(), "key")
 	for _, err := range []error{getErr, s.Put(t.Context(), "key", nil, storetest.InAnHour()), s.Err()} {
-		if !errors.Is(err, errDamaged) {
+		if !errors.Is(err, errDamaged) || strings.Contains(err.Error(), "delete") { // the fault could be a read error
 			t.Errorf("got %v", err)
 		}
 	}
+}
+
+func TestReadErrorIsNotDamage(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(dir, storeFile), 0o700)) // it can be opened, but not read
+	if _, err := Open(dir); !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), "delete") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestStalledDiskFailsOperationsUntilItResponds(t *testing.T) {
+	defer func() { commitTx = (*bbolt.Tx).Commit }()
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, t.TempDir())
+		defer s.Close()
+		responds := make(chan struct{})
+		commitTx = func(tx *bbolt.Tx) error { <-responds; return tx.Commit() }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		putErr := s.Put(ctx, "key", nil, storetest.InAnHour())
+		_, getErr := s.Get(ctx, "key")
+		_, takeErr := s.Take(ctx, "other")
+		for _, err := range []error{putErr, getErr, takeErr, s.Err()} {
+			if !errors.Is(err, errStalled) {
+				t.Errorf("got %v", err)
+			}
+		}
+		close(responds)
+		time.Sleep(time.Minute)
+		must(t, s.Err())
+		storetest.Put(t, s, "other", nil, storetest.InAnHour())
+	})
+}
+
+func TestFullDiskIsEmptiedWhenEntriesExpire(t *testing.T) {
+	defer func() { commitTx = (*bbolt.Tx).Commit }()
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, t.TempDir())
+		defer s.Close()
+		var callers sync.WaitGroup
+		for i := range 600 {
+			until := time.Now().Add(time.Minute + time.Duration(i%2)*time.Hour) // so that every page has to be rewritten
+			callers.Go(func() { s.Put(t.Context(), fmt.Sprint("access:", i), make([]byte, 200), until) })
+		}
+		callers.Wait()
+		commitTx = func(tx *bbolt.Tx) error {
+			if stats := tx.Stats(); stats.GetNodeCount() > 8 { // the disk has space for only a few pages
+				tx.Rollback()
+				return syscall.ENOSPC
+			}
+			return tx.Commit()
+		}
+		time.Sleep(time.Minute + 2*sweepInterval)
+		if _, entries := s.inspect(); entries != 300 || s.Err() != nil {
+			t.Errorf("%d entries remain, want 300; the error is %v", entries, s.Err())
+		}
+	})
+}
+
+func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const free = 100 << 20
+		s, value := newShares(), make([]byte, 1<<20)
+		fill := func(key string, o owner, want int, wantErr error) {
+			t.Helper()
+			var n int
+			var err error
+			for ; err == nil && n <= 200; n++ {
+				err = s.add(&write{key: key, value: value, until: storetest.InAnHour(), owner: o}, free)
+			}
+			if n-1 != want || err != wantErr {
+				t.Errorf("%v stored %d MiB of %s, and then got %v; want %d and %v", o, n-1, key, err, want, wantErr)
+			}
+		}
+		for range 2 {
+			fill("access:a", owner{"acme", "job"}, 32, errServiceShare)
+			fill("access:a", owner{"acme", ""}, 18, errTenantShare)
+			fill("revoked:a", owner{"acme", "job"}, 50, errTenantShare)
+			fill("refresh:a", owner{"beta", ""}, 50, errTenantShare)
+			time.Sleep(time.Hour + time.Minute)
+			if s.expire(); len(s.used)+len(s.expiring) > 0 {
+				t.Errorf("%v is still counted", s.used)
+			}
+		}
+	})
 }
 
 func FuzzDecode(f *testing.F) {

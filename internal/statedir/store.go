@@ -26,6 +26,7 @@ type Store struct {
 	lock       *os.File
 	db         *bbolt.DB
 	unfinished *provider.Memory
+	shares     shares // only commitWrites uses them
 
 	writes  chan *write
 	closing chan struct{}
@@ -47,13 +48,22 @@ type write struct {
 	value  []byte
 	until  time.Time // a time in the past deletes the entry
 
+	owner   owner
+	refused error // set if the owner has no space left
+
 	done chan error // nil if nobody waits
 }
 
 type batch struct {
-	keys map[string]bool
-	done chan struct{}
+	keys    map[string]bool
+	done    chan struct{}
+	started time.Time
 }
+
+// stallTime is how long an operation waits for the disk.
+const stallTime = 10 * time.Second
+
+var errStalled = fmt.Errorf("the disk of --state-dir has not responded for %s", stallTime)
 
 // maxBatch limits the writes in one transaction.
 const maxBatch = 1000
@@ -108,6 +118,8 @@ func (s *Store) Get(ctx context.Context, key string) (value []byte, err error) {
 	if b := s.committing.Load(); b != nil && b.keys[key] {
 		select {
 		case <-b.done:
+		case <-time.After(stallTime):
+			return nil, errStalled
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -158,8 +170,15 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old, value []byt
 	return swapped, nil
 }
 
-// Err returns an error if the store is damaged or its last write failed.
-func (s *Store) Err() error { return cmp.Or(load(&s.broken), load(&s.lastErr)) }
+// Err returns an error if the store is damaged or stalled, or its last write failed.
+func (s *Store) Err() error { return cmp.Or(load(&s.broken), s.stalled(), load(&s.lastErr)) }
+
+func (s *Store) stalled() error {
+	if b := s.committing.Load(); b != nil && time.Since(b.started) >= stallTime {
+		return errStalled
+	}
+	return nil
+}
 
 func load(p *atomic.Pointer[error]) error {
 	if err := p.Load(); err != nil {
@@ -173,28 +192,35 @@ func (s *Store) use(f func() error) error {
 	if err := load(&s.broken); err != nil {
 		return err
 	}
-	err := guard(filepath.Join(s.dir, storeFile), f)
-	if errors.Is(err, errDamaged) {
+	err := guard(f)
+	if errors.Is(err, errDamaged) { // in a mapped file, a read error looks the same
+		err = fmt.Errorf("%s is unreadable or %w; restart the provider, which verifies the file", filepath.Join(s.dir, storeFile), err)
 		s.broken.CompareAndSwap(nil, &err)
 	}
 	return err
 }
 
-// submit waits until w is on disk. If ctx ends first, the write may still happen.
+// submit waits until w is on disk. If ctx ends or the disk stalls first, the write may still happen.
 func (s *Store) submit(ctx context.Context, w *write) error {
+	if err := s.stalled(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, stallTime, errStalled)
+	defer cancel()
+	w.owner.tenant, w.owner.service = provider.OwnerOf(ctx)
 	w.done = make(chan error, 1)
 	select {
 	case s.writes <- w:
 	case <-s.closing:
 		return os.ErrClosed
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 	select {
 	case err := <-w.done:
 		return err
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 }
 
@@ -211,7 +237,7 @@ func (s *Store) commitWrites() {
 		case w := <-s.writes:
 			writes = append(writes, w)
 		case <-sweeps.C:
-			writes, nextKey = s.findExpired(nextKey)
+			nextKey = s.sweep(nextKey)
 			if s.Err() != nil { // find out whether the disk has recovered, even if no request needs it
 				writes = append(writes, &write{key: "probe", until: time.Now().Add(time.Minute), accept: func([]byte) bool { return true }})
 			}
@@ -224,20 +250,28 @@ func (s *Store) commitWrites() {
 				waiting = false
 			}
 		}
-
-		b := &batch{keys: map[string]bool{}, done: make(chan struct{})}
-		for _, w := range writes {
-			b.keys[w.key] = true
-		}
-		s.committing.Store(b)
-		err := s.use(func() error { return s.commit(writes) })
-		close(b.done)
-		for _, w := range writes {
-			if w.done != nil {
-				w.done <- err
-			}
+		if len(writes) > 0 {
+			s.commitBatch(writes)
 		}
 	}
+}
+
+// commitBatch commits writes, and notifies those who wait for them.
+func (s *Store) commitBatch(writes []*write) error {
+	b := &batch{keys: map[string]bool{}, done: make(chan struct{}), started: time.Now()}
+	for _, w := range writes {
+		b.keys[w.key] = true
+	}
+	s.committing.Store(b)
+	err := s.use(func() error { return s.commit(writes) })
+	s.committing.Store(nil)
+	close(b.done)
+	for _, w := range writes {
+		if w.done != nil {
+			w.done <- cmp.Or(err, w.refused)
+		}
+	}
+	return err
 }
 
 // commit applies writes in one transaction.
@@ -248,9 +282,10 @@ func (s *Store) commit(writes []*write) error {
 	}
 	defer tx.Rollback()
 	entries, id := tx.Bucket(entriesBucket), tx.ID()
+	free := diskSpace(s.dir) + int64(s.db.Stats().FreeAlloc)
 	var changed bool
 	for _, w := range writes {
-		applied, err := w.apply(entries)
+		applied, err := w.apply(entries, &s.shares, free)
 		if err != nil {
 			return err
 		}
@@ -281,7 +316,7 @@ func (s *Store) commit(writes []*write) error {
 var commitTx = (*bbolt.Tx).Commit
 
 // apply reports whether it changed the bucket. The bucket's sequence is the sum of its entries' checksums.
-func (w *write) apply(entries *bbolt.Bucket) (bool, error) {
+func (w *write) apply(entries *bbolt.Bucket, shares *shares, free int64) (bool, error) {
 	key := []byte(w.key)
 	old, err := decode(key, entries.Get(key))
 	if err != nil || !w.accept(old.current()) {
@@ -290,6 +325,11 @@ func (w *write) apply(entries *bbolt.Bucket) (bool, error) {
 	total := entries.Sequence() - uint64(old.checksum)
 	if !w.until.After(time.Now()) {
 		return old.value != nil, errors.Join(entries.Delete(key), entries.SetSequence(total))
+	}
+	if old.current() == nil && w.owner.tenant != "" {
+		if w.refused = shares.add(w, free); w.refused != nil {
+			return false, nil
+		}
 	}
 	stored := slices.Concat(make([]byte, headerSize), w.value)
 	binary.BigEndian.PutUint64(stored[checksumSize:], uint64(w.until.UnixMilli()))
@@ -303,6 +343,21 @@ const (
 	sweepInterval = time.Second
 	sweepSize     = 5000
 )
+
+// sweep deletes expired entries, starting at a key, and returns the key at which to continue. A deletion needs
+// free pages too, so on a full disk, it starts with as few entries as fit.
+func (s *Store) sweep(from []byte) (next []byte) {
+	s.shares.expire()
+	writes, next := s.findExpired(from)
+	for size := len(writes); size > 0; size = min(size, len(writes)) {
+		if s.commitBatch(writes[:size]) != nil {
+			size /= 2
+		} else {
+			writes, size = writes[size:], 2*size
+		}
+	}
+	return next
+}
 
 // findExpired returns the writes that delete expired entries, starting at a key, and the key at which to continue.
 func (s *Store) findExpired(from []byte) (writes []*write, next []byte) {

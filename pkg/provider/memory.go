@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 	"weak"
+
+	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
 // Memory is an in-memory [Store] for a single process. After a restart, all users must log in again.
@@ -60,6 +62,16 @@ func ownerOf(ctx context.Context) owner {
 		o.tenant = c.tenant.Slug
 	}
 	return o
+}
+
+// OwnerOf returns who causes a call of a [Store], so that the store can limit what each of them keeps. The tenant
+// is a slug. The service is the client of a client_credentials request if [Options.Observe] is set, and otherwise empty.
+func OwnerOf(ctx context.Context) (tenant, service string) {
+	o := ownerOf(ctx)
+	if callOf(ctx).event.GrantType != string(oauth.GrantTypeClientCredentials) {
+		return o.tenant, ""
+	}
+	return o.tenant, o.client
 }
 
 // usage counts bytes in total, and by tenant, client and network.

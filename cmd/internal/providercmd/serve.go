@@ -39,6 +39,9 @@ func (c *config) run(ctx context.Context, stdout io.Writer) error {
 		defer state.Close()
 		c.State, c.SecretKeyFile = state, cmp.Or(c.SecretKeyFile, state.KeyFile())
 	}
+	if c.stateDir != "" && c.Redis == nil {
+		c.StateWarning = statedir.CheckModes(c.stateDir)
+	}
 	p, err := ssoprovider.New(c.Config)
 	if err != nil {
 		return exitError{err, exitUsage}

@@ -1,0 +1,84 @@
+package statedir
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// shares keeps one tenant or service from filling the disk. It counts each new entry until it expires, even
+// if it is deleted earlier. The file does not record owners, so the counts start at zero after a restart.
+type shares struct {
+	used     map[owner]int64           // in bytes
+	expiring map[int64]map[owner]int64 // the same bytes, by the Unix minute in which they expire
+	minute   int64                     // the first minute that is still counted
+}
+
+// An owner is a tenant, or one of its services.
+type owner struct{ tenant, service string }
+
+const (
+	// maxServiceTokens limits the bytes of one service's opaque tokens, which is about 100,000 of them.
+	maxServiceTokens = 32 << 20
+	// fullDisk is the free space below which tenants have no shares, so that writes fail and [Store.Err] reports it.
+	fullDisk = 1 << 20
+)
+
+var (
+	errTenantShare  = errors.New("the tenant has used up its share of the free space in --state-dir")
+	errServiceShare = errors.New("the client has too many unexpired opaque tokens in --state-dir; reuse them, or shorten its access_token_ttl")
+)
+
+func newShares() shares {
+	return shares{used: map[owner]int64{}, expiring: map[int64]map[owner]int64{}, minute: time.Now().Unix() / 60}
+}
+
+// add counts a new entry, unless its owner has no space left. A tenant may have half as many bytes as are still
+// free. bbolt's pages can be half empty, so that is up to half of the disk.
+func (s *shares) add(w *write, free int64) error {
+	tenant, limit := owner{tenant: w.owner.tenant}, free/2
+	if strings.HasPrefix(w.key, "revoked:") || strings.HasPrefix(w.key, "last-logout/") {
+		limit = free // a tenant that cannot gain access can still end it
+	}
+	owners := []owner{tenant}
+	if w.owner.service != "" && strings.HasPrefix(w.key, "access:") {
+		if s.used[w.owner] > maxServiceTokens {
+			return errServiceShare
+		}
+		owners = append(owners, w.owner)
+	}
+	if s.used[tenant] > limit && free > fullDisk {
+		return errTenantShare
+	}
+
+	minute, size := max(w.until.Unix()/60, s.minute), int64(len(w.key)+headerSize+len(w.value))
+	if s.expiring[minute] == nil {
+		s.expiring[minute] = map[owner]int64{}
+	}
+	for _, o := range owners {
+		s.used[o] += size
+		s.expiring[minute][o] += size
+	}
+	return nil
+}
+
+// expire stops counting the entries that expired before the current minute.
+func (s *shares) expire() {
+	for now := time.Now().Unix() / 60; s.minute < now; s.minute++ {
+		for o, size := range s.expiring[s.minute] {
+			if s.used[o] -= size; s.used[o] == 0 {
+				delete(s.used, o)
+			}
+		}
+		delete(s.expiring, s.minute)
+	}
+}
+
+// diskSpace returns the available bytes of a directory's file system, or 0 if they are unknown.
+func diskSpace(dir string) int64 {
+	var fs unix.Statfs_t
+	unix.Statfs(dir, &fs)
+	return int64(fs.Bavail) * int64(fs.Bsize)
+}

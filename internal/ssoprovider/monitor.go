@@ -1,7 +1,9 @@
 package ssoprovider
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,9 +19,10 @@ import (
 
 // observe counts and logs an event. It implements [provider.Options.Observe].
 func (p *Provider) observe(r *http.Request, e provider.Event) {
-	result := e.Error
-	if result == "" {
-		result = "ok"
+	result := cmp.Or(e.Error, "ok")
+	callersFault := e.ClientFault || errors.Is(r.Context().Err(), context.Canceled)
+	if result == "temporarily_unavailable" && callersFault {
+		result = "caller_unavailable" // anyone could otherwise fire an alert
 	}
 	if e.GrantType == "client_credentials" && e.Error == "" {
 		p.machineTokens.Inc()
@@ -44,6 +47,11 @@ func (p *Provider) observe(r *http.Request, e provider.Event) {
 
 func (p *Provider) requests(endpoint, grantType, result string) *metrics.Counter {
 	return p.metrics.GetOrCreateCounter(`cpctl_provider_requests_total{endpoint="` + endpoint + `",grant_type="` + grantType + `",result="` + result + `"}`)
+}
+
+// countAttempt counts a browser that is sent to an upstream.
+func (s *sso) countAttempt(u *upstream) {
+	s.metrics.GetOrCreateCounter(fmt.Sprintf("cpctl_provider_login_attempts_total{upstream=%q}", u.name)).Inc()
 }
 
 // tenantCounters has two series for each tenant that was active within tenantIdleTime, so idle and deleted

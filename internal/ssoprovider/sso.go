@@ -203,6 +203,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 	if err := s.put(r.Context(), attemptKey(t, state, cookie.Value), a, time.Now().Add(attemptTime)); err != nil {
 		return nil, err
 	}
+	s.countAttempt(u)
 	http.SetCookie(w, cookie)
 	w.Header().Set("Cache-Control", "no-store")
 	http.Redirect(w, r, config.AuthCodeURL(state, options...), http.StatusSeeOther)
@@ -287,11 +288,13 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 		}
 	case code != "":
 		return nil, upstreamFailed(fmt.Errorf("the upstream responded with %s: %s", code, query.Get("error_description")))
+	case query.Get("code") == "":
+		return nil, upstreamFailed(errors.New("the upstream's response has no code"))
 	}
 
 	// 2. Find out who the user is.
 	tokens, err := u.exchange(ctx, config, query.Get("code"), a.Verifier)
-	if e, ok := errors.AsType[*tokenError](err); ok && e.code == "invalid_grant" {
+	if e, ok := errors.AsType[*tokenError](err); ok && e.blamesCode() {
 		err = upstreamFailed(err) // anyone can send an invalid code, so this is not a failure of the server
 	}
 	if err != nil {
@@ -315,6 +318,12 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 	}
 
 	return session, s.admit(ctx, t, u, session, user, upstreamGrant{tokens.RefreshToken, u.secretInForm.Load(), answers})
+}
+
+// blamesCode reports whether a token request may have failed only because its code was unknown or malformed.
+func (e *tokenError) blamesCode() bool {
+	malformed := e.status == http.StatusBadRequest || e.status == http.StatusRequestEntityTooLarge
+	return e.code == "invalid_grant" || (malformed && !e.rejectsClient())
 }
 
 func upstreamFailed(reason error) error {

@@ -16,6 +16,14 @@ spec:
   ports:
     - {name: http, port: 8080, targetPort: http}
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: cpctl-provider
+spec:
+  maxUnavailable: 1 # unlike minAvailable, this lets you drain the node of a single replica
+  selector: {matchLabels: {app: cpctl-provider}}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:

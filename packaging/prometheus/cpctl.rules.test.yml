@@ -204,6 +204,10 @@ tests:
       - {series: 'cpctl_provider_logins_total{upstream="quiet",result="temporarily_unavailable"}', values: "0x20 1x20"}
       - {series: 'cpctl_provider_logins_total{upstream="expired-secret",result="temporarily_unavailable"}', values: "0+1x40"}
       - {series: 'cpctl_provider_logins_total{upstream="no-groups",result="access_denied"}', values: "0+1x40"}
+      - {series: 'cpctl_provider_login_attempts_total{upstream="healthy"}', values: "0+900x40"}
+      - {series: 'cpctl_provider_login_attempts_total{upstream="quiet"}', values: "0x20 3x20"}
+      - {series: 'cpctl_provider_login_attempts_total{upstream="down"}', values: "0+1x40"}
+      - {series: 'cpctl_provider_logins_total{upstream="down",result="ok"}', values: "0+1x5 5x35"}
       - {series: 'cpctl_provider_rechecks_total{upstream="healthy",result="ok"}', values: "0+500x40"}
       - {series: 'cpctl_provider_rechecks_total{upstream="healthy",result="failed"}', values: "0+6x40"}
       - {series: 'cpctl_provider_rechecks_total{upstream="expired-secret",result="failed"}', values: "0+1x40"}
@@ -211,11 +215,12 @@ tests:
       - {series: 'cpctl_provider_requests_total{grant_type="client_credentials",result="ok"}', values: "0+9000x40"}
       - {series: 'cpctl_provider_requests_total{grant_type="refresh_token",result="temporarily_unavailable"}', values: "0+1x40"}
     promql_expr_test:
-      - expr: count by (alertname, upstream) (ALERTS{alertstate="firing",alertname=~"CpctlProvider(Logins|Rechecks|Refreshes).*"})
+      - expr: count by (alertname, upstream) (ALERTS{alertstate="firing",alertname=~"CpctlProvider(Logins|NoLogins|Rechecks|Refreshes).*"})
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="CpctlProviderLoginsFail",upstream="expired-secret"}', value: 1}
           - {labels: '{alertname="CpctlProviderLoginsRefused",upstream="no-groups"}', value: 1}
+          - {labels: '{alertname="CpctlProviderNoLogins",upstream="down"}', value: 1}
           - {labels: '{alertname="CpctlProviderRechecksFail",upstream="expired-secret"}', value: 1}
           - {labels: '{alertname="CpctlProviderRechecksFail",upstream="hanging"}', value: 1}
           - {labels: '{alertname="CpctlProviderRefreshesFail"}', value: 1}

@@ -190,7 +190,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Provider {{ $labels.instance }} cannot write to its --state-dir, so logins and refreshes fail."
-          description: "Check the disk's free space, and the provider's log. After a failed sync, restart the provider."
+          description: "The disk is full or does not respond. Check it, and the provider's log. After a failed sync, restart the provider."
       - alert: CpctlProviderSecretKeysDiffer
         expr: cpctl_provider_secret_key_mismatch == 1
         for: 5m
@@ -217,6 +217,16 @@ groups:
         annotations:
           summary: "All logins through the upstream {{ $labels.upstream }} are refused."
           description: "The SSO may reject the provider's requests, or omit a claim that login.allow needs. The provider's log has the reason."
+      # No browser returns from an SSO that is down. Visitors who never log in look the same, so this is not critical.
+      - alert: CpctlProviderNoLogins
+        expr: >-
+          sum by (job, upstream) (increase(cpctl_provider_login_attempts_total[15m])) >= 10
+          unless sum by (job, upstream) (increase(cpctl_provider_logins_total{result="ok"}[15m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "People are sent to the upstream {{ $labels.upstream }}, but nobody has logged in for 20 minutes."
+          description: "The SSO may be down, reject the provider's redirect URI, or deny everybody. Try a login, and run cpctl-provider --check."
       - alert: CpctlProviderRechecksFail
         expr: >-
           sum by (job, upstream) (increase(cpctl_provider_rechecks_total{result=~"failed|skipped"}[15m])) >= 3

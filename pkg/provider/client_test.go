@@ -151,7 +151,7 @@ func TestClientFromMetadataDocument(t *testing.T) {
 		"stranger": {"registered": true, "token_endpoint_auth_method": "private_key_jwt", "jwks_uri": "https://internal.test/keys"},
 	})
 	start := func(allowed ...netip.Prefix) {
-		x.start(provider.Options{RootCAs: network.Roots, AllowedNetworks: allowed})
+		x.start(provider.Options{RootCAs: network.Roots, AllowedNetworks: allowed, Observe: x.observe})
 		network.Connect(x.provider)
 	}
 	start()
@@ -181,7 +181,9 @@ func TestClientFromMetadataDocument(t *testing.T) {
 		x.want(x.authorize("https://app.test"+path), 403, "")
 	}
 	x.tokens("https://app.test/" + strings.Repeat("x", 1000)) // the client ID is too long to be a file name
+	x.events = nil
 	x.want(x.refresh("https://app.test/down", tokens), 503, "temporarily_unavailable")
+	x.wantEvent(provider.Event{Endpoint: "token", GrantType: "refresh_token", Error: "temporarily_unavailable", Reason: "metadata document", ClientFault: true})
 
 	withKey := func(id string) response {
 		return x.redeem(id, x.authorize(id).get("code"), x.assertion(key, id, nil)...)

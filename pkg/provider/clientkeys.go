@@ -39,6 +39,7 @@ func (p *Provider) clientKeys(ctx context.Context, c client, kid string) ([]jose
 	const problem = "cannot load the client's public keys"
 	switch {
 	case errors.Is(err, errTemporary):
+		note(ctx, Event{ClientFault: c.Registered})
 		return nil, because(errUnavailable, "%s: %v", problem, err)
 	case err != nil:
 		return nil, because(oauth.InvalidClient.Describe(problem), "%s: %v", problem, err)

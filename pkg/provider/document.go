@@ -44,6 +44,7 @@ func (p *Provider) documentClient(ctx context.Context, id string) (client, error
 	}
 	cached, err := p.documents.get(ctx, t.UID, id, nil)
 	if errors.Is(err, errTemporary) {
+		note(ctx, Event{ClientFault: true})
 		return client{}, because(errUnavailable, "cannot fetch the client's metadata document: %v", err)
 	}
 	if err != nil {

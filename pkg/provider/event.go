@@ -44,6 +44,10 @@ type Event struct {
 	// Reason explains Error to the operator, and may say more than the caller is allowed to know. It
 	// never contains a credential.
 	Reason string
+
+	// ClientFault is set if the request failed because a self-registered client's metadata document or keys were
+	// temporarily unavailable. Anyone can cause that, so it should fire no alert.
+	ClientFault bool
 }
 
 // call is the state of a request, which its context carries.
@@ -96,6 +100,7 @@ func note(ctx context.Context, known Event) {
 		c.event.Scopes = cmp.Or(c.event.Scopes, known.Scopes)
 		c.event.Audience = cmp.Or(c.event.Audience, known.Audience)
 		c.event.Removed = cmp.Or(c.event.Removed, known.Removed)
+		c.event.ClientFault = c.event.ClientFault || known.ClientFault
 	}
 }
 

@@ -32,6 +32,8 @@ type manifest struct {
 		Ports    []struct {
 			Target string `yaml:"targetPort"`
 		}
+		Selector       any
+		MaxUnavailable int `yaml:"maxUnavailable"`
 	}
 }
 

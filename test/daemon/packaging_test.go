@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -189,6 +190,13 @@ func TestPrometheusAlertRules(t *testing.T) {
 	promtool := need(t, "promtool")
 	run(t, dir, promtool, "check", "rules", "cpctl.rules.yml")
 	run(t, dir, promtool, "test", "rules", "cpctl.rules.test.yml", "cpctl.rules.slow.test.yml")
+}
+
+func TestKubernetesEvictsOneProviderAtATime(t *testing.T) {
+	budget, pods := readManifest(t, "mirror.yaml", "PodDisruptionBudget").Spec, readManifest(t, "mirror.yaml", "Deployment").Spec
+	if budget.MaxUnavailable != 1 || !reflect.DeepEqual(budget.Selector, pods.Selector) {
+		t.Errorf("the budget allows %d of %v, and the providers are %v", budget.MaxUnavailable, budget.Selector, pods.Selector)
+	}
 }
 
 // No node is ready without a majority. With the default policy, Kubernetes would never create the

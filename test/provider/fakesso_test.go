@@ -51,6 +51,9 @@ type ssoLogin struct {
 	request url.Values
 }
 
+// malformedCode is a code that the SSO rejects with invalid_request instead of invalid_grant.
+const malformedCode = "malformed"
+
 func newFakeSSO(t testing.TB) *fakeSSO {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
@@ -137,6 +140,9 @@ func newFakeSSO(t testing.TB) *fakeSSO {
 			return refresh(r.PostFormValue("refresh_token"))
 		}
 		code := r.PostFormValue("code")
+		if code == "" || code == malformedCode {
+			return http.StatusBadRequest, map[string]string{"error": "invalid_request"}
+		}
 		stored, _ := s.logins.Load(code)
 		l, ok := stored.(ssoLogin)
 		if !ok || l.request.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -118,6 +119,47 @@ func TestStateDirOnAFullDiskStillServesServices(t *testing.T) {
 	u.refresh(tokens).want(http.StatusOK)
 }
 
+func TestStateDirLimitsTheOpaqueTokensOfAService(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	var audience []string
+	for i := range 50 {
+		audience = append(audience, fmt.Sprintf("https://api%d.test/%s", i, strings.Repeat("x", 230)))
+	}
+	w.cpctl("client", "update", "batch", "-t", "acme", "--set", "access_token_format=opaque", "--set", "audience="+toJSON(t, audience))
+	p := startReplica(t, append(w.newMirror(), "--state-dir", t.TempDir())...)
+	request := url.Values{"grant_type": {"client_credentials"}, "client_id": {"batch"}, "client_secret": {w.batchSecret}, "resource": audience}
+	u := newUser(t, p)
+	var callers sync.WaitGroup
+	for range 20 {
+		callers.Go(func() {
+			for range 140 { // each token takes more than 12 KiB
+				if response, err := u.PostForm(issuer+"/oauth/token", request); err == nil {
+					response.Body.Close()
+				}
+			}
+		})
+	}
+	callers.Wait()
+	u.machineToken(w.batchSecret).want(http.StatusServiceUnavailable)
+	p.wantLog(t, "too many unexpired opaque tokens")
+	u.logIn(w.sso, ssoLogin{})
+	p.awaitMetric(t, "cpctl_provider_state_up 1")
+}
+
+func TestStateDirThatOthersCanWriteCausesAWarning(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "state")
+	flags := append(newWorld(t, 1).newMirror(), "--state-dir", dir)
+	startReplica(t, flags...).Kill()
+	runProvider(t, nil, append(flags, "--check")...).want(0).lacks("--state-dir")
+	for _, path := range []string{dir + "/secret.key", dir + "/store.db", dir} {
+		must(t, os.Chmod(path, 0o770))
+		runProvider(t, nil, append(flags, "--check")...).want(0, "warning: --state-dir: "+path+" has mode 0770")
+	}
+	startReplica(t, flags...).wantLog(t, "WARN", dir+" has mode 0770")
+}
+
 func TestMemoryStoreReactivatesNoTokenAfterARestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
@@ -163,6 +205,8 @@ func TestCheckTriesRedis(t *testing.T) {
 		check(redistest.Start(t, setting).URL).want(exitFindings, "Redis is unreachable or unusable", want)
 	}
 	check(redistest.Start(t, "maxmemory-policy volatile-lru").URL).want(0, "warning: Redis has the maxmemory-policy volatile-lru")
+	check(redistest.Start(t, "appendonly no").URL).want(0, `warning: Redis lacks "appendonly yes"`)
+	check(redistest.Start(t, "appendonly yes").URL).want(0).lacks("appendonly")
 	_, port, _ := strings.Cut(live.ReserveAddress(t), ":")
 	check(redistest.Start(t, "cluster-enabled yes", "bind 127.0.0.1", "cluster-port "+port).URL).want(exitFindings, "Redis Cluster is not supported")
 }
@@ -219,8 +263,30 @@ func TestMetricsCountLoginsByUpstreamAndTenant(t *testing.T) {
 	for _, result := range []string{"ok", "access_denied", "temporarily_unavailable"} {
 		p.awaitMetric(t, `cpctl_provider_logins_total{upstream="corp",result="`+result+`"} 1`)
 	}
+	u.authorize("").want(http.StatusSeeOther) // this browser never returns
+	p.awaitMetric(t, `cpctl_provider_login_attempts_total{upstream="corp"} 4`)
 	p.awaitMetric(t, `cpctl_provider_tenant_tokens_total{tenant="acme"} 2`)
 	p.awaitMetric(t, `cpctl_provider_tenant_failed_logins_total{tenant="acme"} 2`)
+}
+
+func TestVisitorsCauseNoFailuresInTheMetrics(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	redis := redistest.Start(t)
+	p := startReplica(t, append(w.newMirror(), "--redis", redis.URL+"?read_timeout=5s", "--secret-key-file", writeSecretKey(t))...)
+	u := newUser(t, p)
+	for _, code := range []string{"", "unknown", malformedCode} {
+		callback := url.Values{"state": {u.authorize("").parameter("state")}, "iss": {w.sso.URL}, "code": {code}}
+		u.get(issuer+"/callback?"+callback.Encode()).want(http.StatusForbidden, "SSO failed")
+	}
+	p.awaitMetric(t, `cpctl_provider_logins_total{upstream="corp",result="access_denied"} 3`)
+
+	// This visitor disconnects while the provider waits for Redis.
+	redis.Signal(syscall.SIGSTOP)
+	defer redis.Signal(syscall.SIGCONT)
+	u.Timeout = time.Second
+	u.PostForm(issuer+"/oauth/token", url.Values{"grant_type": {"refresh_token"}, "client_id": {"app"}, "refresh_token": {"a.b"}})
+	p.awaitMetric(t, `cpctl_provider_requests_total{endpoint="token",grant_type="refresh_token",result="caller_unavailable"} 1`)
 }
 
 func TestSIGTERMDrainsTheProvider(t *testing.T) {

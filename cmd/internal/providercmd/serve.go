@@ -30,17 +30,17 @@ func (c *config) run(ctx context.Context, stdout io.Writer) error {
 		defer redis.Close()
 		c.Redis = redis
 	case c.stateDir != "" && c.check: // a provider may be running, or may later run as another user
-		c.StateError = statedir.Check(c.stateDir)
+		c.StateError, c.StateWarning = statedir.Check(c.stateDir), statedir.CheckModes(c.stateDir)
 	case c.stateDir != "":
 		state, err := statedir.Open(c.stateDir)
 		if err != nil {
 			return exitError{fmt.Errorf("--state-dir: %w", err), exitFailure}
 		}
 		defer state.Close()
+		if err := statedir.CheckModes(c.stateDir); err != nil {
+			slog.Warn("--state-dir is not private", "problem", err)
+		}
 		c.State, c.SecretKeyFile = state, cmp.Or(c.SecretKeyFile, state.KeyFile())
-	}
-	if c.stateDir != "" && c.Redis == nil {
-		c.StateWarning = statedir.CheckModes(c.stateDir)
 	}
 	p, err := ssoprovider.New(c.Config)
 	if err != nil {

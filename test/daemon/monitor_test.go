@@ -98,7 +98,7 @@ func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 	metrics := ofNode + ofMirror
 
 	// Some metrics of the provider need Redis or TLS, so their names are taken from its source.
-	source := read(t, "../../internal/ssoprovider/monitor.go")
+	source := read(t, "../../internal/ssoprovider/monitor.go") + read(t, "../../internal/ssoprovider/recheck.go")
 	for _, name := range regexp.MustCompile(`cpctl_provider_\w+`).FindAllString(source, -1) {
 		metrics += name + " 0\n"
 	}

@@ -209,8 +209,12 @@ func (g *Gate) decide(token *signedToken) error {
 	if err != nil {
 		return err
 	}
+	allowed, err := g.allowedScopes(t, c, token.IsService)
+	if err != nil {
+		return err
+	}
 	scopes := strings.Fields(token.Scope)
-	switch lost := missing(scopes, c.EffectiveScopes(t)); {
+	switch lost := missing(scopes, allowed); {
 	case !c.Enabled:
 		return invalid("the client is disabled")
 	case c.UID != token.stamp.ClientUID:
@@ -232,6 +236,20 @@ func (g *Gate) decide(token *signedToken) error {
 		return fmt.Errorf("%w: %s", ErrScope, scope)
 	}
 	return nil
+}
+
+func (g *Gate) allowedScopes(t *reader.Tenant, c *reader.Client, isService bool) (_ []string, readErr error) {
+	if isService {
+		return c.EffectiveScopes(t), nil
+	}
+	scopes := c.LoginScopes(t, func(name string) bool {
+		_, err := g.files.Scope(t.Slug, name)
+		if err != nil && !errors.Is(err, reader.ErrNotFound) {
+			readErr = err
+		}
+		return err == nil
+	})
+	return scopes, readErr
 }
 
 // missing returns the first of the wanted items that a list lacks, or "".

@@ -127,6 +127,23 @@ func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
 	w.wantRefused("current keys", ben)
 }
 
+func TestMiddlewareAcceptsTheLaterScopesOfASelfRegisteredClient(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t)
+	w.change(`tenant update acme --set registration=open --add registration_scopes=api --add registration_scopes=admin --add resources={"uri":"` + ledger + `"}`)
+	w.p = startReplica(t, append(w.newMirror(), "--register-node", w.Nodes[0].HTTP("public HTTP"))...)
+	u := newUser(t, w.p)
+	id := u.read(u.Post(issuer+"/register", "application/json",
+		strings.NewReader(`{"redirect_uris":["`+appCallback+`"],"token_endpoint_auth_method":"none","scope":"api"}`))).want(http.StatusCreated).field("client_id")
+	code := u.approve(u.get(w.sso.authenticate(u.authorize("client_id="+id+"&scope=api+admin"), person("ana"))))
+	tokens := u.post(issuer+"/oauth/token", "grant_type", "authorization_code", "client_id", id, "code", code, "code_verifier", u.verifier).want(http.StatusOK, "api admin")
+
+	w.change("tenant update acme --display-name Acme") // the gate's mirror then has the client
+	w.wantRefused("", tokens.field("access_token"))
+	w.change("tenant update acme --remove registration_scopes=admin")
+	w.wantRefused("scope admin", tokens.field("access_token"))
+}
+
 // The provider's introspection shows what it would grant under the new rules.
 func TestMiddlewareDecidesLikeTheProvider(t *testing.T) {
 	t.Parallel()

@@ -158,7 +158,7 @@ func variables() []variableDoc {
 		vars = append(vars, variableDoc{cli.EnvVariable(flag), "same as --" + flag})
 	}
 
-	vars = append(vars, variableDoc{"CPCTL_*", "set any flag of cpctl node or cpctl mirror: use its name in upper case, with _ instead of -"})
+	vars = append(vars, variableDoc{"CPCTL_*", "set any flag of cpctl node, mirror or gate: use its name in upper case, with _ instead of -"})
 	slices.SortFunc(vars, func(a, b variableDoc) int { return strings.Compare(a.name, b.name) })
 	return vars
 }

@@ -108,6 +108,7 @@ func commandsFor(args []string) []topCommand {
 		{"demo", groupRun, newDemo},
 		{"node", groupRun, newNode},
 		{"mirror", groupRun, newMirror},
+		{"gate", groupRun, newGate},
 		{"cluster", groupRun, members.NewCluster},
 		{"tenant", groupConfigure, documents.NewTenant},
 		{"client", groupConfigure, documents.NewClient},

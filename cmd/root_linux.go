@@ -16,6 +16,8 @@ func newNode(env *cli.Env) *cobra.Command { return daemon.NewNode(env, versionTe
 
 func newMirror(env *cli.Env) *cobra.Command { return daemon.NewMirror(env, versionText) }
 
+func newGate(env *cli.Env) *cobra.Command { return daemon.NewGate(env, versionText) }
+
 func newDev(env *cli.Env) *cobra.Command { return dev.NewDev(env, versionText) }
 
 func newDemo(env *cli.Env) *cobra.Command { return demo.NewDemo(env) }

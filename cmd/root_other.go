@@ -25,6 +25,10 @@ func newMirror(*cli.Env) *cobra.Command {
 	return onLinux("mirror", "Publish the files of some tenants without joining the cluster")
 }
 
+func newGate(*cli.Env) *cobra.Command {
+	return onLinux("gate", "Protect an API, and refuse tokens as soon as they are revoked")
+}
+
 func newDev(*cli.Env) *cobra.Command {
 	cmd := onLinux("dev", "Issue tokens for development and tests, from one process")
 	cmd.RunE = func(*cobra.Command, []string) error {

@@ -38,7 +38,7 @@ var withoutWait = slices.Concat(
 	// their own way.
 	[]string{"cluster remove", "cluster promote", "cluster leave", "cluster dismiss", "cluster transfer", "cluster rekey", "cluster rotate-ca"},
 	// These run servers or benchmarks, or work on stopped nodes.
-	[]string{"node", "mirror", "dev", "demo", "bench", "recover plan", "recover run"},
+	[]string{"node", "mirror", "gate", "dev", "demo", "bench", "recover plan", "recover run"},
 )
 
 func TestEveryWriteCommandHasAWaitFlag(t *testing.T) {

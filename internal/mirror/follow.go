@@ -22,6 +22,9 @@ const (
 
 	// maxBatch is the number of messages that can share one sync.
 	maxBatch = 256
+
+	// enforceTimeout limits one call of [Config.Enforce], during which further changes have to wait.
+	enforceTimeout = time.Second
 )
 
 // received is a result of [protocol.Stream.Next].
@@ -143,12 +146,26 @@ func (m *Mirror) handleBatch(ctx context.Context, s *session, first received, qu
 		// The member forgets a confirmation only with its stream, and the next stream confirms nothing yet.
 		return errors.New("cannot repair the files or keys that this mirror has confirmed")
 	}
-	if err == nil && written && !acked {
+	if err == nil && written && !acked && m.enforce(ctx) { // otherwise the next heartbeat leads here again
 		// If this fails, so does a later read. The member's goodbye may still be waiting before it.
 		_ = s.Ack(ack)
 		s.acked = &ack
 	}
 	return err
+}
+
+// enforce reports whether the published files are in effect.
+func (m *Mirror) enforce(ctx context.Context) bool {
+	if m.cfg.Enforce == nil {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), enforceTimeout)
+	defer cancel()
+	if err := m.cfg.Enforce(ctx); err != nil {
+		m.logProblem("enforce", "requests that are no longer allowed have not ended yet; confirming nothing until then", err)
+		return false
+	}
+	return true
 }
 
 // handle applies one message to the state in memory. m.mu must be held.

@@ -57,6 +57,10 @@ type Config struct {
 	// Ready is called once, when the files can first be read. It must not block.
 	Ready func(Status)
 
+	// Enforce, if not nil, is called after the files have changed or were withdrawn, and before the cluster
+	// is told so. It must end whatever the files no longer allow. Until it succeeds, the mirror confirms nothing.
+	Enforce func(context.Context) error
+
 	Log *slog.Logger
 
 	// The remaining fields replace parts of the system, and may be left unset.

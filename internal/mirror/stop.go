@@ -55,7 +55,9 @@ func (m *Mirror) stopPublishing() protocol.Reason {
 		return m.stop.reason
 	}
 	m.log.Info("deleted the keys and withdrew the files")
-	m.stop.reason = protocol.Left
+	if m.enforce(context.Background()) {
+		m.stop.reason = protocol.Left
+	}
 	return m.stop.reason
 }
 

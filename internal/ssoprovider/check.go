@@ -140,7 +140,7 @@ func (p *Provider) checkProvider(ctx context.Context, slugs []string) (r report)
 			conn.Close()
 		}
 	}
-	if p.certificate != nil && time.Now().After(p.certificate.get().Leaf.NotAfter) {
+	if p.certificate != nil && time.Now().After(p.certificate.Get().Leaf.NotAfter) {
 		r.problemf("the certificate in --tls-cert-file has expired")
 	}
 	return r
@@ -219,7 +219,7 @@ func (p *Provider) checkTenant(slug string) (t *reader.Tenant, r report) {
 		if other, _, err := p.cache.Issuer(issuer.Host, issuer.Path); err == nil && other != slug {
 			r.problemf("its issuer leads to tenant %s: cpctl tenant update %s --set issuer=URL", other, slug)
 		}
-		if p.certificate != nil && p.certificate.get().Leaf.VerifyHostname(issuer.Hostname()) != nil && len(p.config.TrustedProxies) == 0 {
+		if p.certificate != nil && p.certificate.Get().Leaf.VerifyHostname(issuer.Hostname()) != nil && len(p.config.TrustedProxies) == 0 {
 			r.problemf("the certificate in --tls-cert-file is not valid for %s", issuer.Hostname())
 		}
 	}

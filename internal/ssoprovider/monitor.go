@@ -140,7 +140,7 @@ func (p *Provider) writeMetrics(ctx context.Context, w io.Writer) {
 		writeBool("cpctl_provider_state_up", p.config.State.Err() == nil)
 	}
 	if p.certificate != nil {
-		metrics.WriteGaugeFloat64(w, "cpctl_provider_certificate_expiry_timestamp_seconds", float64(p.certificate.get().Leaf.NotAfter.Unix()))
+		metrics.WriteGaugeFloat64(w, "cpctl_provider_certificate_expiry_timestamp_seconds", float64(p.certificate.Get().Leaf.NotAfter.Unix()))
 	}
 	metrics.WriteProcessMetrics(w)
 }

@@ -36,6 +36,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/reload"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/server"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -94,7 +95,7 @@ type Provider struct {
 	cache       *reader.Cache // for the checks; the server has its own
 	server      *server.Server
 	sso         *sso
-	certificate *reloader[*tls.Certificate] // nil without Config.TLSCertFile
+	certificate *reload.Value[*tls.Certificate] // nil without Config.TLSCertFile
 
 	fingerprint []byte      // of the secret key
 	keyMismatch atomic.Bool // another replica has a different fingerprint
@@ -125,7 +126,7 @@ func New(c Config) (p *Provider, err error) {
 	}
 	p.fingerprint = fmt.Appendf(nil, "%x", sha256.Sum256(append([]byte("fingerprint "), key[:]...)))
 	if c.TLSCertFile != "" {
-		if p.certificate, err = newReloader(parseCertificate, c.TLSCertFile, c.TLSKeyFile); err != nil {
+		if p.certificate, err = reload.Certificate(c.TLSCertFile, c.TLSKeyFile); err != nil {
 			return nil, fmt.Errorf("--tls-cert-file and --tls-key-file: %w", err)
 		}
 	}
@@ -147,11 +148,11 @@ func New(c Config) (p *Provider, err error) {
 		parse := func(contents [][]byte) (map[string]*upstream, error) {
 			return parseUpstreams(contents[0], filepath.Dir(c.UpstreamsFile))
 		}
-		upstreams, err := newReloader(parse, c.UpstreamsFile)
+		upstreams, err := reload.New(parse, c.UpstreamsFile)
 		if err != nil {
 			return nil, fmt.Errorf("--upstreams: %w", err)
 		}
-		p.sso.upstreams = upstreams.get
+		p.sso.upstreams = upstreams.Get
 	}
 
 	options := server.Options{
@@ -191,12 +192,7 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (p *Provider) Drain() { p.draining.Store(true) }
 
 // TLSConfig returns a configuration that serves the current certificate, or nil if there is none.
-func (p *Provider) TLSConfig() *tls.Config {
-	if p.certificate == nil {
-		return nil
-	}
-	return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.certificate.get(), nil }}
-}
+func (p *Provider) TLSConfig() *tls.Config { return reload.TLSConfig(p.certificate) }
 
 // WaitForFiles returns when the mirror's files can be read, or with an error when ctx is done.
 func (p *Provider) WaitForFiles(ctx context.Context) error {
@@ -236,9 +232,4 @@ func secretKey(path string) (key [32]byte, err error) {
 		err = fmt.Errorf(`%s must have at least %d random characters: create it with "openssl rand -hex 32"`, path, minSecretKey)
 	}
 	return sha256.Sum256([]byte(secret)), err
-}
-
-func parseCertificate(contents [][]byte) (*tls.Certificate, error) {
-	certificate, err := tls.X509KeyPair(contents[0], contents[1])
-	return &certificate, err
 }

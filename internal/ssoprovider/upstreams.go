@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/reload"
 )
 
 // upstream is an entry of the --upstreams file: an OpenID provider that authenticates users.
@@ -189,4 +190,21 @@ func isSecureURL(address string) bool {
 	}
 	isLoopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	return u.Scheme == "https" || (u.Scheme == "http" && isLoopback)
+}
+
+// ReadSecret returns the content of a file without the white space around it.
+func ReadSecret(path string) (string, error) {
+	secret, err := WatchSecret(path)
+	return secret(), err
+}
+
+// WatchSecret is like [ReadSecret], but returns a function that returns the current content.
+func WatchSecret(path string) (func() string, error) {
+	r, err := reload.New(func(contents [][]byte) (string, error) {
+		if secret := strings.TrimSpace(string(contents[0])); secret != "" {
+			return secret, nil
+		}
+		return "", fmt.Errorf("%s is empty", path)
+	}, path)
+	return r.Get, err
 }

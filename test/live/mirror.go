@@ -26,7 +26,8 @@ type Mirror struct {
 	// TokenFile is the value of --token-file.
 	TokenFile string
 
-	logStart int // length of the log before the last start
+	command  string // "mirror" or "gate"
+	logStart int    // length of the log before the last start
 }
 
 // Address returns the HOST:PORT at which others reach a running node.
@@ -74,7 +75,7 @@ func (c *Cluster) AddMirror(name, tokenFile string, flags ...string) *Mirror {
 	}
 	c.t.Cleanup(n.close)
 
-	m := &Mirror{Node: n, TokenFile: tokenFile}
+	m := &Mirror{Node: n, TokenFile: tokenFile, command: "mirror"}
 	if i := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.Running() && !n.paused }); i >= 0 {
 		m.Servers = c.Address(c.Nodes[i])
 	}
@@ -90,11 +91,35 @@ func (c *Cluster) StartMirror(name, tokenFile string, flags ...string) *Mirror {
 	return m
 }
 
+// GateToken is like [Cluster.MirrorToken], for a gate.
+func (c *Cluster) GateToken(name string, flags ...string) string {
+	c.t.Helper()
+	path := filepath.Join(c.Dir, name+".token")
+	c.Must(c.Servers(0), slices.Concat([]string{"token", "create", "--role", "gate", "--name", name, "--out", path}, flags)...)
+	return path
+}
+
+// AddGate is like [Cluster.AddMirror], for "cpctl gate". The flags must include --listen.
+func (c *Cluster) AddGate(name, tokenFile string, flags ...string) *Mirror {
+	c.t.Helper()
+	m := c.AddMirror(name, tokenFile, flags...)
+	m.command = "gate"
+	return m
+}
+
+// StartGate adds a gate, starts it, and returns its URL once it is ready.
+func (c *Cluster) StartGate(name, tokenFile string, flags ...string) (gate *Mirror, url string) {
+	c.t.Helper()
+	m := c.AddGate(name, tokenFile, flags...)
+	m.Start()
+	return m, strings.TrimPrefix(m.Ready(), "ready: ")
+}
+
 // Start starts the mirror and returns at once.
 func (m *Mirror) Start() {
 	m.t.Helper()
 	m.logStart += len(m.Output())
-	m.launch([]string{"mirror", "--data-dir", m.Dir, "--name", m.Name, "--server", m.Servers, "--token-file", m.TokenFile})
+	m.launch([]string{m.command, "--data-dir", m.Dir, "--name", m.Name, "--server", m.Servers, "--token-file", m.TokenFile})
 }
 
 // Output returns what the mirror has printed and logged since its last start.

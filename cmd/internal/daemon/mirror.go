@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -26,7 +27,7 @@ const mirrorMemoryInterval = 10 * time.Second
 // MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
 var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop", "http", "log-level", "log-format"}
 
-// mirrorOptions holds the flags of "cpctl mirror".
+// mirrorOptions holds the flags of "cpctl mirror", some of which "cpctl gate" has too.
 type mirrorOptions struct {
 	config     mirror.Config
 	tokenFile  string
@@ -71,40 +72,71 @@ and no longer counts. Stop its server first. The next start then needs the clust
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := env.FillFlags(cmd.Flags(), MirrorFlagNames...); err != nil {
-				return err
-			}
-			if cmd.Flags().Changed("unlock-file") {
-				return cli.Usagef("a mirror does not support --unlock-file: it has no cluster key").
-					WithHint("to keep its signing keys off the disk, put --keys-dir on a tmpfs")
-			}
-			f.config.Version = version()
-			ignoreHangups()
-
-			streams := bufferStreams(env, f.logFormat)
-			defer streams.close()
-			err := f.run(cmd.Context(), env, streams)
-			env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
-			return cli.Exit(cli.ExitCode(err), nil)
+			return f.execute(cmd, env, version(), MirrorFlagNames, f.run)
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&f.tokenFile, "token-file", "", "read the mirror token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread on each reconnect")
-	f.trust.Add(fs)
-	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this mirror (default: the host name)")
+	f.addFlags(fs)
 	fs.StringVar(&f.config.FilesDir, "files-dir", "", "publish the files in `DIR`/data, for example on a tmpfs (default: --data-dir)")
 	fs.StringVar(&f.filesGroup, "files-group", "", "let `GROUP` (name or ID) read the published files (default: only the mirror's user)")
 	fs.StringVar(&f.config.KeysDir, "keys-dir", "", "write the active private signing keys to `DIR` (default: no keys)")
 	fs.StringVar(&f.keysGroup, "keys-group", "", "let `GROUP` (name or ID) read the signing keys (default: only the mirror's user)")
 	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "withdraw the files and delete the keys when stopping, so that --wait-all does not wait for this mirror")
-	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
-	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
-	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 
 	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name")
 	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
 	return c
+}
+
+func (f *mirrorOptions) role() string {
+	if f.config.Gate {
+		return "gate"
+	}
+	return "mirror"
+}
+
+// addFlags adds the flags that mirrors and gates have in common.
+func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
+	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread on each reconnect")
+	f.trust.Add(fs)
+	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this "+f.role()+" (default: the host name)")
+	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
+	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
+	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
+}
+
+// execute fills in the named flags from the environment, and calls run with buffered streams.
+func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string, flags []string, run func(context.Context, *cli.Env, *nodeStreams) error) error {
+	if err := env.FillFlags(cmd.Flags(), flags...); err != nil {
+		return err
+	}
+	if cmd.Flags().Changed("unlock-file") {
+		err := cli.Usagef("a %s does not support --unlock-file: it has no cluster key", f.role())
+		if f.config.Gate {
+			return err
+		}
+		return err.WithHint("to keep its signing keys off the disk, put --keys-dir on a tmpfs")
+	}
+	f.config.Version = version
+	ignoreHangups()
+
+	streams := bufferStreams(env, f.logFormat)
+	defer streams.close()
+	err := run(cmd.Context(), env, streams)
+	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
+	return cli.Exit(cli.ExitCode(err), nil)
+}
+
+// setUpProcess prepares the process for running a mirror until ctx is done.
+func setUpProcess(ctx context.Context, log *slog.Logger) *serviceManager {
+	unix.Umask(0o077)
+	slog.SetDefault(log)
+	go returnMemory(ctx, mirrorMemoryInterval)
+	if err := relaxTimers(); err != nil {
+		log.Debug("cannot set the timer slack; the process will use more CPU", "error", err)
+	}
+	return findServiceManager(log)
 }
 
 // run runs a mirror until ctx is done.
@@ -114,15 +146,9 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 		return err
 	}
 
-	unix.Umask(0o077)
-	slog.SetDefault(config.Log)
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
-	manager := findServiceManager(config.Log)
-	go returnMemory(running, mirrorMemoryInterval)
-	if err := relaxTimers(); err != nil {
-		config.Log.Debug("cannot set the timer slack; the mirror will use more CPU", "error", err)
-	}
+	manager := setUpProcess(running, config.Log)
 
 	config.Ready = func(s mirror.Status) {
 		fmt.Fprintf(env.Out, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
@@ -172,10 +198,10 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 	c.Servers = cli.SplitServers(servers)
 	for _, server := range c.Servers {
 		if strings.HasPrefix(server, "unix:") || !canDial(server) {
-			return c, cli.Usagef("--server %q is not HOST:PORT", server).WithHint("a mirror connects over the network; use a member's --listen address")
+			return c, cli.Usagef("--server %q is not HOST:PORT", server).WithHint("a %s connects over the network; use a member's --listen address", f.role())
 		}
 	}
-	if env.Flags.TenantGiven {
+	if env.Flags.TenantGiven && !c.Gate {
 		return c, cli.Usagef("--tenant does not apply to a mirror").WithHint("its token determines the tenants: cpctl token create --role mirror --name NAME -t TENANT")
 	}
 	if err := f.setLogin(env, &c); err != nil {
@@ -186,7 +212,7 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 		return c, err
 	}
 	if env.Flags.DataDir == "" {
-		c.DataDir += "-mirror"
+		c.DataDir += "-" + f.role()
 	}
 	if c.Host == "" {
 		c.Host, _ = os.Hostname() // the name is only informative
@@ -214,7 +240,7 @@ func (f *mirrorOptions) setLogin(env *cli.Env, c *mirror.Config) error {
 		return err
 	}
 	if f.tokenFile == "" {
-		hint := "create a token on a member: cpctl token create --role mirror --name NAME -t TENANT --out FILE"
+		hint := "create a token on a member: cpctl token create --role " + f.role() + " --name NAME -t TENANT --out FILE"
 		if f.trust.Name != "" {
 			hint = "pass the file with the JWT, such as a projected service account token"
 		}

@@ -11,26 +11,50 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
 )
 
 // ServeMirror starts a mirror's monitoring server on o.Address.
 func ServeMirror(o Options, status func() mirror.Status) *web.Server {
 	return serve(o, routes(
-		func(w http.ResponseWriter, _ *http.Request) { mirrorReady(w, status()) },
+		func(w http.ResponseWriter, _ *http.Request) { mirrorReady(w, "mirror", status()) },
 		func(w io.Writer, _ *http.Request) { writeMirrorMetrics(w, o, status()) },
 	))
 }
 
+// ServeGate starts a gate's monitoring server on o.Address. It also has the metrics of the gate's mirror.
+func ServeGate(o Options, status func() mirror.Status, figures func() gateserver.Figures) *web.Server {
+	return serve(o, routes(
+		func(w http.ResponseWriter, _ *http.Request) { mirrorReady(w, "gate", status()) },
+		func(w io.Writer, _ *http.Request) {
+			writeMirrorMetrics(w, o, status())
+			writeGateMetrics(families{w}, figures())
+		},
+	))
+}
+
+func writeGateMetrics(g families, f gateserver.Figures) {
+	requests := g.begin("gate_requests_total", "counter", "Number of requests whose token the gate has checked, by result.")
+	for result, count := range f.Requests {
+		g.sample(requests, float64(count), []string{"result", gateserver.Results[result]})
+	}
+	g.sample(g.begin("gate_api_errors_total", "counter", "Number of admitted requests to which the API did not respond."), float64(f.APIErrors), nil)
+	g.gauge("gate_open_requests", "Number of requests and streams that the gate is forwarding.")(float64(f.Open))
+	if !f.CertificateEnd.IsZero() {
+		g.gauge("gate_certificate_expiry_timestamp_seconds", "When the certificate in --tls-cert-file expires.")(float64(f.CertificateEnd.Unix()))
+	}
+}
+
 // mirrorReady handles /readyz. A mirror stays ready while the cluster is unreachable, or else an
 // outage of the cluster would take every authorization server out of its load balancer.
-func mirrorReady(w http.ResponseWriter, s mirror.Status) {
+func mirrorReady(w http.ResponseWriter, role string, s mirror.Status) {
 	if s.NotReady != "" {
 		http.Error(w, "not ready: "+s.NotReady, http.StatusServiceUnavailable)
 		return
 	}
 
-	fmt.Fprintf(w, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
+	fmt.Fprintf(w, "ready: %s of %s, revision %d\n", role, s.Tenants(), s.Image.Revision())
 	if s.Member == "" {
 		fmt.Fprintln(w, "not connected to the cluster")
 	} else {

@@ -1,0 +1,278 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/gateserver"
+	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/internal/reload"
+	"github.com/cpctl/cpctl/pkg/gate"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+const (
+	// gateStartWait is how long a gate waits for the cluster before it uses its stored copy, which may lack revocations.
+	gateStartWait = 5 * time.Second
+	// gateStartAge is the age up to which a state from the cluster ends that wait. A member that is cut off sends an older one.
+	gateStartAge = 3 * time.Second
+	// gateDrainTime is how long requests in progress may take after the listener is closed.
+	gateDrainTime = 10 * time.Second
+	// minGateMaxAge allows for an election, during which the files age.
+	minGateMaxAge = 10 * time.Second
+)
+
+// GateFlagNames lists the flags of "cpctl gate" that environment variables can set.
+var GateFlagNames = []string{
+	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "apis", "to", "pass-token",
+	"listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
+}
+
+// gateOptions holds the flags of "cpctl gate".
+type gateOptions struct {
+	mirrorOptions
+	resource, apisFile, to    string
+	scopes                    []string
+	passToken                 bool
+	listen, certFile, keyFile string
+	maxAge, shutdownDelay     time.Duration
+}
+
+// NewGate returns the command "cpctl gate". The function version returns the cpctl version that the
+// gate reports.
+func NewGate(env *cli.Env, version func() string) *cobra.Command {
+	var f gateOptions
+	f.config.Gate = true
+	c := &cobra.Command{
+		Use: "gate", Short: "Protect an API, and refuse tokens as soon as they are revoked", Args: cli.ExactArgs(),
+		Long: `Protect an API, and refuse tokens as soon as they are revoked.
+
+A gate admits a request if its access token is valid for --resource, has every --scope, and would
+still be issued under the tenant's current rules. The tenant needs gated=true. The gate follows
+the cluster as a mirror does, so --wait-all confirms that it enforces a change.
+
+With --to, the gate is a reverse proxy, and also closes the event streams and WebSockets of
+revoked tokens. Without it, the gate answers a proxy's subrequests at /check, or with --apis, at
+/check/NAME. The API receives the headers X-Auth-Subject, X-Auth-Type, X-Auth-Client,
+X-Auth-Scope and X-Auth-Email. It must not be reachable around the gate.
+
+The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
+appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
+seconds for the cluster.
+
+The gate logs to stderr, and prints one line to stdout when it is ready. After Ctrl-C or SIGTERM,
+requests have ten seconds to finish. --wait-all then fails for ten minutes unless the gate
+returns. With --withdraw-on-stop, it no longer counts, but its next start needs the cluster.`,
+		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
+  cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen 127.0.0.1:8081 \
+    --resource https://ledger.acme.example/mcp --scope mcp:tools --to http://127.0.0.1:3000`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.execute(cmd, env, version(), GateFlagNames, f.run)
+		},
+	}
+	fs := c.Flags()
+	f.addFlags(fs)
+	fs.DurationVar(&f.maxAge, "max-age", 0, "refuse all requests if the state may be older than `DURATION` (default: no limit)")
+	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "delete the copy of the state when stopping, so that --wait-all does not wait for this gate")
+	fs.StringVar(&f.resource, "resource", "", "accept tokens for the API's public `URL`")
+	fs.StringArrayVar(&f.scopes, "scope", nil, "require `SCOPE` (repeatable)")
+	fs.StringVar(&f.apisFile, "apis", "", "read the tenant, resource and scopes for each /check/NAME from the YAML `FILE`")
+	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` (default: answer subrequests)")
+	fs.BoolVar(&f.passToken, "pass-token", false, "forward the Authorization header to the API too")
+	fs.StringVar(&f.listen, "listen", "", "accept requests on `HOST:PORT`")
+	fs.StringVar(&f.certFile, "tls-cert-file", "", "serve TLS with the certificate chain in the PEM `FILE`; it is reloaded when it changes")
+	fs.StringVar(&f.keyFile, "tls-key-file", "", "read the certificate's private key from the PEM `FILE`")
+	fs.DurationVar(&f.shutdownDelay, "shutdown-delay", 0, "after SIGTERM, fail /readyz but keep serving for `DURATION`, until a load balancer has noticed")
+
+	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "apis", "to", "pass-token")
+	cli.AddFlagGroup(c, "Listener Flags", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay")
+	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "max-age", "withdraw-on-stop")
+	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
+	return c
+}
+
+// serverConfig validates the flags that a mirror does not have, and reads the files that they name.
+func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, err error) {
+	api := gate.Options{Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: gateserver.SplitScopes(f.scopes)}
+	var missing cli.Missing
+	if f.listen == "" {
+		missing.Add("--listen is required", "pass the address for requests: --listen 127.0.0.1:8081")
+	}
+	if f.apisFile == "" && api.Tenant == "" {
+		missing.Add("--tenant is required", "pass the tenant that issues the tokens: -t TENANT")
+	}
+	if f.apisFile == "" && api.Resource == "" {
+		missing.Add("--resource is required", "pass the URL under which clients reach the API, or for several APIs, --apis FILE")
+	}
+	if err := missing.Err(); err != nil {
+		return c, err
+	}
+	switch describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != ""; {
+	case f.apisFile != "" && describesOne:
+		return c, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope or --to").WithHint("a gate forwards to only one API; for several, let a proxy send subrequests")
+	case f.passToken && f.to == "":
+		return c, cli.Usagef("--pass-token requires --to").WithHint("with subrequests, the proxy decides which headers the API receives")
+	case (f.certFile == "") != (f.keyFile == ""):
+		return c, cli.Usagef("--tls-cert-file and --tls-key-file must be used together")
+	case f.maxAge != 0 && f.maxAge < minGateMaxAge:
+		return c, cli.Usagef("--max-age must be at least %s, so that an election does not stop the API", minGateMaxAge)
+	case f.shutdownDelay < 0:
+		return c, cli.Usagef("--shutdown-delay must not be negative")
+	}
+
+	c.APIs, c.PassToken = map[string]gate.Options{"": api}, f.passToken
+	if f.apisFile != "" {
+		content, err := reload.ReadText(f.apisFile)
+		if err != nil {
+			return c, cli.Usagef("--apis: %v", err)
+		}
+		if c.APIs, err = gateserver.ParseAPIs(content); err != nil {
+			return c, cli.Usagef("--apis %s: %v", f.apisFile, err)
+		}
+	} else if _, err := gate.New(nil, api); err != nil {
+		return c, cli.Usagef("%v", err)
+	}
+	if f.to != "" {
+		if c.To, err = gateserver.ParseOrigin(f.to); err != nil {
+			return c, cli.Usagef("invalid --to: %v", err)
+		}
+	}
+	if f.certFile != "" {
+		if c.Certificate, err = reload.Certificate(f.certFile, f.keyFile); err != nil {
+			return c, cli.Usagef("--tls-cert-file and --tls-key-file: %v", err)
+		}
+	}
+	return c, checkAddress("--listen", f.listen)
+}
+
+// runningGate is a gate's server and its mirror.
+type runningGate struct {
+	server *gateserver.Server
+	mirror *mirror.Mirror
+
+	synced            atomic.Bool // a state from the cluster has been published
+	serving, draining atomic.Bool
+}
+
+// enforce is the mirror's [mirror.Config.Enforce].
+func (g *runningGate) enforce(ctx context.Context) error {
+	g.synced.Store(true)
+	return g.server.Sweep(ctx)
+}
+
+// status is that of the mirror, with the server's reasons for not being ready.
+func (g *runningGate) status() mirror.Status {
+	s := g.mirror.Status()
+	switch err := g.server.Ready(); {
+	case g.draining.Load():
+		s.NotReady = "the gate is stopping"
+	case s.NotReady == "" && !g.serving.Load():
+		s.NotReady = "waiting for the cluster"
+	case s.NotReady == "" && err != nil:
+		s.NotReady = err.Error()
+	}
+	return s
+}
+
+// awaitCluster returns when the gate's files are current, after gateStartWait, or when ctx is done.
+func (g *runningGate) awaitCluster(ctx context.Context) {
+	for start := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		s := g.mirror.Status()
+		if g.synced.Load() && s.AgeKnown && s.Age <= gateStartAge {
+			return
+		}
+		if time.Since(start) > gateStartWait {
+			slog.Warn("no member has confirmed the state; deciding with the stored copy, if there is one")
+			return
+		}
+	}
+}
+
+// run runs a gate until ctx is done.
+func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
+	// 1. Open the listener, the mirror and the server.
+	serverConfig, err := f.serverConfig(env)
+	if err != nil {
+		return err
+	}
+	config, err := f.mirrorConfig(env)
+	if err != nil {
+		return err
+	}
+	running, stopMirror := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopMirror()
+	manager := setUpProcess(running, config.Log)
+	listener, err := net.Listen("tcp", f.listen)
+	if err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	defer listener.Close()
+
+	g, published := new(runningGate), make(chan struct{})
+	config.Enforce, config.Ready = g.enforce, func(mirror.Status) { close(published) }
+	if g.mirror, err = mirror.Open(config); err != nil {
+		return err
+	}
+	files, err := reader.Open(config.DataDir)
+	if err == nil {
+		files.MaxAge = f.maxAge
+		g.server, err = gateserver.New(reader.NewCache(files), serverConfig)
+	}
+	if err != nil {
+		return errors.Join(err, g.mirror.Close())
+	}
+	if f.http != "" {
+		defer monitor.ServeGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server.Figures).Close()
+	}
+
+	// 2. Follow the cluster, and serve. Until then, connections wait in the listener's queue.
+	ctx, fail := context.WithCancel(ctx)
+	defer fail()
+	mirrorErr, serveErr := make(chan error, 1), make(chan error, 1)
+	go func() { mirrorErr <- g.mirror.Run(running); fail() }()
+	if g.awaitCluster(ctx); ctx.Err() == nil {
+		g.serving.Store(true)
+		go func() { serveErr <- g.server.Serve(listener); fail() }()
+		select {
+		case <-published:
+			scheme := "http"
+			if serverConfig.Certificate != nil {
+				scheme = "https"
+			}
+			g.server.LogProblems()
+			fmt.Fprintf(env.Out, "ready: %s://%s\n", scheme, listener.Addr())
+			manager.ready(running)
+		case <-ctx.Done():
+		}
+	}
+	<-ctx.Done()
+
+	// 3. Stop. The mirror goes last, so that changes are enforced for as long as requests are served.
+	config.Log.Info("stopping")
+	manager.notify("STOPPING=1")
+	defer forceExitAfter(f.shutdownDelay+stopLimit, config.Log, streams)()
+	g.draining.Store(true)
+	g.server.Drain()
+	if len(serveErr) > 0 {
+		err = fmt.Errorf("--listen: %w", <-serveErr)
+	} else if g.serving.Load() && len(mirrorErr) == 0 {
+		time.Sleep(f.shutdownDelay)
+	}
+	grace, cancel := context.WithTimeout(running, gateDrainTime)
+	defer cancel()
+	g.server.Shutdown(grace)
+	stopMirror()
+	if err := errors.Join(err, <-mirrorErr, g.mirror.Close()); err != nil {
+		return err
+	}
+	return errStopped
+}

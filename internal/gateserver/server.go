@@ -1,0 +1,244 @@
+// Package gateserver is the HTTP server of "cpctl gate". It forwards admitted requests to one API, or answers
+// a proxy's subrequests for any number of APIs. Package gate makes the decisions.
+//
+// The API and its scopes come from the configuration and from the path of a subrequest. They never come from a
+// header or the query, because proxies pass those on from the caller. Start reading at [Server.ServeHTTP].
+package gateserver
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/reload"
+	"github.com/cpctl/cpctl/pkg/gate"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+const (
+	// cacheSize is the total length of the tokens that all APIs together remember.
+	cacheSize = 16 << 20
+	// readTimeout limits the time for sending a request, except for the body of one that is forwarded.
+	readTimeout = 10 * time.Second
+	// idleTimeout exceeds that of common load balancers. If the gate closed a connection first, a request could get lost.
+	idleTimeout = 620 * time.Second
+)
+
+// Config configures a [Server].
+type Config struct {
+	// APIs maps the NAME of /check/NAME to an API. The API with the empty name is checked at /check.
+	APIs map[string]gate.Options
+
+	// To, if not nil, is the origin to which requests are forwarded. There must then be exactly one API.
+	To *url.URL
+
+	// PassToken forwards the Authorization header too.
+	PassToken bool
+
+	// Certificate is nil for a server without TLS.
+	Certificate *reload.Value[*tls.Certificate]
+}
+
+// A Server protects APIs.
+type Server struct {
+	config  Config
+	files   *reader.Cache
+	http    *http.Server
+	apis    []*api          // sorted by name
+	byPath  map[string]*api // by the path of the subrequest
+	forward http.Handler    // nil without Config.To
+	logged  limit.Once
+
+	requests  [len(Results)]atomic.Uint64
+	apiErrors atomic.Uint64
+	open      atomic.Int64
+}
+
+type api struct {
+	*gate.Gate
+	tenant   string
+	resource *url.URL
+}
+
+// New returns a server that decides with the given files.
+func New(files *reader.Cache, c Config) (*Server, error) {
+	s := &Server{config: c, files: files, byPath: map[string]*api{}}
+	for _, name := range slices.Sorted(maps.Keys(c.APIs)) {
+		o := c.APIs[name]
+		o.CacheSize = cacheSize / len(c.APIs)
+		g, err := gate.New(files, o)
+		if err != nil {
+			return nil, err
+		}
+		resource, _ := url.Parse(o.Resource) // gate.New has validated it
+		a := &api{g, o.Tenant, resource}
+		s.apis = append(s.apis, a)
+		s.byPath[strings.TrimSuffix("/check/"+name, "/")] = a
+	}
+
+	s.http = &http.Server{
+		Handler: s, TLSConfig: reload.TLSConfig(c.Certificate), ErrorLog: log.New(errorLog{s}, "", 0),
+		ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, DisableGeneralOptionsHandler: true,
+	}
+	if c.To != nil {
+		s.forward = s.apis[0].Wrap(s.newProxy(s.apis[0].resource))
+	}
+	return s, nil
+}
+
+// Serve serves requests until [Server.Shutdown] is called or the listener fails.
+func (s *Server) Serve(l net.Listener) error {
+	if s.config.Certificate != nil {
+		return s.http.ServeTLS(l, "", "")
+	}
+	return s.http.Serve(l)
+}
+
+// Drain asks callers to close their connections. Requests are still served.
+func (s *Server) Drain() { s.http.SetKeepAlivesEnabled(false) }
+
+// Shutdown stops accepting requests, and closes the connections of those that have not finished when ctx
+// is done. WebSockets stay open until a sweep aborts them or the process exits.
+func (s *Server) Shutdown(ctx context.Context) {
+	_ = s.http.Shutdown(ctx) // streams never finish
+	_ = s.http.Close()
+}
+
+// Sweep aborts the forwarded requests whose token is no longer accepted, and waits until they have ended.
+func (s *Server) Sweep(ctx context.Context) error {
+	return s.apis[0].Sweep(ctx) // a server with several APIs forwards nothing
+}
+
+// ServeHTTP forwards a request, or answers a subrequest.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.forward != nil {
+		if a := s.apis[0]; !a.ServePublic(w, r) && s.authorize(a, w, r) != nil {
+			if r.ContentLength != 0 { // an upload may take long; from here on, a sweep can set the deadline
+				_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+			}
+			s.forward.ServeHTTP(w, r)
+		}
+		return
+	}
+
+	if a := s.byPath[r.URL.Path]; a != nil {
+		if token := s.authorize(a, w, r); token != nil {
+			setIdentity(w.Header(), token)
+		}
+		return
+	}
+	// A proxy takes any success for an approval, so nothing below /check is public.
+	if strings.HasPrefix(r.URL.Path+"/", "/check/") {
+		s.warn("refused a subrequest for an unknown API", "path", fmt.Sprintf("%.100s", r.URL.Path))
+	} else if s.servePublic(w, r) {
+		return
+	}
+	http.NotFound(w, r)
+}
+
+// servePublic serves metadata and preflights. The host only selects among resources that have the same path.
+func (s *Server) servePublic(w http.ResponseWriter, r *http.Request) bool {
+	for _, anyHost := range []bool{false, true} {
+		for _, a := range s.apis {
+			if (anyHost || strings.EqualFold(a.resource.Host, r.Host)) && a.ServePublic(w, r) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Results names the elements of [Figures.Requests].
+var Results = [...]string{admitted: "admitted", unauthorized: "unauthorized", forbidden: "forbidden", undecided: "undecided"}
+
+const (
+	admitted = iota
+	unauthorized
+	forbidden
+	undecided
+)
+
+// authorize returns the request's token, or responds with a refusal and returns nil.
+func (s *Server) authorize(a *api, w http.ResponseWriter, r *http.Request) *gate.Token {
+	token, err := a.Authorize(w, r)
+	result := undecided
+	switch {
+	case err == nil:
+		result = admitted
+	case errors.Is(err, gate.ErrInvalid):
+		result = unauthorized
+	case errors.Is(err, gate.ErrScope):
+		result = forbidden
+	}
+	s.requests[result].Add(1)
+	return token
+}
+
+// Figures holds the statistics of a [Server].
+type Figures struct {
+	Requests       [len(Results)]uint64
+	APIErrors      uint64
+	Open           int64
+	CertificateEnd time.Time // zero without TLS
+}
+
+// Figures returns the current statistics.
+func (s *Server) Figures() Figures {
+	f := Figures{APIErrors: s.apiErrors.Load(), Open: s.open.Load()}
+	for i := range s.requests {
+		f.Requests[i] = s.requests[i].Load()
+	}
+	if s.config.Certificate != nil {
+		f.CertificateEnd = s.config.Certificate.Get().Leaf.NotAfter
+	}
+	return f
+}
+
+// Ready returns an error if the server cannot decide for any of its APIs.
+func (s *Server) Ready() (err error) {
+	for _, a := range s.apis {
+		if _, err = s.files.Tenant(a.tenant); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// LogProblems warns about the APIs for which every token would be refused.
+func (s *Server) LogProblems() {
+	for _, a := range s.apis {
+		switch t, err := s.files.Tenant(a.tenant); {
+		case errors.Is(err, reader.ErrNotFound):
+			slog.Warn("the tenant does not exist, or the gate's token or trust does not include it", "tenant", a.tenant, "resource", a.resource.String())
+		case err == nil && !t.Gated:
+			slog.Warn("the tenant's tokens are refused until it has gated=true", "tenant", a.tenant, "resource", a.resource.String())
+		}
+	}
+}
+
+// warn logs each message at most once a minute, because callers can cause it.
+func (s *Server) warn(message string, attributes ...any) {
+	if first, repeats := s.logged.First(message, ""); first {
+		slog.Warn(message, append(attributes, "repeats", repeats)...)
+	}
+}
+
+// errorLog receives the log of net/http.
+type errorLog struct{ *Server }
+
+func (l errorLog) Write(line []byte) (int, error) {
+	l.warn("a connection failed", "error", strings.TrimSpace(string(line)))
+	return len(line), nil
+}

@@ -280,7 +280,11 @@ func (t *tree) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	b := make([]byte, 256<<10) // a document is never larger than the command that wrote it
+	var stat unix.Stat_t
+	if err := unix.Fstat(fd, &stat); err != nil {
+		return nil, err
+	}
+	b := make([]byte, min(stat.Size, 4<<20)) // no document is larger, but a damaged file may be
 	n, err := disk.ReadAll(fd, b)
 	return b[:n], err
 }

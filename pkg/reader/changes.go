@@ -63,12 +63,10 @@ func (r *Reader) changes(d dir, before, now appliedRecord) (all []Ref, ok bool) 
 		return nil, true
 	}
 
-	ring, err := os.ReadFile(r.data + ".changes")
-	if err != nil || len(ring) != changesSize {
+	text, ok := readRing(r.data+".changes", from, to)
+	if !ok {
 		return nil, false
 	}
-	start := from % changesSize
-	text := string(append(ring[start:], ring[:start]...)[:to-from])
 
 	// The node may have written more to the ring buffer during the read. The text is reliable only if
 	// the node's write position is still less than half the buffer size past the offset from.
@@ -83,6 +81,25 @@ func (r *Reader) changes(d dir, before, now appliedRecord) (all []Ref, ok bool) 
 		}
 	}
 	return all, true
+}
+
+// readRing returns the text between two positions of the ring buffer in a file.
+func readRing(path string, from, to uint64) (text string, ok bool) {
+	ring, err := os.Open(path)
+	if err != nil {
+		return "", false
+	}
+	defer ring.Close()
+	if info, err := ring.Stat(); err != nil || info.Size() != changesSize {
+		return "", false
+	}
+
+	b, start := make([]byte, to-from), from%changesSize
+	beforeEnd := min(to-from, changesSize-start)
+	if _, err = ring.ReadAt(b[:beforeEnd], int64(start)); err == nil {
+		_, err = ring.ReadAt(b[beforeEnd:], 0)
+	}
+	return string(b), err == nil
 }
 
 // refOf parses a path relative to data/ into a document reference.

@@ -137,6 +137,23 @@ tests:
               description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
       - {eval_time: 5m, alertname: CpctlMirrorsLagging, exp_alerts: []}
 
+  # A gate of n1 is gone. One of n2 was stopped, and counts for ten minutes.
+  - interval: 1m
+    input_series:
+      - {series: 'cpctl_gates_lagging{instance="n1"}', values: "0x20"}
+      - {series: 'cpctl_gates_lagging{instance="n2"}', values: "0x20"}
+      - {series: 'cpctl_gates_disconnected{instance="n1"}', values: "1x20"}
+      - {series: 'cpctl_gates_disconnected{instance="n2"}', values: "1x10 0x9"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: CpctlGatesUnconfirmed, exp_alerts: []}
+      - eval_time: 16m
+        alertname: CpctlGatesUnconfirmed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "Gates of n1 that lag or are disconnected: 1"
+              description: "They may accept revoked tokens, and --wait-all fails. To find them, run: cpctl cluster mirrors"
+
   # Mirror m1 is cut off, m2 hangs, and m3 is healthy. n2 is down too, but is not a mirror.
   - interval: 1m
     input_series:

@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: "Mirrors that left {{ $labels.instance }} and have not reconnected: {{ $value }}"
           description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors. For those that are gone for good, run: cpctl cluster dismiss"
+      - alert: CpctlGatesUnconfirmed
+        expr: cpctl_gates_lagging + cpctl_gates_disconnected > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Gates of {{ $labels.instance }} that lag or are disconnected: {{ $value }}"
+          description: "They may accept revoked tokens, and --wait-all fails. To find them, run: cpctl cluster mirrors"
       # The next four alerts need the metrics of the mirrors themselves (cpctl mirror --http).
       - alert: CpctlMirrorWithdrawn
         expr: cpctl_mirror_revoked == 1

@@ -272,3 +272,13 @@ func FuzzReadable(f *testing.F) {
 		}
 	})
 }
+
+func TestGatesRequireTheirLevel(t *testing.T) {
+	for _, name := range []string{"token-for-gates", "trust-for-gates"} {
+		c := samples(t)[name][0]
+		c.Level = GateLevel - 1
+		if _, err := DecodeEntry(EncodeEntry([][]byte{AppendCommand(nil, &c)})); err == nil || !strings.Contains(err.Error(), "requires cluster level 7") {
+			t.Errorf("%s at level 6: got %v", name, err)
+		}
+	}
+}

@@ -21,9 +21,10 @@ import (
 // members of a cluster must agree on these fields, or a gate fetches everything again when it moves.
 
 type gateHeader struct {
-	FormatVersion string `json:"format_version"`
-	Kind          string `json:"kind"`
-	Revision      uint64 `json:"revision"`
+	FormatVersion  string `json:"format_version"`
+	Kind           string `json:"kind"`
+	CreateRevision uint64 `json:"create_revision"`
+	Revision       uint64 `json:"revision"`
 }
 
 type gateTenant struct {

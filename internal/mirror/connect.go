@@ -291,7 +291,7 @@ func (q *request) admit(ctx context.Context, address string) (credentials pki.Cr
 	id, err := credentials.Identity()
 	if want := roleOf(q.cfg.Gate); err == nil && id.Role != want {
 		return pki.Credentials{}, roleError{store.Errorf(store.CodeDenied, "%s is for a %s, not for a %s", grant, id.Role, want).
-			WithHint("create one that is: %s --role %s", create, want)}
+			WithHint("create one that is: %s --role %s", create, store.ShellWord(string(want)))}
 	}
 	return credentials, err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -169,6 +170,24 @@ func TestGateReceivesOnlyTheListedFieldsOnEveryPath(t *testing.T) {
 				w.wantEqual("documents for a gate that is current", len(gate.update().Docs), 0)
 			})
 		})
+	}
+}
+
+// The canaries show only texts. A gate's decision also depends on these flags and times.
+func TestRedactedClientKeepsWhatAGateReads(t *testing.T) {
+	stored := withCanaries[store.Client]("client")
+	stored.Revision = 7
+	text, _ := json.Marshal(stored)
+	inputs := func(text []byte) string {
+		var c reader.Client
+		if err := json.Unmarshal(text, &c); err != nil {
+			t.Fatal(err)
+		}
+		secret, ended := c.Secrets[0], c.EndedSecrets[0]
+		return fmt.Sprint(c.Revision, c.Enabled, c.Registered, c.FirstParty, len(c.Applied) > 0, secret.CreatedAt, secret.ExpiresAt, ended.EndedAt, ended.EndedBy != "")
+	}
+	if got, want := inputs(redact(&store.Doc{Path: store.ClientPath("acme", "web"), Bytes: text}).Bytes), inputs(text); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -217,7 +217,7 @@ func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now s
 	var mirror mutation.MirrorRecord
 	if img.System(applier.MirrorPath(req.Token), &mirror) && pki.TokenMatches(mirror.Hash, req.Secret) {
 		return t, false, store.Errorf(store.CodeDenied, "token %s is for %ss, and cannot be used to join or log in", mirror.ID, mirror.Role()).
-			WithHint("to start a %[1]s: cpctl %[1]s --server HOST:PORT --token-file FILE", mirror.Role())
+			WithHint("to start a %[1]s: cpctl %[1]s --server HOST:PORT --token-file FILE", store.ShellWord(mirror.Role()))
 	}
 	if !pki.TokenID(req.Token) || !img.System(applier.TokenPath(req.Token), &t) || !pki.TokenMatches(t.Hash, req.Secret) {
 		return t, false, applier.UnknownToken(req.Token)

@@ -1,8 +1,10 @@
 package compat
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -638,5 +642,47 @@ func TestAuditFindsDeletedClientDuringUpgrade(t *testing.T) {
 		if out := string(r.Stdout); strings.Count(out, "\n") != 1 || !strings.Contains(out, "tenant.delete   r-gone") {
 			t.Errorf("%s says %q, %s", n.Name, out, r.Stderr)
 		}
+	}
+}
+
+// A 0.6.0 node would send a gate everything, and a 0.6.0 command knows only the count of mirrors.
+func TestGatesNeedEveryNodeButNoCommandUpgraded(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	old := build(t, "2fc8e3a5")
+	p := foundPair(t, []version{old, today, today})
+	p.must(0, "tenant", "create", "acme")
+	file := filepath.Join(p.Dir, "gate.token")
+	create := []string{"token", "create", "--role", "gate", "--name", "ledger", "-t", "acme", "--out", file}
+	trust := strings.Fields("trust create pods --role gate -t acme --issuer https://k8s.example --claim sub=ledger")
+	for leader := range 2 {
+		p.lead(leader)
+		for _, args := range [][]string{create, trust} {
+			if _, err := today.command(p.Cluster, p.Nodes[1].Server(), args...); exitOf(err) != 8 {
+				t.Errorf("%s, led by %s: got %v, want exit 8", args[0], p.versions[leader].name, err)
+			}
+		}
+	}
+
+	p.upgradeNode(0)
+	p.must(0, create...)
+	text, _ := os.ReadFile(file) // ParseToken rejects the empty text
+	token, err := pki.ParseToken(bytes.TrimSpace(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dial, address := new(net.Dialer).DialContext, p.Address(p.Nodes[0])
+	credentials, err := protocol.Admit(t.Context(), dial, address, token, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	silent, err := protocol.Dial(t.Context(), dial, address, credentials, protocol.Hello{Instance: "i", Host: "api"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	_, err = old.command(p.Cluster, p.Nodes[1].Server(), strings.Fields("tenant update acme --set display_name=A --wait-all --timeout 5s")...)
+	if exitOf(err) != 10 || !strings.Contains(err.Error(), "mirror did not confirm") {
+		t.Errorf("with a gate that confirms nothing, 0.6.0 returns %v", err)
 	}
 }

@@ -208,7 +208,7 @@ func unmirroredLogins(img *store.Image, req *cluster.WaitRequest, mirrors []mirr
 		if doc == nil || mirrored[slug] {
 			continue
 		}
-		if tenant, err := store.Stored[store.Tenant](doc); err == nil && tenant.Login != nil {
+		if doc.Head.(*store.Tenant).Login != nil {
 			if slugs = append(slugs, slug); len(slugs) == maxUnconfirmed {
 				break
 			}

@@ -26,13 +26,18 @@ func IsPattern(rule loginrules.Rule) bool {
 	return false
 }
 
-// Mismatch returns why a deny rule of a login probably matches nobody, or "".
+// Mismatch returns why a deny rule or a session revocation probably matches nobody, or "".
 func Mismatch(login *store.Login, rule loginrules.Rule) string {
 	// Some SSOs have a "|" in their own IDs, so this is only a guess.
-	if sub, prefix := rule["sub"], subjectPrefix(login); strings.Contains(sub, "|") && prefix != "" && userID(login, sub) == sub {
+	if sub, prefix := rule["sub"], subjectPrefix(login); strings.Contains(sub, "|") && prefix != "" && upstreamOf(login) != "" && userID(login, sub) == sub {
 		return "the tenant's subjects start with " + prefix
 	}
-	return pasteError(rule)
+	for _, name := range slices.Sorted(maps.Keys(rule)) {
+		if reason := claimError(name, rule[name]); reason != "" {
+			return reason
+		}
+	}
+	return ""
 }
 
 // CheckRevocation returns an error if the claims of a new session revocation cannot match. Only an email
@@ -62,16 +67,6 @@ func CheckRevocation(slug string, claims loginrules.Rule) error {
 			WithHint("%s", cmp.Or(strings.Join(commands, "\n"), "pass one address, such as email=ana@acme.example, or use the claim sub"))
 	}
 	return nil
-}
-
-// pasteError returns the first result of [claimError] for a rule, or "".
-func pasteError(rule loginrules.Rule) string {
-	for _, name := range slices.Sorted(maps.Keys(rule)) {
-		if reason := claimError(name, rule[name]); reason != "" {
-			return reason
-		}
-	}
-	return ""
 }
 
 // claimError returns why an SSO probably does not send a claim in this form, or "".

@@ -43,8 +43,8 @@ func TestCheckRevocationAcceptsAddressesAndFreeText(t *testing.T) {
 		{"groups", "eng,sre", true}, {"Groups", "eng", true}, {"sub", "ana\u200b", true}, {"upn", "Ana <ana@acme.example>", true},
 	} {
 		claims := loginrules.Rule{c.name: c.value}
-		if err := CheckRevocation("acme", claims); err != nil || (pasteError(claims) != "") != c.warns {
-			t.Errorf("%q: got %v and the warning %q", claims, err, pasteError(claims))
+		if err := CheckRevocation("acme", claims); err != nil || (Mismatch(new(store.Login), claims) != "") != c.warns {
+			t.Errorf("%q: got %v and the warning %q", claims, err, Mismatch(new(store.Login), claims))
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (c *comparison) compareTenant() {
 
 	for _, r := range c.after.SessionRevocations {
 		isOld := slices.ContainsFunc(c.before.SessionRevocations, func(old store.SessionRevocation) bool { return old.ID == r.ID })
-		if reason := pasteError(r.Claims); reason != "" && !isOld {
+		if reason := Mismatch(loginOf(c.after), r.Claims); reason != "" && !isOld {
 			c.add(Advice, "the revocation of %s may end no session, because %s", Rules(r.Claims), reason)
 		}
 	}

@@ -138,9 +138,8 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 			if err != nil || !slices.EqualFunc(findings, c.want, matches) {
 				t.Errorf("got %q, %v; want %q", findings, err, c.want)
 			}
-			// A single write reads less, but misses only the client that an apply leaves behind.
 			single, _ := Compare(Change{Before: img, Docs: change.Docs})
-			if c.name != "a new ID without --prune" && !slices.Equal(single, findings) {
+			if !slices.Equal(single, findings) {
 				t.Errorf("without manifests, got %q", single)
 			}
 			refused := len(c.want) > 0 && c.want[0][0] == '!'
@@ -148,6 +147,77 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 				t.Errorf("the guard returns %v", err)
 			}
 		})
+	}
+}
+
+func TestCompareFindsSuccessors(t *testing.T) {
+	const (
+		service = `{"grant_types": ["client_credentials"]}`
+		tool    = `{"token_endpoint_auth_method": "none", "redirect_uris": ["http://127.0.0.1/cb"]}`
+	)
+	img := stateOf(t, patches{
+		"tenant": `{"slug": "acme", "resources": [{"uri": "https://ledger.example", "introspection_client": "ledger"}],
+			"login": {"upstream": "corp", "allow": [{"groups": "eng"}],
+				"restrict": [{"client": "argo", "allow": []}, {"client": "kubectl", "allow": []}, {"client": "ledger", "allow": []}]}}`,
+		"client argo":    `{"redirect_uris": ["https://argo.example/cb"]}`,
+		"client kubectl": tool,
+		"client ledger":  service,
+		"client web":     `{"redirect_uris": ["https://web.example/cb"], "audience": ["https://ledger.example"]}`,
+		"client wiki":    `{"redirect_uris": ["https://wiki.example/cb"], "audience": ["wiki-api"]}`,
+	})
+	all := map[string]bool{}
+	for doc := range img.Scan("tenants/") {
+		all[doc.Path] = true
+	}
+
+	for _, c := range []struct {
+		name      string
+		manifests map[string]bool
+		change    patches
+		want      string // a part of the guard's error
+	}{
+		{"a second ID beside the first", all, patches{"client argocd": `{"redirect_uris": ["https://argo.example/cb", "https://argo.example/v2"]}`}, "client argo does not cover client argocd"},
+		{"a new audience for an API with a restricted client", all, patches{"client web": `{"audience": ["https://ledger.example/v2"]}`}, "does not cover resource https://ledger.example/v2"},
+		{"a tool that is left behind", map[string]bool{}, patches{"client k8s": tool}, "client kubectl does not cover client k8s"},
+		{"another tool", all, patches{"client vault": tool}, ""},
+		{"another service in its own apply", map[string]bool{}, patches{"client batch": service}, ""},
+		{"a retired client and a new service", all, patches{"client argo": "null", "client batch": service,
+			"tenant": `{"login": {"restrict": [{"client": "kubectl", "allow": []}, {"client": "ledger", "allow": []}]}}`}, ""},
+	} {
+		err := Guard(Change{Before: img, Docs: documents(t, img, c.change), Manifests: c.manifests})
+		var got string
+		if refusal, ok := errors.AsType[*store.Error](err); ok {
+			got = refusal.Hint
+		}
+		if (err == nil) != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %v %q, want %q", c.name, err, got, c.want)
+		}
+	}
+}
+
+// A tenant can have 100,000 clients, and other writes wait while a change is compared.
+func TestCompareReadsNoOtherClientsForAnOrdinaryWrite(t *testing.T) {
+	const count = 300
+	state := patches{"tenant": `{"slug": "acme", "resources": [{"uri": "https://ledger.example"}],
+		"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "restrict": [{"client": "c0", "allow": []}, {"resource": "https://ledger.example", "allow": []}]}}`}
+	for i := range count {
+		state[fmt.Sprint("client c", i)] = fmt.Sprintf(`{"redirect_uris": ["https://c%d.example/cb"], "audience": ["https://ledger.example", "wiki"]}`, i)
+	}
+	img := stateOf(t, state)
+
+	for _, change := range []patches{
+		{"client c1": "null"},
+		{"client c1": `{"audience": ["https://ledger.example", "chat"]}`},
+		{"client new": `{"redirect_uris": ["https://new.example/cb"]}`},
+		{"scope new": `{}`},
+	} {
+		docs := documents(t, img, change)
+		for _, manifests := range []map[string]bool{nil, {}} {
+			allocs := testing.AllocsPerRun(1, func() { Compare(Change{Before: img, Docs: docs, Manifests: manifests}) })
+			if allocs > 2*count {
+				t.Errorf("%v: %.0f allocations for %d clients", change, allocs, count)
+			}
+		}
 	}
 }
 

@@ -7,8 +7,11 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -16,32 +19,49 @@ import (
 // target. It reads all of the tenant's clients, so it returns early if it can.
 func (c *comparison) compareRestrictions() {
 	old, next := loginOf(c.before).Restrict, loginOf(c.after).Restrict
-	if c.after.Login == nil || len(old)+len(next) == 0 || !c.affectsTargets() {
+	if c.after.Login == nil || len(old)+len(next) == 0 {
 		return
 	}
+	renames := c.copiedClients()
+	if len(renames) == 0 && !c.affectsTargets() {
+		return
+	}
+	maps.Copy(renames, c.movedResources())
 	before, after := c.targets(c.before, nil), c.targets(c.after, c.changed)
 
+	watched := slices.Clone(old) // and the resources that are restricted under another name
 	for _, target := range before.list() {
 		if target.Client != "" && find(old, target) == nil {
 			continue // only its own entry restricts a client, and there may be many clients
 		}
-		if after.Has(target) && before.isRestricted(target) && !after.isRestricted(target) {
+		if !before.isRestricted(target) {
+			continue
+		}
+		if after.Has(target) && !after.isRestricted(target) {
 			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(target), Everyone)
+		}
+		if target.Resource != "" && !slices.ContainsFunc(old, func(r store.Restriction) bool { return keyOf(r) == keyOf(target) }) {
+			watched = append(watched, target)
 		}
 	}
 
 	var opened []store.Restriction // the new targets without a restriction
 	for _, target := range after.list() {
-		if !before.Has(target) && !after.isRestricted(target) {
+		isService := target.Client != "" && after.isService(target.Client)
+		if !before.Has(target) && !isService && !after.isRestricted(target) {
 			opened = append(opened, target)
 		}
 	}
-	moved := c.movedResources()
-	for _, r := range old {
-		lost, kept := before.Has(r) && !after.Has(r), after.isRestricted(r)
-		switch i := slices.IndexFunc(opened, c.isSuccessor(r, lost, moved)); {
+	for n, r := range watched {
+		from, lost, kept := keyOf(r), before.Has(r) && !after.Has(r), after.isRestricted(r)
+		i := slices.IndexFunc(opened, func(target store.Restriction) bool {
+			return sameKind(r, target) && (lost || renames[rename{from, keyOf(target)}])
+		})
+		switch {
 		case i >= 0:
 			c.add(GuardRemoved, "the restriction of %s does not cover %s, which may be its successor, and is open to %s", Name(r), Name(opened[i]), Everyone)
+		case n >= len(old):
+			continue // it has no entry of its own
 		case lost && kept: // another change may add the successor
 			c.add(GuardRemoved, "the restriction of %s loses its target, and would not cover it under another name; update or remove the entry in login.restrict", Name(r))
 		case !kept && !before.Has(r) && after.clients[r.Resource] != nil: // its ID is the audience of its tokens
@@ -70,33 +90,41 @@ func (c *comparison) compareRestrictions() {
 	}
 }
 
-// affectsTargets reports whether the change alters anything that [Targets] holds. It ignores self-registered
-// clients without an audience, which come and go at a high rate, and can take another ID anyway.
+// affectsTargets reports whether the change involves a restricted target. Most writes of clients do not.
 func (c *comparison) affectsTargets() bool {
 	if !reflect.DeepEqual(loginOf(c.before).Restrict, loginOf(c.after).Restrict) || !slices.Equal(c.before.Resources, c.after.Resources) {
 		return true
 	}
+	tenant := NewTargets(c.after)
+	introspects := func(id string) bool {
+		return slices.ContainsFunc(c.after.Resources, func(r store.Resource) bool { return r.IntrospectionClient == id })
+	}
 	for ref, next := range c.changed {
 		old := c.stored(ref)
-		if old == nil && c.Manifests == nil && !c.namesAPI(ref.Name, field[[]string](next, "audience")) {
-			continue // only an apply can leave behind the client that a new one replaces
+		if ref.Kind == kinds.Scope && old != nil && (next == nil || !sameList(old, next, "depends_on")) {
+			return true
 		}
-		isTarget := ref.Kind == kinds.Client || ref.Kind == kinds.Scope
-		isRegistered := field[bool](old, "registered") || field[bool](next, "registered")
-		changesItself := (old == nil) != (next == nil) || !sameList(old, next, "grant_types") || !sameList(old, next, "depends_on")
-		if (isTarget && !isRegistered && changesItself) || !sameList(old, next, "audience") {
+		sameTarget := old != nil && next != nil && sameList(old, next, "grant_types") && sameList(old, next, "audience")
+		if ref.Kind != kinds.Client || sameTarget {
+			continue
+		}
+		if introspects(ref.Name) || tenant.isRestricted(store.Restriction{Resource: ref.Name}) { // also true for a restricted client
+			return true
+		}
+
+		was, is := field[[]string](old, "audience"), field[[]string](next, "audience")
+		for _, audience := range was {
+			target := store.Restriction{Resource: audience}
+			outlivesClient := next == nil && tenant.Has(target)
+			if !slices.Contains(is, audience) && !outlivesClient && tenant.isRestricted(target) {
+				return true
+			}
+		}
+		if slices.ContainsFunc(is, introspects) { // see [Targets.OpenNames]
 			return true
 		}
 	}
 	return false
-}
-
-// namesAPI reports whether a client's ID or audience may be another name of a restricted resource.
-func (c *comparison) namesAPI(id string, audience []string) bool {
-	introspects := func(r store.Resource) bool {
-		return r.IntrospectionClient == id || slices.Contains(audience, r.IntrospectionClient)
-	}
-	return slices.ContainsFunc(c.after.Resources, introspects) || find(c.after.Login.Restrict, store.Restriction{Resource: id}) != nil
 }
 
 // targets returns the targets of a version of the tenant, once the documents in changed are written.
@@ -121,41 +149,62 @@ func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Tar
 	return targets
 }
 
-// isSuccessor returns a function that reports whether a new target may be the target of r under another name.
-// lost means that the old name no longer exists. Otherwise, there must be some other sign of a rename.
-func (c *comparison) isSuccessor(r store.Restriction, lost bool, moved map[[2]string]bool) func(store.Restriction) bool {
-	switch {
-	case r.Scope != "":
-		return func(target store.Restriction) bool { return target.Scope != "" && lost }
-	case r.Resource != "":
-		from := keyOf(r)
-		return func(target store.Restriction) bool {
-			return target.Resource != "" && (lost || moved[[2]string{from, keyOf(target)}])
+// A rename pairs the keys of a target and a possible successor, while the first may still exist.
+type rename struct{ from, to string }
+
+// copiedClients pairs restricted clients with the new clients that look like the same application.
+func (c *comparison) copiedClients() map[rename]bool {
+	originals := sync.OnceValue(func() map[string][]string {
+		byTrait := map[string][]string{}
+		for _, r := range loginOf(c.before).Restrict {
+			if r.Client == "" {
+				continue
+			}
+			ref := store.Ref{Kind: kinds.Client, Tenant: c.tenant.Tenant, Name: r.Client}
+			leftBehind := c.Manifests != nil && !c.Manifests[ref.Path()] // by an apply without --prune
+			for _, trait := range traitsOf(c.stored(ref), leftBehind) {
+				byTrait[trait] = append(byTrait[trait], keyOf(r))
+			}
+		}
+		return byTrait
+	})
+
+	copied := map[rename]bool{}
+	for ref, next := range c.changed {
+		// A self-registered client can take another ID anyway.
+		if ref.Kind != kinds.Client || c.stored(ref) != nil || field[bool](next, "registered") {
+			continue
+		}
+		for _, trait := range traitsOf(next, true) {
+			for _, from := range originals()[trait] {
+				copied[rename{from, keyOf(store.Restriction{Client: ref.Name})}] = true
+			}
 		}
 	}
-
-	// An apply without --prune leaves the old client behind.
-	ref := store.Ref{Kind: kinds.Client, Tenant: c.tenant.Tenant, Name: r.Client}
-	old := c.stored(ref)
-	leftBehind := old != nil && c.Manifests != nil && !c.Manifests[ref.Path()]
-	return func(target store.Restriction) bool {
-		next := c.changed[store.Ref{Kind: kinds.Client, Tenant: ref.Tenant, Name: target.Client}]
-		isCopy := leftBehind && sameList(old, next, "redirect_uris") && sameList(old, next, "grant_types") &&
-			field[store.Applied](old, "applied").Owner == field[store.Applied](next, "applied").Owner
-		return target.Client != "" && (lost || isCopy)
-	}
+	return copied
 }
 
-// movedResources returns the pairs of keys for which one document drops the first resource and gains the
-// second. Another document may still have the first.
-func (c *comparison) movedResources() map[[2]string]bool {
-	moved := map[[2]string]bool{}
+// traitsOf returns the redirect URIs that identify the application of a client. Unrelated command-line tools
+// share their loopback URIs, or have none, so their only trait is a weak one.
+func traitsOf(client []byte, includeWeak bool) []string {
+	uris, grants := field[[]string](client, "redirect_uris"), field[[]string](client, "grant_types")
+	weak := fmt.Sprint(uris, grants, field[store.Applied](client, "applied").Owner)
+	traits := slices.DeleteFunc(uris, func(uri string) bool { return strings.HasPrefix(uri, "http://") })
+	if includeWeak && loginrules.LogsInPeople(grants) {
+		traits = append(traits, weak)
+	}
+	return traits
+}
+
+// movedResources pairs the resources that a document drops with those that it gains.
+func (c *comparison) movedResources() map[rename]bool {
+	moved := map[rename]bool{}
 	for ref, next := range c.changed {
 		was, is := resourcesIn(c.stored(ref)), resourcesIn(next)
 		for from := range was {
 			for to := range is {
 				if !is[from] && !was[to] {
-					moved[[2]string{from, to}] = true
+					moved[rename{from, to}] = true
 				}
 			}
 		}

@@ -72,11 +72,21 @@ func (t *Targets) Has(r store.Restriction) bool {
 // HasKindOf reports whether the set has any target of the same kind as that of a restriction.
 func (t *Targets) HasKindOf(r store.Restriction) bool {
 	for _, other := range t.all {
-		if (other.Client == "") == (r.Client == "") && (other.Scope == "") == (r.Scope == "") {
+		if sameKind(other, r) {
 			return true
 		}
 	}
 	return false
+}
+
+func sameKind(a, b store.Restriction) bool {
+	return (a.Client == "") == (b.Client == "") && (a.Scope == "") == (b.Scope == "")
+}
+
+// isService reports whether a client exists, and people cannot log in to it.
+func (t *Targets) isService(id string) bool {
+	c := t.clients[id]
+	return c != nil && !loginrules.LogsInPeople(c.GrantTypes)
 }
 
 func keyOf(r store.Restriction) string {

@@ -266,6 +266,10 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 	if r.Reason = t.closedBecause(*r); r.Reason != "" {
 		return
 	}
+	if sub := user.Claims.Text("sub"); sub != "" && t.clients[t.Login.Subject(sub)] != nil {
+		r.Reason = loginrules.ErrSubjectTaken.Error()
+		return
+	}
 	request := loginrules.Request{DependsOn: t.dependencies, Resources: t.Resources}
 	switch r.Kind {
 	case loginrules.KindClient:

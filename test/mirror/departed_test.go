@@ -66,6 +66,12 @@ func TestDismissFailsWhileAMemberIsDown(t *testing.T) {
 	w := populate(t, live.Found(t, 3))
 	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
 	own, others := memberOf(w, m)
+	for _, n := range others { // a new mirror may have visited one of them before it chose its member
+		until(t, "only the mirror's member lists it", func() bool {
+			listed, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // it may not exist
+			return !bytes.Contains(listed, []byte(`"host":"m"`))
+		})
+	}
 	m.Kill()
 	own.Kill()
 	wantOutput(t, w.try("cluster dismiss m -s", others[0].Server()), 10, "^$")

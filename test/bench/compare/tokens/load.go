@@ -51,6 +51,11 @@ type subject struct {
 	// client replaces httpClient.
 	client *http.Client
 
+	// accessToken, if set, makes the nth request a GET with a person's token. The response must name that person
+	// in subjectHeader, unless that is empty.
+	accessToken   func(n int64) (token, person string)
+	subjectHeader string
+
 	process   *nodes.Process
 	logFile   string
 	tokenURL  string
@@ -61,7 +66,12 @@ type subject struct {
 }
 
 // request sends the subject's request and returns the response's body.
-func (s *subject) request() ([]byte, error) { return s.post(s.tokenURL) }
+func (s *subject) request() ([]byte, error) {
+	if s.accessToken != nil {
+		return s.present()
+	}
+	return s.post(s.tokenURL)
+}
 
 func (s *subject) post(url string) ([]byte, error) {
 	r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(cmp.Or(s.body, requestBody)))
@@ -166,15 +176,22 @@ func (s *subject) verifyToken(body []byte) error {
 
 // measure runs one turn.
 func (s *subject) measure(length time.Duration) error {
+	end := time.Now().Add(length)
+	rate, err := s.rate(func() bool { return time.Now().Before(end) })
+	s.rates = append(s.rates, rate)
+	return err
+}
+
+// rate calls [subject.load], and returns the responses per CPU second of the server.
+func (s *subject) rate(more func() bool) (float64, error) {
 	before, err := s.process.CPU()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	sent, end := s.sent.Load(), time.Now().Add(length)
-	if err := s.load(func() bool { return time.Now().Before(end) }); err != nil {
-		return err
+	sent := s.sent.Load()
+	if err := s.load(more); err != nil {
+		return 0, err
 	}
 	after, err := s.process.CPU()
-	s.rates = append(s.rates, float64(s.sent.Load()-sent)/(after-before).Seconds())
-	return err
+	return float64(s.sent.Load()-sent) / (after - before).Seconds(), err
 }

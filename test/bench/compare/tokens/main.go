@@ -1,7 +1,7 @@
 // Command tokens measures how many access tokens a server process issues per second of its CPU time.
 // It compares cpctl-provider with the practical limit and with other servers. It also measures the latency
-// while another tenant changes, and the memory after many unfinished logins.
-// The method is described in test/bench/README.md.
+// while another tenant changes, and the memory after many unfinished logins. With -only gate, it measures how
+// fast a gate checks those tokens instead. The method is described in test/bench/README.md.
 //
 //	go -C test/bench/compare run ./tokens
 package main
@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	only     = flag.String("only", "rates,changes,logins,lookups", "run these `PARTS`")
+	only     = flag.String("only", "rates,changes,logins,lookups", "run these `PARTS`, or gate")
 	tenants  = flag.Int("tenants", 10_000, "number of tenants on the crowded host")
 	applied  = flag.Int("apply", 1000, "number of clients that are added to one tenant every second")
 	logins   = flag.Int64("logins", 100_000, "number of unfinished logins")
@@ -36,12 +36,22 @@ var (
 	profiles = flag.String("profiles", "", "write CPU profiles of the library and of the limit to `DIR`")
 )
 
+// Flags of the part "gate".
+var (
+	people      = flag.Int("people", 10_000, "number of tokens that take turns at a gate")
+	distinct    = flag.Int64("distinct", 100_000, "number of different tokens after which a gate's memory is read")
+	cpctl       = flag.String("cpctl", "", "`PROGRAM` of cpctl (default: build it)")
+	oauth2Proxy = flag.String("oauth2-proxy", "oauth2-proxy", "`PROGRAM` of oauth2-proxy; skipped if it is missing")
+	haproxy     = flag.String("haproxy", "haproxy", "`PROGRAM` of HAProxy; skipped if it is missing")
+)
+
 // parts are the values of -only.
 var parts = map[string]func(*bench) error{
 	"rates": (*bench).measureRates, "changes": (*bench).measureChanges, "logins": (*bench).measureLogins, "lookups": (*bench).measureLookups,
+	"gate": (*bench).measureGate,
 }
 
-// rows selects the subjects of the part "rates".
+// rows selects the subjects of the parts "rates" and "gate".
 var rows regexp.Regexp
 
 func main() {
@@ -51,12 +61,12 @@ func main() {
 	}
 	flag.TextVar(&rows, "rows", regexp.MustCompile(""), "measure only the rates whose \"KEY SERVER\" matches `REGEXP`, such as ^ES256")
 	flag.Parse()
-	if *turns < 1 || *turnTime <= 0 || *applied < 1 || *tenants < 2 {
-		log.Fatal("tokens: -turns, -turn and -apply must be positive, and -tenants at least 2")
+	if *turns < 1 || *turnTime <= 0 || *applied < 1 || *tenants < 2 || *people < 2 {
+		log.Fatal("tokens: -turns, -turn and -apply must be positive, and -tenants and -people at least 2")
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if parts[name] == nil {
-			log.Fatalf("tokens: -only: %q is not rates, changes, logins or lookups", name)
+			log.Fatalf("tokens: -only: %q is not rates, changes, logins, lookups or gate", name)
 		}
 	}
 	if err := run(); err != nil {
@@ -75,8 +85,10 @@ func run() error {
 	}
 	b := &bench{dir: base}
 	defer b.stop()
-	if err := b.prepareProvider(); err != nil {
-		return err
+	if *only != "gate" {
+		if err := b.prepareProvider(); err != nil {
+			return err
+		}
 	}
 	b.single = sync.OnceValues(func() (*tenant, error) { return publishTenants(filepath.Join(base, "ES256"), "ES256", 1) })
 	b.crowded = sync.OnceValues(func() (*tenant, error) { return publishTenants(filepath.Join(base, "crowded"), "ES256", *tenants) })
@@ -92,6 +104,7 @@ func run() error {
 
 // measureRates prints the responses per CPU second of each subject.
 func (b *bench) measureRates() error {
+	b.subjects = nil
 	if err := b.addSubjects(); err != nil {
 		return err
 	}

@@ -25,12 +25,18 @@ import (
 // serveCommand is the first argument with which the benchmark starts itself as a server.
 const serveCommand = "serve"
 
-// serve runs the server "limit" or "library" until SIGTERM. The arguments come from [bench.goServer].
+// serve runs the server "limit", "library" or a gate's baseline until SIGTERM. The arguments come from
+// [bench.goServer] or [gateHost.baseline].
 func serve(args []string) error {
 	kind, t, profile := args[0], &tenant{dataDir: args[1], slug: args[2]}, args[3]
-	newHandler := newLibrary
-	if kind == "limit" {
+	var newHandler func(*tenant) (http.Handler, error)
+	switch kind {
+	case "limit":
 		newHandler = newLimit
+	case "library":
+		newHandler = newLibrary
+	default:
+		newHandler = func(*tenant) (http.Handler, error) { return newBaseline(kind, args[1]) }
 	}
 	handler, err := newHandler(t)
 	if err != nil {

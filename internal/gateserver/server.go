@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// cacheSize is the total length of the tokens that all APIs together remember.
-	cacheSize = 16 << 20
+	// cacheSize limits the memory of the tokens that all APIs together remember.
+	cacheSize = 24 << 20
 	// readTimeout limits the time for sending a request, except for the body of one that is forwarded.
 	readTimeout = 10 * time.Second
 	// idleTimeout exceeds that of common load balancers. If the gate closed a connection first, a request could get lost.

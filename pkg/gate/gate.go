@@ -37,7 +37,8 @@ type Options struct {
 	// Scopes lists the scopes that every token needs.
 	Scopes []string
 
-	// CacheSize limits the total length of the remembered tokens, in bytes. The default is 16 MiB.
+	// CacheSize limits the memory of the remembered tokens, in bytes. The default is 24 MiB, which is enough
+	// for 12,000 tokens of 1 KB.
 	CacheSize int
 }
 
@@ -67,7 +68,7 @@ type Gate struct {
 
 	mu       sync.RWMutex
 	verdicts map[string]*verdict // by token
-	size     int                 // total length of those tokens
+	size     int                 // total footprint of those tokens
 }
 
 // verdict is the result for a token whose signature is valid, apart from its times.
@@ -95,7 +96,7 @@ func New(files *reader.Cache, o Options) (*Gate, error) {
 			return nil, fmt.Errorf("%q is not the name of one scope", scope)
 		}
 	}
-	o.CacheSize = cmp.Or(o.CacheSize, 16<<20)
+	o.CacheSize = cmp.Or(o.CacheSize, 24<<20)
 	metadata := &url.URL{Scheme: resource.Scheme, Host: resource.Host, Path: metadataPath + strings.TrimSuffix(resource.Path, "/")}
 	return &Gate{options: o, files: files, metadata: metadata, verdicts: map[string]*verdict{}}, nil
 }
@@ -170,12 +171,15 @@ func (g *Gate) judge(token string, previous *verdict, version reader.Marker) (*v
 	return v, nil
 }
 
+// footprint estimates the memory of a remembered token: its text, the claims that are kept, and the fixed structures.
+func footprint(token string) int { return len(token) + len(token)/2 + 512 }
+
 // remember stores a verdict, and evicts arbitrary ones if the cache is full.
 func (g *Gate) remember(token string, v *verdict) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.verdicts[token] == nil {
-		g.size += len(token)
+		g.size += footprint(token)
 	}
 	g.verdicts[strings.Clone(token)] = v // the token may be part of a much longer string
 	if g.size <= g.options.CacheSize {
@@ -183,7 +187,7 @@ func (g *Gate) remember(token string, v *verdict) {
 	}
 	for evicted := range g.verdicts {
 		delete(g.verdicts, evicted)
-		if g.size -= len(evicted); g.size <= g.options.CacheSize {
+		if g.size -= footprint(evicted); g.size <= g.options.CacheSize {
 			break
 		}
 	}

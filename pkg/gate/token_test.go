@@ -3,6 +3,8 @@ package gate
 import (
 	"crypto/ed25519"
 	"errors"
+	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -62,17 +64,46 @@ func TestTokenHasOnlyAVerifiedAddress(t *testing.T) {
 }
 
 func TestCacheIsBounded(t *testing.T) {
-	g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: 1000})
+	g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: 10_000})
 	for i := range 200 {
 		g.remember(strings.Repeat("x", i), &verdict{})
 		g.remember(strings.Repeat("x", i), &verdict{})
 	}
 	var size int
 	for token := range g.verdicts {
-		size += len(token)
+		size += footprint(token)
 	}
-	if size != g.size || size > 1000 || size < 800 {
+	if size != g.size || size > 10_000 || size < 9000 {
 		t.Errorf("the cache has %d bytes, and counts %d", size, g.size)
+	}
+}
+
+// The limit is about memory, and a short token takes several times its length.
+func TestCacheSizeLimitsTheHeap(t *testing.T) {
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	const limit = 2 << 20
+	for _, factsLength := range []int{0, 120, 2000} {
+		payload := `{"iss":"https://id.acme.example","sub":"batch","aud":["https://api.example"],"client_id":"batch","scope":"orders",` +
+			`"jti":"0123456789abcdefghijkl","cpctl":{"uid":"0123456789abcdef0123456789abcdef","facts":"` + strings.Repeat("A", factsLength) + `"}}`
+		text := signed(t, gatedHeader, payload)
+		before := heap()
+		g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: limit})
+		for i := range 2 * limit / len(text) {
+			token, err := testKeys.parseClaims([]byte(payload))
+			if err != nil {
+				t.Fatal(err)
+			}
+			g.remember(fmt.Sprint(text, i), &verdict{signedToken: token})
+		}
+		if used := heap() - before; used > limit*5/4 || used < limit/2 {
+			t.Errorf("tokens of %d bytes take %d bytes, want about %d", len(text), used, limit)
+		}
+		runtime.KeepAlive(g)
 	}
 }
 

@@ -1,6 +1,7 @@
 package gateserver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/gate"
@@ -30,9 +32,10 @@ func ParseOrigin(text string) (*url.URL, error) {
 // newProxy returns the handler for admitted requests.
 func (s *Server) newProxy(resource *url.URL) http.Handler {
 	proxy := &httputil.ReverseProxy{
-		Rewrite:    func(r *httputil.ProxyRequest) { s.rewrite(r, resource) },
-		BufferPool: new(bufferPool),
-		ErrorLog:   s.http.ErrorLog,
+		Rewrite:        func(r *httputil.ProxyRequest) { s.rewrite(r, resource) },
+		BufferPool:     new(bufferPool),
+		ModifyResponse: protectUpload,
+		ErrorLog:       s.http.ErrorLog,
 		Transport: &http.Transport{
 			DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSHandshakeTimeout: 10 * time.Second,
 			MaxIdleConnsPerHost: 1024, IdleConnTimeout: 90 * time.Second, DisableCompression: true,
@@ -48,8 +51,42 @@ func (s *Server) newProxy(resource *url.URL) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.open.Add(1)
 		defer s.open.Add(-1)
+		if r.ProtoMajor == 2 {
+			defer closeIfStalled(r.Context())()
+		}
 		proxy.ServeHTTP(w, r)
 	})
+}
+
+// stallTimeout is how long an HTTP/2 connection may take to accept the reset of a stream.
+const stallTimeout = 3 * time.Second
+
+// connKey is the context key of a request's [net.Conn].
+type connKey struct{}
+
+// closeIfStalled closes the connection of a canceled request unless finished is called soon. If an HTTP/2 caller
+// has stopped reading, no deadline of a single stream unblocks the handler, and a sweep would wait forever.
+func closeIfStalled(ctx context.Context) (finished func()) {
+	done := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-done:
+		case <-time.After(stallTimeout):
+			ctx.Value(connKey{}).(net.Conn).Close()
+		}
+	})
+	return func() { stop(); close(done) }
+}
+
+// protectUpload gives up an HTTP/1 connection whose response begins during the upload. To reuse the connection,
+// the server would first discard a part of the body, which the API would never receive.
+func protectUpload(response *http.Response) error {
+	body, _ := response.Request.Body.(*stickyEOF)
+	uploading := body != nil && !body.ended.Load()
+	if uploading && response.Request.ProtoMajor == 1 && response.StatusCode != http.StatusSwitchingProtocols {
+		response.Header.Set("Connection", "close")
+	}
+	return nil
 }
 
 // rewrite runs after the headers that Connection names have been removed, so a caller cannot remove ours.
@@ -89,15 +126,15 @@ func (s *Server) rewrite(r *httputil.ProxyRequest, resource *url.URL) {
 // the transport's final read came later, it would fail and break off the response.
 type stickyEOF struct {
 	io.ReadCloser
-	ended bool
+	ended atomic.Bool
 }
 
 func (b *stickyEOF) Read(p []byte) (int, error) {
-	if b.ended {
+	if b.ended.Load() {
 		return 0, io.EOF
 	}
 	n, err := b.ReadCloser.Read(p)
-	b.ended = err == io.EOF
+	b.ended.Store(err == io.EOF)
 	return n, err
 }
 

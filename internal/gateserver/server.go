@@ -91,6 +91,7 @@ func New(files *reader.Cache, c Config) (*Server, error) {
 	s.http = &http.Server{
 		Handler: s, TLSConfig: reload.TLSConfig(c.Certificate), ErrorLog: log.New(errorLog{s}, "", 0),
 		ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, DisableGeneralOptionsHandler: true,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
 	if c.To != nil {
 		s.forward = s.apis[0].Wrap(s.newProxy(s.apis[0].resource))

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -74,6 +75,21 @@ func (d *deployment) startProvider(i int) {
 	d.providers[i] = p
 }
 
+// startGates starts as many gates as there are providers. The second one withdraws when it stops.
+func (d *deployment) startGates() {
+	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
+	d.t.Cleanup(api.Close)
+	d.cpctl("tenant", "update", "acme", "--set", "gated=true")
+	for _, client := range []string{"app", "batch"} {
+		d.cpctl("client", "update", client, "-t", "acme", "--add", "audience="+ledger, "--wait-all")
+	}
+	token := d.GateToken("ledger", "-t", "acme")
+	for i := range d.providers {
+		g := d.startGate(fmt.Sprint("gate", i+1), token, "-t", "acme", "--resource", ledger, "--to", api.URL, fmt.Sprint("--withdraw-on-stop=", i == 1))
+		d.traffic.gates = append(d.traffic.gates, g)
+	}
+}
+
 func (p *replica) terminate() {
 	must(p.t, p.Cmd.Process.Signal(syscall.SIGTERM))
 	must(p.t, p.Wait())
@@ -81,7 +97,7 @@ func (p *replica) terminate() {
 
 // confirm runs a change with --wait-all, and returns its messages. It may run in any goroutine.
 func (d *deployment) confirm(c change) (messages string) {
-	defer d.traffic.begin(0, c.events...)()
+	defer d.traffic.begin(0, append(c.events, anyChange)...)()
 	r, err := live.Run(d.Dir, nil, append(c.args, "--wait-all", "-s", d.Servers(0), "--timeout", live.Patience.String())...)
 	if err != nil || r.Exit != 0 {
 		d.t.Errorf("cpctl %s: %v %+v", c.args, err, r)
@@ -90,6 +106,9 @@ func (d *deployment) confirm(c change) (messages string) {
 	messages = string(r.Stdout) + r.Stderr
 	if n := len(d.mirrors); !strings.Contains(messages, fmt.Sprintf("%d of %d mirror", n, n)) {
 		d.t.Errorf("cpctl %s did not wait for all mirrors:\n%s", c.args, messages)
+	}
+	if len(d.traffic.gates) > 0 && !strings.Contains(messages, " gate") { // one that has withdrawn does not count
+		d.t.Errorf("cpctl %s did not wait for a gate:\n%s", c.args, messages)
 	}
 	if c.apply != nil {
 		d.traffic.locked(func() { c.apply(&d.traffic.state, string(r.Stdout)) })
@@ -111,8 +130,8 @@ func (d *deployment) awaitMirrors() {
 	}
 }
 
-// Providers grant nothing after a confirmed revocation or restriction, and refuse nothing without a cause,
-// whatever fails at the time. The callers in traffic_test.go check each response.
+// Providers and gates grant nothing after a confirmed revocation or restriction, and refuse nothing without a cause,
+// whatever fails at the time. The callers in traffic_test.go and gatetraffic_test.go check each response and stream.
 func TestProvidersUnderFaults(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -138,6 +157,7 @@ func TestProvidersUnderFaults(t *testing.T) {
 // runFaults runs all faults in random order, with a change during each, until the duration has passed.
 func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	t, tr := d.t, d.traffic
+	d.startGates()
 	for i := range d.providers {
 		d.startProvider(i)
 	}
@@ -157,6 +177,7 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	linger := func(limit time.Duration) { time.Sleep(time.Duration(random.Int64N(int64(limit)))) }
 	node := func() *live.Node { return d.Nodes[random.IntN(len(d.Nodes))] }
 	mirror := func() *live.Mirror { return d.mirrors[random.IntN(len(d.mirrors))] }
+	gate := func() *gateProcess { return tr.gates[random.IntN(len(tr.gates))] }
 	pause := func(n *live.Node, startChange func()) {
 		n.Pause()
 		startChange()
@@ -167,6 +188,7 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	faults := map[string]func(startChange func()){
 		"pause a node":   func(startChange func()) { pause(node(), startChange) },
 		"pause a mirror": func(startChange func()) { pause(mirror().Node, startChange) },
+		"pause a gate":   func(startChange func()) { pause(gate().Node, startChange) },
 		"kill a node": func(startChange func()) {
 			n := node()
 			startChange()
@@ -185,6 +207,27 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 			linger(time.Second)
 			m.Start()
 			m.Ready()
+		},
+		"kill a gate": func(startChange func()) {
+			g := gate()
+			defer tr.begin(0, g.Name)()
+			startChange()
+			linger(100 * time.Millisecond)
+			g.Kill()
+			linger(time.Second)
+			g.Start()
+			g.Ready()
+		},
+		"restart the gates": func(startChange func()) {
+			startChange()
+			for _, g := range tr.gates {
+				end := tr.begin(0, g.Name)
+				g.Stop()
+				linger(500 * time.Millisecond)
+				g.Start()
+				g.Ready()
+				end()
+			}
 		},
 		"kill a provider": func(startChange func()) {
 			defer tr.begin(0, outage)()
@@ -295,8 +338,9 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	// The order is fixed, so that one cycle can check each kind of refusal.
 	changes := []change{restrict("scope"), revokeSessions(ana), rotateSecret(), restrict("client"), revokeSessions(bob), restrict(""), revokeAll}
 	checks := []string{"service granted", "login granted", "token verified", "service refused for " + revokedSecret,
-		"code refused for " + usedCode, "scope refused for " + restricted, "login refused for " + restricted}
-	for _, request := range []string{"refresh", "cookie", "userinfo"} {
+		"code refused for " + usedCode, "scope refused for " + restricted, "login refused for " + restricted,
+		"gate refused for " + revokedSecret, "gate refused for " + revokedKey}
+	for _, request := range []string{"refresh", "cookie", "userinfo", "gate", "stream"} {
 		checks = append(checks, request+" granted", request+" refused for "+restricted, request+" refused for "+revokedSession)
 	}
 

@@ -23,18 +23,20 @@ import (
 )
 
 // These are the events during which a response may differ from the usual one. A session revocation is
-// named after its person's address.
+// named after its person's address, and the outage of a gate after that gate.
 const (
 	outage            = "outage"         // requests may fail with a server error, and unfinished logins may be lost
 	failover          = "failover"       // the same, except for services, and Redis may lose writes
 	keyChange         = "keys"           // tokens may no longer verify
 	secretChange      = "secret"         // the service's secret may or may not work
 	restrictionChange = "restriction"    // the old or the new restriction applies
+	anyChange         = "change"         // a change has not been confirmed yet
 	mixedVersions     = "mixed versions" // version 0.5.0 may not recognize a login that returns from the SSO
 )
 
 // These are the causes for which a request must be refused.
 const (
+	revokedKey     = "a revoked key"
 	revokedSecret  = "a revoked secret"
 	revokedSession = "a revoked session"
 	restricted     = "a restriction"
@@ -57,6 +59,7 @@ type traffic struct {
 	t       testing.TB
 	sso     *fakeSSO
 	people  []*employee
+	gates   []*gateProcess
 	rounds  []*atomic.Int64 // finished rounds of each caller
 	callers sync.WaitGroup
 	cancel  func()
@@ -65,6 +68,7 @@ type traffic struct {
 	state  confirmed  // changes only during an event
 	events map[string][]*span
 	checks map[string]int
+	newest map[string]issuedToken // by email address, which is empty for the service
 }
 
 // employee is a person who uses one session for as long as it works.
@@ -85,7 +89,7 @@ type employee struct {
 // start starts the callers.
 func (tr *traffic) start(w *world) {
 	tr.t, tr.sso, tr.state.secret = w.t, w.sso, w.batchSecret
-	tr.events, tr.checks = map[string][]*span{}, map[string]int{}
+	tr.events, tr.checks, tr.newest = map[string][]*span{}, map[string]int{}, map[string]issuedToken{}
 	tr.people = []*employee{{email: "ana@acme.test"}, {email: "bob@acme.test", staff: true, pauses: true}, {email: "eve@acme.test", visitor: true}}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	tr.cancel = cancel
@@ -101,6 +105,9 @@ func (tr *traffic) start(w *world) {
 	repeat(tr.serviceRound)
 	for _, p := range tr.people {
 		repeat(func() { tr.personRound(p) })
+	}
+	for _, g := range tr.gates {
+		repeat((&gateCaller{traffic: tr, gate: g, current: map[string]*heldToken{}}).round)
 	}
 }
 
@@ -146,6 +153,16 @@ func (tr *traffic) happened(since time.Time, events ...string) (found bool) {
 		}
 	})
 	return found
+}
+
+// sessionRevoked reports whether a revocation that began after a login was confirmed before start.
+func (tr *traffic) sessionRevoked(email string, loggedIn, start time.Time) (revoked bool) {
+	tr.locked(func() {
+		revoked = slices.ContainsFunc(tr.events[email], func(s *span) bool {
+			return s.from.After(loggedIn) && !s.to.IsZero() && s.to.Before(start)
+		})
+	})
+	return revoked
 }
 
 // now returns the time and the state. The state holds until the next event.
@@ -228,6 +245,7 @@ func (tr *traffic) serviceRound() {
 		tr.check("service", response, granted, expectation{refusal, tr.happened(start, secretChange), tr.happened(start, outage)})
 		if granted {
 			tr.verify(response, start, state)
+			tr.offer(response, issuedToken{issued: start, secret: secret})
 		}
 	}
 	if n := len(state.revokedSecrets); n > 0 {
@@ -244,12 +262,7 @@ func (tr *traffic) personRound(p *employee) {
 		time.Sleep(requestDelay)
 		return
 	}
-	var revoked, refused bool
-	tr.locked(func() {
-		revoked = p.user != nil && slices.ContainsFunc(tr.events[p.email], func(s *span) bool {
-			return s.from.After(p.loggedIn) && !s.to.IsZero() && s.to.Before(start)
-		})
-	})
+	revoked, refused := p.user != nil && tr.sessionRevoked(p.email, p.loggedIn, start), false
 	restriction := func() string {
 		if p.staff || tr.happened(start, restrictionChange) {
 			return ""
@@ -282,6 +295,7 @@ func (tr *traffic) personRound(p *employee) {
 			tr.check("scope", response, hasScope, expectation{})
 		}
 		tr.verify(response, start, state)
+		tr.offer(response, issuedToken{issued: start, email: p.email, staff: p.staff, started: p.started, loggedIn: p.loggedIn})
 		return true
 	}
 

@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/live"
@@ -28,6 +30,9 @@ type middlewareWorld struct {
 	*world
 	p    *replica
 	gate *gate.Gate
+
+	// process, if not nil, must decide as gate does, although its files are redacted.
+	process *gateProcess
 }
 
 func newMiddlewareWorld(t *testing.T) middlewareWorld {
@@ -37,6 +42,11 @@ func newMiddlewareWorld(t *testing.T) middlewareWorld {
 	flags := w.newMirror()
 	w.p = startReplica(t, append(flags, "--login-rate", "0")...)
 	w.gate = newGate(t, flags[1], ledger, "api")
+	return w
+}
+
+func (w middlewareWorld) withProcess() middlewareWorld {
+	w.process = w.startGate("gate", w.GateToken("ledger", "-t", "acme"), "-t", "acme", "--resource", ledger, "--scope", "api")
 	return w
 }
 
@@ -69,12 +79,17 @@ func (w middlewareWorld) wantRefused(reason string, tokens ...string) {
 		if _, err := w.gate.Check(token); (err == nil) != (reason == "") || (err != nil && (!errors.Is(err, gate.ErrInvalid) || !strings.Contains(err.Error(), reason))) {
 			w.t.Errorf("got %v, want %q", err, reason)
 		}
+		if w.process != nil && reason == "" {
+			w.process.send("GET", "/check", token).want(http.StatusOK)
+		} else if w.process != nil {
+			w.process.send("GET", "/check", token).want(http.StatusUnauthorized)
+		}
 	}
 }
 
 func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
 	t.Parallel()
-	w := newMiddlewareWorld(t)
+	w := newMiddlewareWorld(t).withProcess()
 	ana, ben, batch := w.personToken(allScopes, person("ana", "sre")), w.personToken("", person("ben")), w.serviceToken()
 	if got, err := w.gate.Check(ana); err != nil || got.Subject != "corp|ana" || got.ClientID != "app" || got.Email != "ana@acme.test" || got.IsService {
 		t.Fatalf("got %+v, %v", got, err)
@@ -129,7 +144,7 @@ func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
 
 func TestMiddlewareAcceptsTheLaterScopesOfASelfRegisteredClient(t *testing.T) {
 	t.Parallel()
-	w := newMiddlewareWorld(t)
+	w := newMiddlewareWorld(t).withProcess()
 	w.change(`tenant update acme --set registration=open --add registration_scopes=api --add registration_scopes=admin --add resources={"uri":"` + ledger + `"}`)
 	w.p = startReplica(t, append(w.newMirror(), "--register-node", w.Nodes[0].HTTP("public HTTP"))...)
 	u := newUser(t, w.p)
@@ -142,6 +157,57 @@ func TestMiddlewareAcceptsTheLaterScopesOfASelfRegisteredClient(t *testing.T) {
 	w.wantRefused("", tokens.field("access_token"))
 	w.change("tenant update acme --remove registration_scopes=admin")
 	w.wantRefused("scope admin", tokens.field("access_token"))
+}
+
+// The provider fetches no document from loopback, so the test signs such a client's token itself.
+func TestMiddlewareFollowsTheTenantForAClientWithAMetadataDocument(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t).withProcess()
+	const id, tenant = "https://Agent.test/client.json", "tenant update acme "
+	w.change(tenant + `--add client_metadata_hosts=agent.test --add registration_scopes=api --add resources={"uri":"` + ledger + `"}`)
+	var key jose.JSONWebKey
+	must(t, key.UnmarshalJSON([]byte(readFile(t, w.Dir+"/keys1/acme.jwk"))))
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, new(jose.SignerOptions).WithHeader("cpctl", 1))
+	must(t, err)
+	claims := payload(t, w.personToken("", person("ana"))).text
+	signed, err := signer.Sign([]byte(strings.Replace(claims, `"client_id":"app"`, `"client_id":"`+id+`"`, 1)))
+	must(t, err)
+	token, _ := signed.CompactSerialize()
+
+	for _, c := range []struct{ change, undo, reason string }{
+		{"--remove client_metadata_hosts=agent.test", "--add client_metadata_hosts=agent.test", "client_metadata_hosts"},
+		{"--remove registration_scopes=api", "--add registration_scopes=api", "scope api"},
+		{"--set resources=null", `--add resources={"uri":"` + ledger + `"}`, "no longer use"},
+		{`--add login.restrict={"client":"https://agent.test/client.json","allow":[]}`, "--set login.restrict=null", "login.restrict"},
+	} {
+		w.change(tenant + c.change)
+		w.wantRefused(c.reason, token)
+		w.change(tenant + c.undo)
+		w.wantRefused("", token)
+	}
+	w.change("session revoke -t acme --claim sub=ana --yes")
+	w.wantRefused("revocation", token)
+}
+
+func TestMiddlewareEndsTheTokenOfAPersonWithTooManyClaimsWhenTheRulesChange(t *testing.T) {
+	t.Parallel()
+	w := newMiddlewareWorld(t).withProcess()
+	var groups []string
+	for i := range 400 {
+		groups = append(groups, fmt.Sprint("g", i))
+	}
+	archive := w.Dir + "/before.tgz"
+	w.cpctl("snapshot", "save", archive)
+	for i, change := range []string{
+		`tenant update acme --add login.restrict={"scope":"admin","allow":[{"groups":"g399"}]}`,
+		"session revoke -t acme --claim groups=g399 --yes", "scope update root -t acme --add depends_on=api", "restore --yes " + archive,
+	} {
+		token := w.personToken(allScopes, person("ana", groups...))
+		w.change(fmt.Sprint("tenant update acme --display-name Acme", i))
+		w.wantRefused("", token)
+		w.change(change)
+		w.wantRefused("too many claims", token)
+	}
 }
 
 // The provider's introspection shows what it would grant under the new rules.

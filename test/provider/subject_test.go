@@ -12,7 +12,7 @@ import (
 
 func TestSubjectPrefixKeepsTheSubjectsOfTheSSO(t *testing.T) {
 	t.Parallel()
-	w := newMiddlewareWorld(t)
+	w := newMiddlewareWorld(t).withProcess()
 	u := newUser(t, w.p)
 	before := u.logIn(w.sso, person("ana"))
 	w.change(`tenant update acme --add login.deny={"sub":"corp|eve"} --set login.subject_prefix=`)

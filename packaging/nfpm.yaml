@@ -17,6 +17,7 @@ contents:
   - {src: packaging/systemd/cpctl.service, dst: /usr/lib/systemd/system/cpctl.service}
   - {src: packaging/systemd/cpctl-keys.service, dst: /usr/lib/systemd/system/cpctl-keys.service}
   - {src: packaging/systemd/cpctl-mirror.service, dst: /usr/lib/systemd/system/cpctl-mirror.service}
+  - {src: packaging/systemd/cpctl-gate.service, dst: /usr/lib/systemd/system/cpctl-gate.service}
   - {src: packaging/systemd/cpctl-provider.service, dst: /usr/lib/systemd/system/cpctl-provider.service}
   - {src: "${BUILD}/man/", dst: /usr/share/man/man1/, type: tree, expand: true}
   - {src: completions/cpctl.bash, dst: /usr/share/bash-completion/completions/cpctl}
@@ -31,6 +32,7 @@ contents:
   - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
   - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}
+  - {src: packaging/systemd/gate.env, dst: /etc/cpctl/gate.env, type: config|noreplace}
   # This file may contain an upstream's client secret. systemd reads it as root.
   - {src: packaging/systemd/provider.env, dst: /etc/cpctl/provider.env, type: config|noreplace, file_info: {mode: 0600}}
 scripts:

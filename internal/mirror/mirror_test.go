@@ -477,3 +477,38 @@ func TestNewMirrorsSpreadOverAllMembers(t *testing.T) {
 		}
 	}
 }
+
+// Neither the first state, a change, a reconnect nor a heartbeat is acknowledged before it is enforced.
+func TestEnforceMustSucceedBeforeAnAcknowledgment(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	member, dir := c.addMember(), t.TempDir()
+	type call struct {
+		file   []byte
+		result chan error
+	}
+	calls := make(chan call)
+	c.start(Config{DataDir: dir, Enforce: func(context.Context) error {
+		file, _ := os.ReadFile(filepath.Join(dir, "data", clientPath))
+		result := make(chan error)
+		calls <- call{file, result}
+		return <-result
+	}})
+	acknowledgeLate := func(s *stream, index uint64) {
+		s.update(index)
+		for _, result := range []error{context.DeadlineExceeded, context.DeadlineExceeded, nil} {
+			call := await(t, "a call of Enforce", calls)
+			if !bytes.Equal(call.file, clientAt(index)) || s.acked.Load() == index {
+				t.Errorf("while index %d is enforced, the file has %s, and index %d is acknowledged", index, call.file, s.acked.Load())
+			}
+			call.result <- result
+			s.heartbeat(0)
+		}
+		s.awaitAck(index)
+	}
+	s := member.accept()
+	acknowledgeLate(s, 5)
+	acknowledgeLate(s, 6)
+	s.conn.Close()
+	acknowledgeLate(member.accept(), 6)
+}

@@ -282,3 +282,18 @@ tests:
           - {labels: '{alertname="CpctlProviderStale",instance="stale"}', value: 1}
           - {labels: '{alertname="CpctlProviderStale",instance="unknown-age"}', value: 1}
           - {labels: '{alertname="CpctlProviderCertificateExpires",instance="expiring"}', value: 1}
+
+  # Neither refused tokens nor a brief failure fire an alert for a gate.
+  - interval: 1m
+    input_series:
+      - {series: 'cpctl_gate_requests_total{instance="stale",result="undecided"}', values: "0+5x70"}
+      - {series: 'cpctl_gate_requests_total{instance="healthy",result="unauthorized"}', values: "0+5x70"}
+      - {series: 'cpctl_gate_requests_total{instance="healthy",result="undecided"}', values: "0x62 3x8"}
+      - {series: 'cpctl_gate_certificate_expiry_timestamp_seconds{instance="healthy"}', values: "9000000x70"}
+      - {series: 'cpctl_gate_certificate_expiry_timestamp_seconds{instance="expiring"}', values: "90000x70"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing",alertname=~"CpctlGate.*"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="CpctlGateCannotDecide",instance="stale"}', value: 1}
+          - {labels: '{alertname="CpctlGateCertificateExpires",instance="expiring"}', value: 1}

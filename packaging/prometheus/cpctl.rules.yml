@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: "Gates of {{ $labels.instance }} that lag or are disconnected: {{ $value }}"
           description: "They may accept revoked tokens, and --wait-all fails. To find them, run: cpctl cluster mirrors"
-      # The next four alerts need the metrics of the mirrors themselves (cpctl mirror --http).
+      # The next four alerts need the metrics of the mirrors themselves (cpctl mirror --http). They also cover gates.
       - alert: CpctlMirrorWithdrawn
         expr: cpctl_mirror_revoked == 1
         for: 30s
@@ -141,6 +141,21 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.instance }} is hung, stopped or unreachable."
           description: "Its servers may be reading stale data. Restart the mirror."
+      # The next two alerts need the metrics of the gates themselves (cpctl gate --http).
+      - alert: CpctlGateCannotDecide
+        expr: rate(cpctl_gate_requests_total{result="undecided"}[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Gate {{ $labels.instance }} responds with 503 because it cannot check tokens."
+          description: "Its token may be revoked or lack the tenant, or its state may be out of date. Its log has the reason."
+      - alert: CpctlGateCertificateExpires
+        expr: cpctl_gate_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The TLS certificate of gate {{ $labels.instance }} expires in less than seven days."
+          description: "Renew it. The gate reloads --tls-cert-file when it changes."
       - alert: CpctlBackupFails
         expr: cpctl_backup_failing == 1
         for: 15m

@@ -59,6 +59,7 @@ func newFleet(e *testscript.Env) *fleet {
 //
 //	node start NAME [flags]   start it and wait for its ready line
 //	node mirror NAME [flags]  the same for "cpctl mirror"; its ready line is in NAME.out
+//	node gate NAME [flags]    the same for "cpctl gate"
 //	node stop NAME            SIGTERM; it must exit 0
 //	node kill9 NAME...        SIGKILL, to all before waiting for any
 //	node restart NAME         stop and start with the same flags
@@ -68,7 +69,7 @@ func newFleet(e *testscript.Env) *fleet {
 //	node exited NAME CODE     wait for it to end by itself, with this code
 func runNode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
-		ts.Fatalf("usage: node start|mirror|stop|kill9|restart|again|pause|resume|exited NAME...")
+		ts.Fatalf("usage: node start|mirror|gate|stop|kill9|restart|again|pause|resume|exited NAME...")
 	}
 	f, name := ts.Value(fleetKey{}).(*fleet), args[1]
 	if setting := "GODEBUG=" + ts.Getenv("GODEBUG"); setting != "GODEBUG=" && !slices.Contains(f.vars, setting) {
@@ -77,8 +78,8 @@ func runNode(ts *testscript.TestScript, neg bool, args []string) {
 	switch args[0] {
 	case "start":
 		ts.Check(f.start(name, args[2:]))
-	case "mirror":
-		ts.Check(f.start(name, append([]string{"mirror"}, args[2:]...)))
+	case "mirror", "gate":
+		ts.Check(f.start(name, append([]string{args[0]}, args[2:]...)))
 	case "again":
 		ts.Check(f.start(name, f.flags(name)))
 	case "stop":
@@ -138,9 +139,9 @@ func (f *fleet) start(name string, flags []string) error {
 	defer log.Close()
 	p := &process{flags: flags, ended: make(chan struct{})}
 	args := []string{"node", "--name", name, "--listen", f.host + ":0", "--heartbeat-timeout", "2s"} // these flags match those in package live
-	mirror := len(flags) > 0 && flags[0] == "mirror"
+	mirror := len(flags) > 0 && (flags[0] == "mirror" || flags[0] == "gate")
 	if mirror {
-		args, flags = []string{"mirror", "--name", name}, flags[1:]
+		args, flags = []string{flags[0], "--name", name}, flags[1:]
 	}
 	if !slices.Contains(flags, "--data-dir") {
 		args = append(args, "--data-dir", name)
@@ -168,7 +169,7 @@ func (f *fleet) start(name string, flags []string) error {
 	}()
 	select {
 	case line := <-first:
-		if mirror && strings.HasPrefix(line, "ready: mirror of ") {
+		if mirror && strings.HasPrefix(line, map[string]string{"mirror": "ready: mirror of ", "gate": "ready: http://"}[args[0]]) {
 			return os.WriteFile(filepath.Join(f.dir, name+".out"), []byte(line), 0o600)
 		}
 		if m := readyLine.FindStringSubmatch(line); m == nil || m[1] != name {

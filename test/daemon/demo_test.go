@@ -126,7 +126,8 @@ func TestDemoRunsAndCleansUp(t *testing.T) {
 		"--kill-leader-every", "1s")
 	d.arrivals(`"https://acme.example/new"`)
 
-	const revocation = `(?s)200 OK +eyJ.* --wait\n  in effect on 3 of 3 nodes and 1 of 1 mirror\n.*401 Unauthorized +invalid_client`
+	const revocation = `(?s)200 OK +eyJ.*/orders +200 OK +hello, batch\n.* --wait\n  in effect on 3 of 3 nodes, 1 of 1 mirror and 1 of 1 gate\n` +
+		`.*401 Unauthorized +invalid_client\n.*/orders +401 Unauthorized`
 	if printed := strings.Join(d.readTo("^Try it yourself"), "\n"); !regexp.MustCompile(revocation).MatchString(printed) {
 		t.Errorf("want a token, a confirmed revocation and a refusal, got:\n%s", printed)
 	}

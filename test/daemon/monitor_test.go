@@ -103,6 +103,11 @@ func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 		metrics += name + " 0\n"
 	}
 
+	// The same goes for a gate's.
+	for _, name := range regexp.MustCompile(`"(gate_\w+)"`).FindAllStringSubmatch(read(t, "../../cmd/internal/daemon/monitor/mirror.go"), -1) {
+		metrics += "cpctl_" + name[1] + " 0\n"
+	}
+
 	withoutJob := regexp.MustCompile(`\b(max|min|sum|count|topk) ?(\(|by \([^j])`)
 	for where, query := range queries {
 		if found := withoutJob.FindString(query); found != "" {
@@ -114,7 +119,7 @@ func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 		}
 		for _, name := range names {
 			if !regexp.MustCompile(`(?m)^(# TYPE )?` + name + `[ {]`).MatchString(metrics) {
-				t.Errorf("%s: no node, mirror or provider has the metric %s", where, name)
+				t.Errorf("%s: no node, mirror, gate or provider has the metric %s", where, name)
 			}
 		}
 	}

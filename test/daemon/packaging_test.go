@@ -63,7 +63,7 @@ func TestSystemdUnitsAreValidAndSandboxed(t *testing.T) {
 	t.Parallel()
 	analyze := need(t, "systemd-analyze")
 	dir := t.TempDir()
-	units := []string{"cpctl.service", "cpctl-keys.service", "cpctl-mirror.service", "cpctl-provider.service"}
+	units := []string{"cpctl.service", "cpctl-keys.service", "cpctl-mirror.service", "cpctl-gate.service", "cpctl-provider.service"}
 	for _, name := range units {
 		// systemd-analyze requires the unit's program to exist, so substitute any
 		// executable.

@@ -88,6 +88,8 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 		"usr/lib/systemd/system/cpctl-keys.service",
 		"usr/lib/systemd/system/cpctl-mirror.service",
 		"usr/lib/systemd/system/cpctl-provider.service",
+		"usr/lib/systemd/system/cpctl-gate.service",
+		"etc/cpctl/gate.env",
 		"etc/cpctl/mirror.env",
 		"etc/cpctl/provider.env",
 		"usr/share/man/man1/cpctl-provider.1.gz",

@@ -25,14 +25,14 @@ func clusterForMirror(t *testing.T) *live.Cluster {
 	return c
 }
 
-// createKubernetesTrust runs the "trust create" command of docs/guide/4-production.md, with a local issuer in
+// createKubernetesTrust runs the "trust create" command of a page of the manual, with a local issuer in
 // place of the Kubernetes API server.
-func createKubernetesTrust(t *testing.T, c *live.Cluster) *issuer.Issuer {
+func createKubernetesTrust(t *testing.T, c *live.Cluster, path string) *issuer.Issuer {
 	t.Helper()
-	page := strings.ReplaceAll(read(t, "../../docs/guide/4-production.md"), "\\\n", "")
+	page := strings.ReplaceAll(read(t, "../../docs/"+path), "\\\n", "")
 	line := regexp.MustCompile(`(?m)^kubectl exec cpctl-0 -- /cpctl (trust create .*)$`).FindStringSubmatch(page)
 	if line == nil {
-		t.Fatal("docs/guide/4-production.md does not create a trust in Kubernetes")
+		t.Fatalf("docs/%s does not create a trust in Kubernetes", path)
 	}
 
 	kubernetes, bearer := issuer.New(t), filepath.Join(c.Dir, "bearer")
@@ -84,21 +84,9 @@ func checkServerVolume(dir string) error {
 	return err
 }
 
-// TestKubernetesSidecarPublishesFilesForTheAuthServer runs the sidecar's command line on directories that have the
-// modes of Kubernetes volumes.
-func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
-	t.Parallel()
-	pod := readManifest(t, "mirror.yaml", "Deployment").Spec.Template.Spec
-	sidecar, server := pod.Sidecars[0], pod.Containers[0]
-	if sidecar.RestartPolicy != "Always" {
-		t.Error("the mirror is not a sidecar, so the server would never start")
-	}
-	if len(server.Mounts) != 1 || !server.Mounts[0].ReadOnly {
-		t.Fatalf("the server mounts %+v, want one read-only volume", server.Mounts)
-	}
-
-	c := clusterForMirror(t)
-	kubernetes := createKubernetesTrust(t, c)
+// mountVolumes creates a pod's volumes, and maps the mount points of one container to them.
+func mountVolumes(t *testing.T, c *live.Cluster, kubernetes *issuer.Issuer, pod podSpec, of podContainer) map[string]string {
+	t.Helper()
 	for _, volume := range pod.Volumes {
 		dir := filepath.Join(c.Dir, volume.Name)
 		if err := os.Mkdir(dir, 0o700); err != nil {
@@ -124,9 +112,50 @@ func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
 		}
 	}
 	mounts := map[string]string{}
-	for _, m := range sidecar.Mounts {
+	for _, m := range of.Mounts {
 		mounts[m.Path] = filepath.Join(c.Dir, m.Name)
 	}
+	return mounts
+}
+
+func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
+	t.Parallel()
+	pod, c := readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec, clusterForMirror(t)
+	spec, address, probeAddress := pod.Containers[0], freeAddress(t), freeAddress(t)
+	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "reference/gate.md"), pod, spec)
+	gate := &container{
+		name:    "gate",
+		args:    mapArgs(t, spec.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:8081", address, "0.0.0.0:7783", probeAddress),
+		environ: live.Environ(c.Dir, spec.Env[0].Name+"="+c.CAFingerprint(c.Nodes[0])),
+	}
+	gate.start(t)
+	defer gate.kill(t)
+	for url, want := range map[string]int{probeAddress + spec.Readiness.Get.Path: 200, probeAddress + spec.Liveness.Get.Path: 200, address + "/mcp": 401} {
+		poll.Until(t, live.Patience, fmt.Sprint(url, " responds with ", want), func() bool {
+			res, err := http.Get("http://" + url)
+			return err == nil && res.Body.Close() == nil && res.StatusCode == want
+		})
+	}
+	if out := c.Must(c.Servers(0), "tenant", "update", "acme", "--set", "gated=true", "--wait-all").Stdout; !strings.Contains(string(out), "1 of 1 gate") {
+		t.Errorf("the gate does not count: %s", out)
+	}
+}
+
+// TestKubernetesSidecarPublishesFilesForTheAuthServer runs the sidecar's command line on directories that have the
+// modes of Kubernetes volumes.
+func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
+	t.Parallel()
+	pod := readManifest(t, "mirror.yaml", "Deployment").Spec.Template.Spec
+	sidecar, server := pod.Sidecars[0], pod.Containers[0]
+	if sidecar.RestartPolicy != "Always" {
+		t.Error("the mirror is not a sidecar, so the server would never start")
+	}
+	if len(server.Mounts) != 1 || !server.Mounts[0].ReadOnly {
+		t.Fatalf("the server mounts %+v, want one read-only volume", server.Mounts)
+	}
+
+	c := clusterForMirror(t)
+	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "guide/4-production.md"), pod, sidecar)
 
 	probeAddress := freeAddress(t)
 	mirror := &container{

@@ -35,7 +35,7 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 		t.Fatal(err)
 	}
 	w.node = live.ReserveAddress(t)
-	w.replacements = []string{"127.0.0.1:8080", live.ReserveAddress(t), "127.0.0.1:7790", live.ReserveAddress(t)}
+	w.replacements = []string{"127.0.0.1:8080", live.ReserveAddress(t), "127.0.0.1:8081", live.ReserveAddress(t), "127.0.0.1:7790", live.ReserveAddress(t)}
 	w.likeATerminal = true
 	w.must("export CPCTL_NAME=laptop CPCTL_LISTEN=" + w.node)
 	return w

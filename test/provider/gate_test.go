@@ -287,7 +287,8 @@ func TestGateStartsWithoutTheCluster(t *testing.T) {
 	g, ana, ben := w.startProxy("gate"), w.personToken("", person("ana")), w.personToken("", person("ben"))
 	g.Stop()
 	w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub=ana", "--yes")
-	if r := w.Cpctl(w.Servers(0), nil, "client", "disable", "batch", "-t", "acme", "--wait-all", "--timeout", "2s"); r.Exit == 0 {
+	r, err := live.Run(w.Dir, nil, "client", "disable", "batch", "-t", "acme", "--wait-all", "--timeout", "2s", "-s", w.Servers(0))
+	if must(t, err); r.Exit == 0 {
 		t.Error("--wait-all does not count a stopped gate")
 	}
 

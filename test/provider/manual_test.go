@@ -92,9 +92,10 @@ func TestManual(t *testing.T) {
 		if out, err := exec.Command("go", "-C", programs, "build", "-buildvcs=false", "-o", goSDK, ".").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		server := providertest.Start(t, exec.Command(goSDK, "server", issuer, "")).Next("ready")
+		server := providertest.Start(t, exec.Command(goSDK, "server", issuer, "")).Next("ready") // it verifies tokens itself
+		plain, gate := providertest.Start(t, exec.Command(goSDK, "plain", "127.0.0.1:0", "/mcp")).Next("ready"), live.ReserveAddress(t)
 
-		s.replacements = append(s.replacements, "https://sso.acme.example", sso, "https://mcp.acme.example/mcp", server)
+		s.replacements = append(s.replacements, "https://sso.acme.example", sso, "127.0.0.1:8081", gate, "http://127.0.0.1:3000", plain)
 		const guide = "guide/2-people-and-mcp.md"
 		writeFile(t, work, "corp.secret", "s3cret/+ %\n")
 		writeFile(t, work, "upstreams.yaml", s.replace(providertest.ManualBlocks(t, guide, "Connect your SSO", "yaml")[0]))
@@ -130,6 +131,7 @@ func TestManual(t *testing.T) {
 			}
 		}
 		s.follow(providertest.ManualSteps(t, guide, "Protect an MCP server")...)
+		s.follow(providertest.Step{Command: `cpctl tenant update acme --add 'resources={"uri": "` + server + `"}' --wait`})
 
 		callbacks := make(chan string, 1)
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -144,29 +146,35 @@ func TestManual(t *testing.T) {
 			"grant_types": []string{"authorization_code", "refresh_token"}, "response_types": []string{"code"},
 		}})
 		// start starts an MCP client, and logs in at the SSO.
-		start := func(t *testing.T, name string, program ...string) (*providertest.Process, *providertest.Browser) {
+		start := func(t *testing.T, server, name string, program ...string) (*providertest.Process, *providertest.Browser) {
 			b := providertest.NewBrowser(t)
 			client := providertest.Start(t, exec.Command(program[0], append(program[1:], server, string(config))...))
 			b.Open(client.Next("open"))
 			logInAtSSO(b, name)
 			return client, b
 		}
-		logInAndCall := func(t *testing.T, program ...string) {
-			client, b := start(t, "anna", program...)
+		logInAndCall := func(t *testing.T, server string, program ...string) (result string) {
+			client, b := start(t, server, "anna", program...)
 			b.Wait("This application is unverified")
 			b.Wait("Run the tools of the Acme MCP server. It also reveals your email and groups.")
 			b.Fits("consent")
 			b.Click("button[value=yes]")
 			b.Wait("Back at the application")
 			fmt.Fprintf(client.Input, "%s\ncall\n", <-callbacks)
-			payload(t, strings.Fields(client.Next("result"))[0]).want(http.StatusOK,
+			return client.Next("result")
+		}
+		callBothServers := func(t *testing.T, program ...string) {
+			payload(t, strings.Fields(logInAndCall(t, server, program...))[0]).want(http.StatusOK,
 				`"sub":"corp|anna"`, `"aud":["`+server+`"]`, `"email":"anna@acme.example"`, `"email_verified":true`, `"groups":["eng","staff"]`)
+			if headers := logInAndCall(t, "http://"+gate+"/mcp", program...); !containsAll(headers, []string{"X-Auth-Subject:[corp|anna]", "X-Auth-Email:[anna@acme.example]"}) {
+				t.Errorf("the server behind the gate has received %s", headers)
+			}
 		}
 
-		t.Run("Go SDK", func(t *testing.T) { logInAndCall(t, goSDK, "client") })
-		t.Run("TypeScript SDK", func(t *testing.T) { logInAndCall(t, "node", providertest.InstallNPM(t, programs)+"/client.mjs") })
+		t.Run("Go SDK", func(t *testing.T) { callBothServers(t, goSDK, "client") })
+		t.Run("TypeScript SDK", func(t *testing.T) { callBothServers(t, "node", providertest.InstallNPM(t, programs)+"/client.mjs") })
 		t.Run("user in another group", func(t *testing.T) {
-			_, b := start(t, "bob", goSDK, "client")
+			_, b := start(t, server, "bob", goSDK, "client")
 			b.Wait(notAllowed)
 		})
 		t.Run("web applications", func(t *testing.T) { testWebApplications(t, s, issuer, work) }) // last, because it changes the keys

@@ -28,7 +28,7 @@ func NewDemo(env *cli.Env) *cobra.Command {
 		Use: "demo", Short: "Run a local three-node demo cluster",
 		Long: "Run three nodes and a mirror in a temporary directory, with two sample tenants. Change a\n" +
 			"client, and show the change as it reaches the published files of each node and of the mirror.\n" +
-			"Then get a token, revoke the client's secret, and show that the next request is refused.\n" +
+			"Then get a token, revoke the client's secret, and show that a gate refuses that token at once.\n" +
 			"The nodes keep running until you press Ctrl-C, which also removes the directory.",
 		Example: "  cpctl demo --once\n  cpctl demo --kill-leader-every 5s",
 		Args:    cli.ExactArgs(),
@@ -93,7 +93,7 @@ func (d *demo) show(ctx context.Context, once bool, every time.Duration) error {
 	if err := d.cluster.makeDir(); err != nil {
 		return err
 	}
-	if err := d.text("Starting three nodes, a mirror and the provider in %s.", d.cluster.dir); err != nil {
+	if err := d.text("Starting three nodes, a mirror, the provider and a gate in %s.", d.cluster.dir); err != nil {
 		return err
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -27,12 +27,13 @@ import (
 // demoCluster manages the demo's processes and directory. The processes are killed when the
 // OS thread that started them exits.
 type demoCluster struct {
-	scratch *scratch.Dir
-	dir     string // its path
-	nodes   []*demoNode
-	mirror  *demoNode
-	running sync.WaitGroup // the processes of the nodes and the mirror
-	ended   chan demoEnd
+	scratch   *scratch.Dir
+	dir       string // its path
+	nodes     []*demoNode
+	addresses []string // of the nodes, for the mirror and the gate
+	mirror    *demoNode
+	running   sync.WaitGroup // the processes of the nodes and the mirror
+	ended     chan demoEnd
 }
 
 // demoNode is a node or the mirror.
@@ -65,6 +66,8 @@ func (n *demoNode) clientFile() string {
 }
 
 func (d *demoCluster) secretFile() string { return filepath.Join(d.dir, "batch.secret") }
+
+func (d *demoCluster) gateTokenFile() string { return filepath.Join(d.dir, "gate.token") }
 
 func (d *demoCluster) keysDir() string { return filepath.Join(d.dir, "keys") }
 
@@ -117,7 +120,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 	c.Args[0] = "cpctl"
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // Setpgid keeps Ctrl-C from reaching the child
 	c.Env = os.Environ()
-	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames) {
+	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames, daemon.GateFlagNames) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
 	}
 	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT=2m")
@@ -155,12 +158,13 @@ func (d *demoCluster) start(ctx context.Context, issuer string) error {
 	tokenFile := filepath.Join(d.dir, "mirror.token")
 	for _, args := range [][]string{
 		{"cluster", "health", "--wait"},
-		{"tenant", "create", "acme", "--display-name", "Acme Inc.", "--issuer", issuer, "--set", "key_policy.alg=ES256"},
+		{"tenant", "create", "acme", "--display-name", "Acme Inc.", "--issuer", issuer, "--set", "key_policy.alg=ES256", "--set", "gated=true"},
 		{"tenant", "create", "globex", "--display-name", "Globex"},
 		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb", "--wait"},
-		{"client", "create", "batch", "-t", "acme", "--grant-type", "client_credentials", "--secret-out", d.secretFile()},
+		{"client", "create", "batch", "-t", "acme", "--grant-type", "client_credentials", "--add", "audience=" + demoResource, "--secret-out", d.secretFile()},
 		{"key", "rotate", "-t", "acme"},
 		{"token", "create", "--role", "mirror", "--name", "demo", "-t", "acme", "--signing-keys", "--out", tokenFile},
+		{"token", "create", "--role", "gate", "--name", "demo", "-t", "acme", "--out", d.gateTokenFile()},
 	} {
 		if _, err := d.run(ctx, args...); err != nil {
 			return err
@@ -176,18 +180,50 @@ func (d *demoCluster) startMirror(ctx context.Context, tokenFile string) error {
 	if err != nil {
 		return err
 	}
-	var addresses []string
 	for _, member := range status.Nodes {
-		addresses = append(addresses, member.Address)
+		d.addresses = append(d.addresses, member.Address)
 	}
 
 	m := &demoNode{name: "mirror", dir: filepath.Join(d.dir, "mirror")}
 	m.args = []string{
 		"mirror", "--data-dir", m.dir, "--name", m.name, "--keys-dir", d.keysDir(),
-		"--server", strings.Join(addresses, ","), "--token-file", tokenFile,
+		"--server", strings.Join(d.addresses, ","), "--token-file", tokenFile,
 	}
 	d.mirror = m
 	return d.launchAndWait(ctx, m)
+}
+
+// demoResource is the URL of the API that the gate protects.
+const demoResource = "https://api.acme.example"
+
+// startGate starts a gate before an API, and returns its URL. The gate runs only until stop is called, so that
+// the idle demo has one process less.
+func (d *demoCluster) startGate(ctx context.Context, api string) (url string, stop func(), _ error) {
+	c, err := d.command(ctx, "gate", "--data-dir", filepath.Join(d.dir, "gate"), "--name", "gate", "--server", strings.Join(d.addresses, ","),
+		"--token-file", d.gateTokenFile(), "--withdraw-on-stop", "--listen", "127.0.0.1:0", "-t", "acme", "--resource", demoResource, "--to", api)
+	if err != nil {
+		return "", nil, err
+	}
+	var log bytes.Buffer
+	c.ExtraFiles, c.Stderr = []*os.File{d.scratch.Alive}, &log
+	out, err := c.StdoutPipe()
+	if err == nil {
+		err = c.Start()
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	stop = func() {
+		c.Process.Signal(syscall.SIGTERM)
+		c.Wait()
+	}
+	line, _ := bufio.NewReader(out).ReadString('\n')
+	url, ready := strings.CutPrefix(strings.TrimSpace(line), "ready: ")
+	if !ready {
+		stop()
+		return "", nil, store.Errorf(store.CodeInternal, "the gate did not start").WithHint("%s", bytes.TrimSpace(log.Bytes()))
+	}
+	return url, stop, nil
 }
 
 // launchAndWait starts a process and waits until it is ready.

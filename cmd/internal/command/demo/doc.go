@@ -3,5 +3,5 @@
 // cluster.
 //
 // Start reading at demo.go or bench.go. democluster.go manages the demo's processes, and token.go
-// has its provider.
+// has its provider and its gate.
 package demo

@@ -5,9 +5,11 @@ package demo
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -18,27 +20,55 @@ import (
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 )
 
-// revokeSecret starts the provider on the mirror's files, and requests a token before and after a revocation.
+// revokeSecret starts the provider on the mirror's files, and a gate before a small API. It requests a
+// token and calls the API, before and after a revocation.
 func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the provider would log the refusal
 	p, err := ssoprovider.New(ssoprovider.Config{DataDir: d.cluster.mirror.dir, KeysDir: d.cluster.keysDir()})
 	if err != nil {
 		return err
 	}
-	go http.Serve(listener, p) // until the listener is closed
+	mux, base := http.NewServeMux(), "http://"+listener.Addr().String()
+	mux.Handle("/", p)
+	mux.HandleFunc("/orders", func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, "hello, "+r.Header.Get("X-Auth-Subject"))
+	})
+	go http.Serve(listener, mux) // until the listener is closed
 	secret, err := os.ReadFile(d.cluster.secretFile())
 	if err != nil {
 		return err
 	}
+	gate, stopGate, err := d.cluster.startGate(ctx, base)
+	if err != nil {
+		return err
+	}
+	defer stopGate()
 
-	requestToken := func(want int, color string) error {
-		result, err := postToken(ctx, "http://"+listener.Addr().String()+"/oauth/token", strings.TrimSpace(string(secret)), want)
+	var token string // the first one
+	tryBoth := func(want int, color string) error {
+		status, body, err := send(ctx, http.MethodPost, base+"/oauth/token", "Basic "+base64.StdEncoding.EncodeToString([]byte("batch:"+strings.TrimSpace(string(secret)))), want)
 		if err != nil {
 			return err
 		}
-		return d.printLines("  POST /oauth/token   " + d.env.Painter().Color(color, result))
+		var response struct {
+			Token string `json:"access_token"`
+			Error string `json:"error"`
+		}
+		if err := json.Unmarshal([]byte(body), &response); err != nil {
+			return err
+		}
+		token = cmp.Or(token, response.Token)
+		issued := status + "   " + cmp.Or(response.Error, output.Truncate(token, 32))
+		if status, body, err = send(ctx, http.MethodGet, gate+"/orders", "Bearer "+token, want); err != nil {
+			return err
+		}
+		if want != http.StatusOK {
+			body = "the same token, which has not expired"
+		}
+		paint := d.env.Painter().Color
+		return d.printLines("  POST /oauth/token   "+paint(color, issued), "  GET  /orders        "+paint(color, status+"   "+body))
 	}
-	if err := errors.Join(d.printLines(""), d.text("The provider issues tokens from those files, until you revoke the secret:"), requestToken(http.StatusOK, output.Green)); err != nil {
+	if err := errors.Join(d.printLines(""), d.text("A gate accepts the provider's token, until you revoke the client's secret:"), tryBoth(http.StatusOK, output.Green)); err != nil {
 		return err
 	}
 	args := []string{"client", "secret", "rotate", "batch", "-t", "acme", "--overlap", "0s", "--wait"}
@@ -48,30 +78,28 @@ func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 	}
 	confirmation := out[max(0, strings.Index(out, "in effect on")):]
 	confirmation, _, _ = strings.Cut(confirmation, "\n")
-	return errors.Join(d.commands(d.typed+" "+strings.Join(args, " ")), d.printLines("  "+confirmation), requestToken(http.StatusUnauthorized, output.Red))
+	return errors.Join(d.commands(d.typed+" "+strings.Join(args, " ")), d.printLines("  "+confirmation), tryBoth(http.StatusUnauthorized, output.Red))
 }
 
-// postToken requests a token for the client batch, and describes the response. It fails unless the
-// response has the status want.
-func postToken(ctx context.Context, endpoint, secret string, want int) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader("grant_type=client_credentials"))
-	if err != nil {
-		return "", err
+// send sends a request, which asks for a token if it is a POST. It fails unless the response has the status want.
+func send(ctx context.Context, method, url, authorization string, want int) (status, body string, _ error) {
+	var form io.Reader
+	if method == http.MethodPost {
+		form = strings.NewReader("grant_type=client_credentials")
 	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	request.SetBasicAuth("batch", secret)
+	request, err := http.NewRequestWithContext(ctx, method, url, form)
+	if err != nil {
+		return "", "", err
+	}
+	request.Header = http.Header{"Authorization": {authorization}, "Content-Type": {"application/x-www-form-urlencoded"}}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	defer response.Body.Close()
 	if response.StatusCode != want {
-		return "", fmt.Errorf("the provider responded to a token request with %s instead of %d", response.Status, want)
+		return "", "", fmt.Errorf("the response to %s %s is %s instead of %d", method, url, response.Status, want)
 	}
-	var body struct {
-		Token string `json:"access_token"`
-		Error string `json:"error"`
-	}
-	err = json.NewDecoder(response.Body).Decode(&body)
-	return fmt.Sprintf("%s   %s", response.Status, cmp.Or(body.Error, output.Truncate(body.Token, 32))), err
+	text, err := io.ReadAll(response.Body)
+	return response.Status, string(text), err
 }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The tour fails if the provider refuses a valid secret or accepts a revoked one.
-func TestPostTokenRequiresTheExpectedStatus(t *testing.T) {
+// The tour fails if the provider or the gate refuses a valid credential or accepts a revoked one.
+func TestSendRequiresTheExpectedStatus(t *testing.T) {
 	statuses := []int{http.StatusOK, http.StatusUnauthorized}
 	for _, status := range statuses {
 		provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -19,7 +19,7 @@ func TestPostTokenRequiresTheExpectedStatus(t *testing.T) {
 		}))
 		defer provider.Close()
 		for _, want := range statuses {
-			if _, err := postToken(t.Context(), provider.URL, "secret", want); (err == nil) != (status == want) {
+			if _, _, err := send(t.Context(), http.MethodPost, provider.URL, "Basic secret", want); (err == nil) != (status == want) {
 				t.Errorf("status %d, expecting %d: error %v", status, want, err)
 			}
 		}

@@ -27,6 +27,7 @@ import (
 type options struct {
 	files, values      []string
 	users, listen, url string
+	gate               string
 }
 
 // NewDev returns the command "cpctl dev". The function version returns the cpctl version that the node reports.
@@ -47,6 +48,7 @@ When tokens work, the command prints one line to stdout: "ready: URL", or with -
 issuers and clients. It ignores contexts and CPCTL_* variables.`,
 		Example: `  cpctl dev
   cpctl dev -f tenants --values local.yaml --users users.yaml
+  cpctl dev --gate http://127.0.0.1:3000/mcp
   cpctl dev --listen 127.0.0.1:0 -o json`,
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := isolate(env, cmd); err != nil {
@@ -67,6 +69,7 @@ issuers and clients. It ignores contexts and CPCTL_* variables.`,
 	fs.StringVar(&o.users, "users", "", "read test users from `FILE`, a YAML list of their claims (default: ana and ben)")
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:8080", "serve the issuers on `HOST:PORT`; port 0 picks a free port")
 	fs.StringVar(&o.url, "url", "", "base `URL` of the issuers, such as http://id.localhost:8080 (default: from --listen)")
+	fs.StringVar(&o.gate, "gate", "", "put a gate before the local MCP server or API at `URL`, on the port after that of --listen")
 	return cmd
 }
 
@@ -111,6 +114,15 @@ func (o *options) run(ctx context.Context, env *cli.Env, version string) (err er
 	defer cancel()
 	if manifests = manifests.adapt(base); o.users != "" {
 		manifests.admit(env, users)
+	}
+	if o.gate != "" {
+		if p.gate, err = o.openGate(base); err != nil {
+			return err
+		}
+		defer p.gate.listener.Close()
+		if err := p.gate.join(env, manifests); err != nil {
+			return err
+		}
 	}
 	if err := p.start(starting, env, manifests, users); err != nil {
 		if errors.Is(starting.Err(), context.DeadlineExceeded) {

@@ -51,6 +51,7 @@ type platform struct {
 	log      *slog.Logger // of the node and the mirror
 	dir      string
 	provider *ssoprovider.Provider
+	gate     *localGate     // nil without --gate
 	closers  []func() error // in the order in which the parts started
 }
 
@@ -154,10 +155,15 @@ func (p *platform) startMirror(ctx context.Context, client *rpc.Client, address 
 	ready := make(chan mirror.Status, 1)
 	m, err := mirror.Open(mirror.Config{
 		Servers: []string{address}, Token: func() (pki.Token, error) { return token, nil }, DataDir: p.mirrorDir(), KeysDir: p.keysDir(),
-		Host: "dev", Version: p.version, Log: p.log, Ready: func(s mirror.Status) { ready <- s },
+		Host: "dev", Version: p.version, Log: p.log, Enforce: p.gate.sweep, Ready: func(s mirror.Status) { ready <- s },
 	})
 	if err != nil {
 		return err
+	}
+	if p.gate != nil {
+		if err := p.gate.serve(p, p.mirrorDir()); err != nil {
+			return errors.Join(err, m.Close())
+		}
 	}
 	stopListening := m.ListenForUses()
 	var running sync.WaitGroup

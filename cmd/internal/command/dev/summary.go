@@ -26,6 +26,9 @@ type summary struct {
 	Server  string          `json:"server"` // the value for CPCTL_SERVER
 	Tenants []tenantSummary `json:"tenants"`
 	Users   users           `json:"users"`
+
+	// Gate is the URL for MCP clients, with --gate.
+	Gate string `json:"gate,omitempty"`
 }
 
 type tenantSummary struct {
@@ -54,6 +57,9 @@ type clientSummary struct {
 // summarize reads the files that the provider serves.
 func summarize(p *platform, base, listen string, users users) (*summary, error) {
 	s := &summary{URL: base, Listen: listen, Server: "unix:" + p.socket(), Users: users}
+	if p.gate != nil {
+		s.Gate = p.gate.api.Resource
+	}
 	files, err := reader.Open(p.mirrorDir())
 	if err != nil {
 		return nil, err
@@ -154,6 +160,9 @@ func (s *summary) text(painter output.Painter, columns int) string {
 	}
 	command("The clients' secret is "+testSecret+". Try:", s.curlCommand())
 	command("To send other commands to this node:", "export CPCTL_SERVER="+store.ShellWord(s.Server))
+	if s.Gate != "" {
+		command("A gate protects your server. Give your MCP client this URL:", s.Gate)
+	}
 	return b.String()
 }
 

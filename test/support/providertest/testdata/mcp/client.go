@@ -16,7 +16,7 @@ import (
 
 // runClient connects to a server, and calls its tool once for each line of input. It prints
 // "result: TEXT" for each call. To log in, it prints "open: URL" and reads the URL at which the browser
-// ends up. client.mjs does the same with the TypeScript SDK.
+// ends up. client.mjs does the same with the TypeScript SDK. Only here, the line "wait" calls that tool.
 func runClient(serverURL, configJSON string) error {
 	var config struct {
 		Metadata             *oauthex.ClientRegistrationMetadata
@@ -60,15 +60,24 @@ func runClient(serverURL, configJSON string) error {
 	}
 
 	ctx := context.Background()
-	client := mcp.NewClient(&mcp.Implementation{Name: "client", Version: "1"}, nil)
+	client := mcp.NewClient(&mcp.Implementation{Name: "client", Version: "1"}, &mcp.ClientOptions{
+		ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) {
+			fmt.Println("progress:", r.Params.Message)
+		},
+	})
 	session, err := client.Connect(ctx, &mcp.StreamableClientTransport{Endpoint: serverURL, OAuthHandler: handler}, nil)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 	for input.Scan() {
-		result, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "token"})
+		call := &mcp.CallToolParams{Name: "token"}
+		if input.Text() == "wait" {
+			call = &mcp.CallToolParams{Name: "wait", Meta: mcp.Meta{"progressToken": "1"}}
+		}
+		result, err := session.CallTool(ctx, call)
 		if err != nil {
+			fmt.Println("failed:", err)
 			return err
 		}
 		fmt.Println("result:", result.Content[0].(*mcp.TextContent).Text)

@@ -2,6 +2,7 @@
 // separate module so that cpctl does not require the SDK.
 //
 //	mcp server ISSUER SECRET_FILE
+//	mcp plain HOST:PORT PATH
 //	mcp client SERVER_URL CONFIG_JSON
 package main
 
@@ -12,9 +13,9 @@ import (
 )
 
 func main() {
-	commands := map[string]func(string, string) error{"server": runServer, "client": runClient}
+	commands := map[string]func(string, string) error{"server": runServer, "plain": runPlainServer, "client": runClient}
 	if len(os.Args) != 4 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: mcp server ISSUER SECRET_FILE | mcp client SERVER_URL CONFIG_JSON")
+		log.Fatal("usage: mcp server ISSUER SECRET_FILE | mcp plain HOST:PORT PATH | mcp client SERVER_URL CONFIG_JSON")
 	}
 	if err := commands[os.Args[1]](os.Args[2], os.Args[3]); err != nil {
 		log.Fatal(err)

@@ -16,7 +16,7 @@ import (
 )
 
 // runServer prints its URL and serves the tool "token", which returns the caller's access token. It
-// follows docs/guide/2-people-and-mcp.md.
+// verifies tokens itself.
 func runServer(issuer, secretFile string) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

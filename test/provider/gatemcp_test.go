@@ -1,0 +1,173 @@
+//go:build linux
+
+package provider
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
+)
+
+// sdkClient is a client on the official Go SDK.
+type sdkClient struct {
+	*providertest.Process
+	t *testing.T
+}
+
+// startSDKClient lets a client discover the issuer and register. logIn returns the consent page for a URL.
+func startSDKClient(t *testing.T, program, server string, logIn func(*user, string) page) sdkClient {
+	t.Helper()
+	c := sdkClient{providertest.Start(t, exec.Command(program, "client", server,
+		`{"metadata": {"redirect_uris": ["`+appCallback+`"], "token_endpoint_auth_method": "none"}}`)), t}
+	u := newUser(t, http.DefaultTransport)
+	u.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		if next.URL.Host != via[0].URL.Host {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}
+	consent := logIn(u, c.Next("open")).want(http.StatusOK, "Allow access?")
+	fmt.Fprintln(c.Input, u.post(consent.address, "answer", "yes").want(http.StatusSeeOther, "code=").address)
+	return c
+}
+
+func (c sdkClient) wantIdentity(parts ...string) {
+	c.t.Helper()
+	fmt.Fprintln(c.Input, "call")
+	if headers := c.Next("result"); !containsAll(headers, append(parts, "X-Auth-Type:[person]", "X-Auth-Client:[reg-")) || strings.Contains(headers, "Bearer") {
+		c.t.Errorf("the server has received %s, want %q and no token", headers, parts)
+	}
+}
+
+func (c sdkClient) openStream() {
+	c.t.Helper()
+	fmt.Fprintln(c.Input, "wait")
+	c.Next("progress")
+}
+
+// startManualProxy runs the configuration in docs/reference/gate.md, with other addresses.
+func startManualProxy(t *testing.T, name, address string, replacements ...string) {
+	program, err := exec.LookPath(strings.ToLower(name))
+	if err != nil {
+		t.Skip(err)
+	}
+	dir := t.TempDir()
+	language := map[string]string{"nginx": "nginx", "Caddy": "caddyfile"}[name]
+	config := strings.NewReplacer(append(replacements, "127.0.0.1:8000", address)...).Replace(providertest.ManualBlocks(t, "reference/gate.md", name, language)[0])
+	var cmd *exec.Cmd
+	if name == "nginx" {
+		if out, err := exec.Command(program, "-v").CombinedOutput(); err != nil {
+			t.Skipf("nginx does not run here: %v\n%s", err, out) // an unpacked package may lack its libraries
+		}
+		for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+			config += kind + "_temp_path " + dir + ";\n"
+		}
+		config = "daemon off; master_process off; pid nginx.pid; events {}\nhttp {\naccess_log off;\n" + config + "}"
+		cmd = exec.Command(program, "-p", dir, "-e", "stderr", "-c", writeFile(t, dir, "config", config))
+	} else {
+		host, _, _ := net.SplitHostPort(address)
+		config = "{\nadmin off\n}\n" + strings.Replace(config, "{\n", "{\nbind "+host+"\n", 1)
+		cmd = exec.Command(program, "run", "--adapter", "caddyfile", "--config", writeFile(t, dir, "config", config))
+		cmd.Env = []string{"HOME=" + dir}
+	}
+	providertest.Start(t, cmd)
+	poll.Until(t, live.Patience, name+" listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+func TestGateProtectsAnMCPServer(t *testing.T) {
+	long.Test(t) // it builds the MCP programs
+	t.Parallel()
+	mcp := filepath.Join(t.TempDir(), "mcp")
+	if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	server := providertest.Start(t, exec.Command(mcp, "plain", "127.0.0.1:0", "/mcp")).Next("ready")
+
+	w := newWorld(t, 1)
+	p := startReplica(t, append(w.newMirror(), "--register-node", w.Nodes[0].HTTP("public HTTP"))...)
+	w.cpctl("tenant", "update", "acme", "--set", "issuer="+p.url, "--set", "gated=true", "--set", "registration=open", "--add", "registration_scopes=api")
+	gateToken := w.GateToken("mcp", "-t", "acme")
+	addResource := func(address string) (resource string) {
+		resource = "http://" + address + "/mcp"
+		w.cpctl("tenant", "update", "acme", "--add", `resources={"uri": "`+resource+`"}`, "--wait")
+		return resource
+	}
+	logIn := func(t *testing.T, resource, name string) sdkClient {
+		c := startSDKClient(t, mcp, resource, func(u *user, address string) page { return u.get(w.sso.authenticate(u.get(address), person(name))) })
+		c.wantIdentity("X-Auth-Subject:[corp|"+name+"]", "X-Auth-Email:["+name+"@acme.test]", "X-Auth-Scope:[api]")
+		return c
+	}
+
+	for _, name := range []string{"nginx", "Caddy"} {
+		address := live.ReserveAddress(t)
+		resource := addResource(address)
+		w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience="+resource, "--wait")
+		g := w.startGate(name, gateToken, "-t", "acme", "--resource", resource, "--scope", "api", "--withdraw-on-stop")
+		t.Run(name, func(t *testing.T) {
+			startManualProxy(t, name, address, "127.0.0.1:8081", strings.TrimPrefix(g.url, "http://"), "127.0.0.1:3000", strings.TrimPrefix(server, "http://"))
+			ida := logIn(t, resource, strings.ToLower(name))
+			logIn(t, resource, "ben").openStream() // the proxy does not buffer it
+
+			proxy := &gateProcess{t: t, url: "http://" + address, client: g.client}
+			proxy.send("GET", "/mcp", "junk").want(http.StatusUnauthorized, "invalid_token", "Access-Control-Allow-Origin: *")
+			proxy.send("OPTIONS", "/mcp", "", "Access-Control-Request-Method", "POST").want(http.StatusNoContent)
+			proxy.send("POST", "/mcp", "", "Access-Control-Request-Method", "POST", "X-Forwarded-Method", "OPTIONS").want(http.StatusUnauthorized)
+
+			// A service has no email address, so the proxy must remove the caller's.
+			token := newUser(t, http.DefaultTransport).post(strings.Replace(p.url, "://", "://batch:"+w.batchSecret+"@", 1)+"/oauth/token", "grant_type", "client_credentials")
+			r := proxy.request("POST", "/mcp", token.field("access_token"), "Content-Type", "application/json", "Accept", "application/json, text/event-stream",
+				"X-Auth-Email", "forged", "X_Auth_Email", "forged", "X.Auth.Email", "forged", "X-Auth-Type", "forged", "Connection", "X-Auth-Subject")
+			r.Body = io.NopCloser(strings.NewReader(`{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "token"}}`))
+			if got := proxy.do(r).want(http.StatusOK, "X-Auth-Subject:[batch]", "X-Auth-Type:[service]"); strings.Contains(got.text, "forged") {
+				t.Errorf("the server has received a caller's header: %s", got.text)
+			}
+
+			w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub="+strings.ToLower(name), "--yes", "--wait-all")
+			fmt.Fprintln(ida.Input, "call")
+			ida.Next("open") // the client starts another login
+		})
+		g.Stop()
+	}
+
+	t.Run("cpctl dev", func(t *testing.T) {
+		d := startDev(t, devCommand(t.TempDir(), "--listen", "127.0.0.1:0", "--gate", server+"/mcp"))
+		d.wantLog(t, "Give your MCP client this URL")
+		log, err := os.ReadFile(d.logFile)
+		must(t, err)
+		resource := regexp.MustCompile(`this URL:\s+(\S+)`).FindSubmatch(log)[1]
+		c := startSDKClient(t, mcp, string(resource), func(u *user, address string) page { return u.get(address + "&login_hint=ana") })
+		c.wantIdentity("X-Auth-Subject:[dev|ana]", "X-Auth-Email:[ana@acme.example]", "X-Auth-Scope:[mcp:tools]")
+	})
+
+	address := live.ReserveAddress(t)
+	resource := addResource(address)
+	g := w.startGate("direct", gateToken, "--listen", address, "-t", "acme", "--resource", resource, "--scope", "api", "--to", server)
+	ana, ben := logIn(t, resource, "ana"), logIn(t, resource, "ben")
+	ana.openStream()
+	ben.openStream()
+	p.Kill()
+	poll.Until(t, live.Patience, "only the streams are open", func() bool { return strings.Contains(g.probe("/metrics").text, "cpctl_gate_open_requests 2\n") })
+
+	w.cpctl("session", "revoke", "-t", "acme", "--claim", "email=ana@acme.test", "--yes", "--wait-all")
+	g.probe("/metrics").want(http.StatusOK, "cpctl_gate_open_requests 1\n")
+	ana.Next("failed")
+	newUser(t, http.DefaultTransport).get(server + "/release")
+	if result := ben.Next("result"); result != "released" {
+		t.Errorf("the bystander's stream has ended with %q", result)
+	}
+}

@@ -73,8 +73,8 @@ The gate logs to stderr, and prints one line to stdout when it is ready. After C
 requests have ten seconds to finish. --wait-all then fails for ten minutes unless the gate
 returns. With --withdraw-on-stop, it no longer counts, but its next start needs the cluster.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
-  cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen 127.0.0.1:8081 \
-    --resource https://ledger.acme.example/mcp --scope mcp:tools --to http://127.0.0.1:3000`,
+  cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
+  cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.execute(cmd, env, version(), GateFlagNames, f.run)
 		},

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // mirrorMemoryInterval is how often a mirror checks whether it can return memory to the OS. It is
@@ -240,7 +241,7 @@ func (f *mirrorOptions) setLogin(env *cli.Env, c *mirror.Config) error {
 		return err
 	}
 	if f.tokenFile == "" {
-		hint := "create a token on a member: cpctl token create --role " + f.role() + " --name NAME -t TENANT --out FILE"
+		hint := "create a token on a member: cpctl token create --role " + store.ShellWord(f.role()) + " --name NAME -t TENANT --out FILE"
 		if f.trust.Name != "" {
 			hint = "pass the file with the JWT, such as a projected service account token"
 		}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,8 @@ const (
 	subjectHeader = "X-Auth-Subject"
 	// apiBody is the API's response.
 	apiBody = `{"orders":[]}`
+	// timerSlack is that of cpctl's daemons.
+	timerSlack = 5 * time.Millisecond
 
 	// checksPerTurn and firstChecksPerTurn are the lengths of the turns of [gateHost.measureChecks].
 	checksPerTurn      = 20_000
@@ -37,6 +40,15 @@ const (
 
 // measureGate measures pkg/gate and "cpctl gate".
 func (b *bench) measureGate() error {
+	// cpctl raises its timer slack if it runs as root, which saves it CPU time. For a fair comparison,
+	// all servers inherit the same slack from this thread.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0); err != nil {
+		return err
+	}
+	defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // restores the default
+
 	h := &gateHost{bench: b}
 	h.issuer = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.provider.ServeHTTP(w, r) }))
 	defer h.issuer.Close()

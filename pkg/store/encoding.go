@@ -232,7 +232,9 @@ func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 // unknownField records an error for a field that the document type does not have.
 func (f *decoder) unknownField(name string, fields []string) {
 	near := didYouMean(name, fields)
-	if near == "" && f.patch && len(f.path) == 1 && contains(fields, "settings") {
+	if isMisplaced := contains(fields, "login") && contains(fieldNames(reflect.TypeFor[Login]()), name); isMisplaced {
+		near = "; indent it under login" // under settings, it would have no effect
+	} else if near == "" && f.patch && len(f.path) == 1 && contains(fields, "settings") {
 		near = "; put custom fields under settings"
 	}
 	f.errorf("%s%s", errtext.UnknownField, near)

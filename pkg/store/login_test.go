@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 )
@@ -202,5 +203,14 @@ func TestPatchMergesAndManifestReplacesAWorkload(t *testing.T) {
 	}
 	if got := compactJSON(c.Workload); got != identity+`"claims":{"b":"2"}}` {
 		t.Errorf("after the manifest: %s", got)
+	}
+}
+
+func TestFieldOfLoginAtTheTopLevelNamesItsPlace(t *testing.T) {
+	for _, name := range []string{"restrict", "deny"} {
+		_, err := CompleteTenant(nil, []byte(`{"slug": "acme", "`+name+`": []}`))
+		if typed, ok := errors.AsType[*Error](err); !ok || typed.Fields[0].Message != "unknown field; indent it under login" {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }

@@ -23,7 +23,7 @@
 //
 // # Guarantees
 //
-// The file format is described in docs/reference/files.md, for servers written in other languages. A
+// The file format is described in docs/reference/file-format.md, for servers written in other languages. A
 // server can rely on the following:
 //
 //   - A document is always complete, and never older than in a previous read.

@@ -114,7 +114,7 @@ func TestLinksResolve(t *testing.T) {
 func TestContributingNamesFilesThatExist(t *testing.T) {
 	t.Parallel()
 	dir := ""
-	text := fencedBlock.ReplaceAllString(read(t, "CONTRIBUTING.md"), "")
+	text := fencedBlock.ReplaceAllString(read(t, "CONTRIBUTING.md")+read(t, "docs/recipes.md")+read(t, "docs/releasing.md"), "")
 	for _, m := range regexp.MustCompile("`(\\w[\\w.-]*/[\\w./-]*|\\w+\\.go)`").FindAllStringSubmatch(text, -1) {
 		name := m[1]
 		if !strings.Contains(name, "/") {

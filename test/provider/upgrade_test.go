@@ -4,10 +4,12 @@ package provider
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/earlier"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/redistest"
@@ -120,5 +122,85 @@ func TestUpgradeFrom050UnderLoad(t *testing.T) {
 	refresh(d.providers...)
 	if lacking := tr.lacking(1, "service granted", "refresh granted", "refresh refused for "+restricted, "refresh refused for "+revokedSession); len(lacking) > 0 {
 		t.Errorf("too few checks of these kinds: %q", lacking)
+	}
+}
+
+// An upgrade from 0.6.0 logs nobody out, and neither does setting recheck and gated afterward. With Redis, no
+// request fails either.
+func TestUpgradeFrom060UnderLoad(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	const commit = "2fc8e3a5"
+	oldCpctl, oldProvider := earlier.Wrap(earlier.Cpctl(t, commit)), earlier.Build(t, commit, "cmd/cpctl-provider")
+	for store, replicas := range map[string]int{"Redis": 2, "a state directory": 1} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			cluster := live.New(t)
+			for range 3 {
+				cluster.Add().Wrap = oldCpctl
+			}
+			cluster.Found()
+			w := newWorldIn(t, cluster)
+			flags := []string{"--state-dir", t.TempDir()}
+			if store == "Redis" {
+				flags = append(w.redisFlags(redistest.Start(t).URL+"?"), "--shutdown-delay", (4 * probeInterval).String())
+			}
+			d := deploy(w, replicas, oldCpctl, flags...)
+			tr := d.traffic
+			for i := range d.providers {
+				d.providers[i] = startProgram(t, oldProvider, d.flagsOf(i)...)
+				tr.add(d.providers[i], d.providers[i].url+"/readyz")
+			}
+			tr.start(w)
+			defer tr.stop()
+			d.confirm(revokeSessions(&employee{email: "sam@acme.test"})) // level 6
+
+			// Unlike the traffic's people, this one would not log in again.
+			sam := holdings{user: newUser(t, tr)}
+			sam.tokens = sam.redeem(sam.approve(sam.get(w.sso.authenticate(sam.authorize(personScopes), person("sam"))))).want(http.StatusOK)
+			firstToken := sam.tokens.field("access_token")
+			wantEveryoneLoggedIn := func() {
+				t.Helper()
+				tr.awaitRounds()
+				sam.post(issuer+"/userinfo", "access_token", firstToken).want(http.StatusOK)
+				sam.refreshHeld().want(http.StatusOK)
+				sam.authorize("prompt=none").want(http.StatusFound, "code=")
+			}
+			wantEveryoneLoggedIn()
+
+			for _, n := range d.Nodes {
+				n.Stop()
+				n.Wrap = nil
+				n.Start()
+				d.Must(n.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+			}
+			wantEveryoneLoggedIn()
+			restart := func(i int) {
+				if replicas == 1 {
+					defer tr.begin(0, outage)()
+				}
+				d.providers[i].terminate()
+				d.startProvider(i)
+			}
+			for i, m := range d.mirrors {
+				m.Stop()
+				m.Wrap = nil
+				m.Start()
+				m.Ready()
+				restart(i)
+				wantEveryoneLoggedIn()
+			}
+
+			w.writeRecheck("1s")
+			d.confirm(change{args: strings.Fields("tenant update acme --set gated=true")})
+			poll.Until(t, live.Patience, "a provider has reloaded the upstreams", func() bool {
+				wantEveryoneLoggedIn()
+				return slices.ContainsFunc(d.providers, func(p *replica) bool { return strings.Contains(readFile(t, p.logFile), "cannot be rechecked") })
+			})
+			wantEveryoneLoggedIn()
+			if lacking := tr.lacking(5, "service granted", "login granted", "refresh granted", "cookie granted"); len(lacking) > 0 {
+				t.Errorf("too few checks of these kinds: %q", lacking)
+			}
+		})
 	}
 }

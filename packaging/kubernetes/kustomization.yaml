@@ -5,7 +5,7 @@ resources:
   - cpctl.yaml # the nodes
   - mirror.yaml # cpctl-provider and its mirror
 images:
-  - {name: ghcr.io/cpctl/cpctl, newTag: 0.6.0}
+  - {name: ghcr.io/cpctl/cpctl, newTag: 0.7.0}
 patches:
   # Kubernetes does not let you change this size once the StatefulSet exists.
   - target: {kind: StatefulSet, name: cpctl}

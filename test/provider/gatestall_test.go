@@ -32,8 +32,9 @@ func (c stallingConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// newFloodingAPI returns an API whose path /flood writes until all buffers on the way to the caller are full.
-func newFloodingAPI(t *testing.T) (api *httptest.Server, start func(), full chan struct{}) {
+// newStallingAPI returns an API that never responds at /hang. After start, /flood writes until all buffers on the
+// way to the caller are full. Each request then sends a value to full.
+func newStallingAPI(t *testing.T) (api *httptest.Server, start func(), full chan struct{}) {
 	started, full := make(chan struct{}), make(chan struct{}, 16)
 	api = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -41,11 +42,19 @@ func newFloodingAPI(t *testing.T) (api *httptest.Server, start func(), full chan
 			full <- struct{}{}
 			<-t.Context().Done()
 		case "/flood":
-			http.NewResponseController(w).Flush()
+			var out io.Writer = w
+			if r.Header.Get("Upgrade") == "" {
+				http.NewResponseController(w).Flush()
+			} else {
+				conn, _, _ := http.NewResponseController(w).Hijack()
+				defer conn.Close()
+				io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+				out = conn
+			}
 			<-started
 			blocked := time.AfterFunc(time.Hour, sync.OnceFunc(func() { full <- struct{}{} }))
 			defer blocked.Stop()
-			for err := error(nil); err == nil; _, err = w.Write(make([]byte, 1<<16)) {
+			for err := error(nil); err == nil; _, err = out.Write(make([]byte, 1<<16)) {
 				blocked.Reset(time.Second)
 			}
 		default:
@@ -62,7 +71,7 @@ func newFloodingAPI(t *testing.T) (api *httptest.Server, start func(), full chan
 func TestGateConfirmsDespiteStalledCallers(t *testing.T) {
 	t.Parallel()
 	w := newGateWorld(t)
-	api, flood, full := newFloodingAPI(t)
+	api, flood, full := newStallingAPI(t)
 	w.api = api
 	roots, flags := writeCertificate(t, t.TempDir(), "ledger.acme.test")
 	g := w.startProxy("gate", flags...)
@@ -78,8 +87,8 @@ func TestGateConfirmsDespiteStalledCallers(t *testing.T) {
 			},
 		}}
 	}
-	open := func(client *http.Client, path, token string) (ended chan error) {
-		response, err := client.Do(g.request("GET", path, token))
+	open := func(client *http.Client, path, token string, headers ...string) (ended chan error) {
+		response, err := client.Do(g.request("GET", path, token, headers...))
 		must(t, err)
 		ended = make(chan error, 1)
 		go func() { _, err := io.Copy(io.Discard, response.Body); ended <- err }()
@@ -91,9 +100,18 @@ func TestGateConfirmsDespiteStalledCallers(t *testing.T) {
 	stall, stopReading := context.WithCancel(t.Context())
 	open(connect(stall, true), "/flood", ana)
 	open(connect(stall, false), "/flood", ana)
+	open(connect(stall, false), "/flood", ana, webSocket...)
+	for _, client := range []*http.Client{shared, connect(t.Context(), false)} {
+		body, upload := io.Pipe()
+		defer upload.Close()
+		r := g.request("POST", "/hang", ana)
+		r.Body = body
+		go client.Do(r)
+		io.WriteString(upload, "the rest never comes")
+	}
 	stopReading()
 	flood()
-	poll.Until(t, live.Patience, "three requests are stuck", func() bool { return len(full) == 3 })
+	poll.Until(t, live.Patience, "the requests are stuck", func() bool { return len(full) == 6 })
 
 	w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub=ana", "--yes", "--wait-all", "--timeout", "30s")
 	g.probe("/metrics").want(http.StatusOK, "cpctl_gate_open_requests 1\n")

@@ -22,7 +22,8 @@ func From(ctx context.Context) *Token {
 // Wrap returns a handler that calls [Gate.ServePublic] and [Gate.Authorize], and passes admitted requests to next.
 //
 // A request in progress, such as an event stream or a WebSocket, is aborted if its token is revoked, and five
-// minutes after the token has expired. Its context is then canceled, and its connection fails.
+// minutes after the token has expired. Its context is then canceled, and its connection fails. A request is in
+// progress until next returns, so next must not leave a hijacked connection to another goroutine.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.ServePublic(w, r) {

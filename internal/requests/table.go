@@ -127,6 +127,7 @@ func (t *Table) Add(r Record, line []byte) {
 // closePage compresses the last page and adds it to the closed pages.
 func (t *Table) closePage() {
 	if p := t.last; p != nil {
+		//lint:ignore SA1019 log entries need S2 anyway
 		treesOf(t).pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), closed: true})
 	}
 }

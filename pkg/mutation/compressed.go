@@ -36,6 +36,7 @@ func CompressedEntry(commands [][]byte) []byte {
 	if len(*entry) < minCompressed {
 		return bytes.Clone(*entry)
 	}
+	//lint:ignore SA1019 the stored format is S2
 	*block = s2.Encode((*block)[:cap(*block)], *entry)
 	if len(*block)+1 >= len(*entry) {
 		return bytes.Clone(*entry)

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 the stored format is S2
+
 package mutation
 
 import (

@@ -81,7 +81,7 @@ func TestGateConfirmsDespiteStalledCallers(t *testing.T) {
 		return &http.Client{Transport: &http.Transport{
 			TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "ledger.acme.test"}, ForceAttemptHTTP2: http2,
 			HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 1 << 30, MaxReceiveBufferPerConnection: 1 << 30},
-			Dial: func(network, address string) (net.Conn, error) {
+			DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 				conn, err := net.Dial(network, address)
 				return stallingConn{conn, stall, t.Context()}, err
 			},

@@ -37,7 +37,9 @@ const keyPrefix = "cpctl:"
 type Store struct {
 	client  redis.UniversalClient
 	timeout time.Duration // for one operation; zero leaves it to the client
-	stop    func()        // stops followMaster; nil without Sentinel
+
+	// stop stops followMaster, and is nil without Sentinel. It is a pointer so that a Store stays comparable.
+	stop *context.CancelFunc
 }
 
 // defaultTimeout limits an operation, including the wait for a connection.
@@ -127,7 +129,7 @@ func openSentinel(serverURL string, password func() string) (*Store, error) {
 	client := redis.NewFailoverClient(options)
 	ctx, stop := context.WithCancel(context.Background())
 	go followMaster(ctx, client.Options())
-	return &Store{client: client, timeout: timeout, stop: stop}, nil
+	return &Store{client: client, timeout: timeout, stop: &stop}, nil
 }
 
 // masterInterval is the delay between checks for a new master.
@@ -233,7 +235,7 @@ func (s *Store) Info(ctx context.Context) (map[string]string, error) {
 // Close closes the client.
 func (s *Store) Close() error {
 	if s.stop != nil {
-		s.stop()
+		(*s.stop)()
 	}
 	return s.client.Close()
 }

@@ -70,6 +70,7 @@ type api struct {
 	*gate.Gate
 	tenant   string
 	resource *url.URL
+	scopes   []string
 }
 
 // New returns a server that decides with the given files.
@@ -83,7 +84,7 @@ func New(files *reader.Cache, c Config) (*Server, error) {
 			return nil, err
 		}
 		resource, _ := url.Parse(o.Resource) // gate.New has validated it
-		a := &api{g, o.Tenant, resource}
+		a := &api{g, o.Tenant, resource, o.Scopes}
 		s.apis = append(s.apis, a)
 		s.byPath[strings.TrimSuffix("/check/"+name, "/")] = a
 	}
@@ -225,6 +226,12 @@ func (s *Server) LogProblems() {
 			slog.Warn("the tenant does not exist, or the gate's token or trust does not include it", "tenant", a.tenant, "resource", a.resource.String())
 		case err == nil && !t.Gated:
 			slog.Warn("the tenant's tokens are refused until it has gated=true", "tenant", a.tenant, "resource", a.resource.String())
+		case err == nil:
+			for _, scope := range a.scopes {
+				if _, err := s.files.Scope(a.tenant, scope); errors.Is(err, reader.ErrNotFound) {
+					slog.Warn("the tenant lacks a required scope, so every token is refused", "tenant", a.tenant, "resource", a.resource.String(), "scope", scope)
+				}
+			}
 		}
 	}
 }

@@ -187,6 +187,7 @@ func TestGateAnswersSubrequests(t *testing.T) {
 	w := newGateWorld(t)
 	apis := writeFile(t, w.Dir, "apis.yaml", "\ufeffledger: {tenant: acme, resource: '"+ledger+"', scopes: [api]}\r\n"+
 		"ledger-admin: {tenant: acme, resource: '"+ledger+"', scopes: [admin]}\r\n"+
+		"typo: {tenant: acme, resource: '"+ledger+"', scopes: [adnim]}\r\n"+
 		"wiki: {tenant: acme, resource: 'https://wiki.acme.test/mcp'}\r\nother: {tenant: beta, resource: 'https://beta.test'}\r\n")
 	many, one := w.startGate("many", w.gateToken, "--apis", apis), w.startGate("one", w.gateToken, "-t", "acme", "--resource", ledger)
 	ana, preflight := w.personToken("", person("ana")), []string{"Access-Control-Request-Method", "POST", "X-Forwarded-Method", "OPTIONS"}
@@ -197,6 +198,7 @@ func TestGateAnswersSubrequests(t *testing.T) {
 	many.send("GET", "/check/wiki?resource="+url.QueryEscape(ledger), ana, "X-Forwarded-Host", "ledger.acme.test").want(http.StatusUnauthorized)
 	many.send("GET", "/check/other", ana).want(http.StatusServiceUnavailable)
 	many.Logs("does not include it.* tenant=beta")
+	many.Logs("lacks a required scope.* scope=adnim")
 	many.probe("/readyz").want(http.StatusOK)
 	one.send("OPTIONS", "/check", "", preflight...).want(http.StatusUnauthorized)
 	many.send("OPTIONS", "/check/ledger", "", preflight...).want(http.StatusUnauthorized)

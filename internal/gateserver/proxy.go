@@ -24,7 +24,7 @@ func ParseOrigin(text string) (*url.URL, error) {
 	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.User != nil:
 		return nil, errors.New("want an http or https URL without a password, such as http://127.0.0.1:3000")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return nil, fmt.Errorf("want only %s://%s, because each request keeps its path and query", u.Scheme, u.Host)
+		return nil, fmt.Errorf("use only %s://%s, because each request keeps its path and query", u.Scheme, u.Host)
 	}
 	return u, nil
 }

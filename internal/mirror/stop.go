@@ -111,7 +111,7 @@ func (m *Mirror) finish(ctx context.Context) error {
 		break
 	}
 	if !m.stop.delivered {
-		m.log.Warn("no member has received the goodbye, so --wait-all may fail until this mirror returns or is dismissed",
+		m.log.Warn("could not notify the cluster of the shutdown, so --wait-all may fail until this process returns or is dismissed",
 			"hint", "see: cpctl cluster dismiss --help")
 	}
 	return m.stop.err

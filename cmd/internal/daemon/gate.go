@@ -63,7 +63,7 @@ the cluster as a mirror does, so --wait-all confirms that it enforces a change.
 With --to, the gate is a reverse proxy, and also closes the event streams and WebSockets of
 revoked tokens. Without it, the gate answers a proxy's subrequests at /check, or with --apis, at
 /check/NAME. The API receives the headers X-Auth-Subject, X-Auth-Type, X-Auth-Client,
-X-Auth-Scope and X-Auth-Email. It must not be reachable around the gate.
+X-Auth-Scope and X-Auth-Email. It must be reachable only through the gate.
 
 The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
 appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
@@ -71,7 +71,8 @@ seconds for the cluster.
 
 The gate logs to stderr, and prints one line to stdout when it is ready. After Ctrl-C or SIGTERM,
 requests have ten seconds to finish. --wait-all then fails for ten minutes unless the gate
-returns. With --withdraw-on-stop, it no longer counts, but its next start needs the cluster.`,
+returns. With --withdraw-on-stop, --wait-all does not wait for it, but its next start needs the
+cluster. A second signal stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml`,

@@ -196,7 +196,7 @@ func (d *demoCluster) startMirror(ctx context.Context, tokenFile string) error {
 // demoResource is the URL of the API that the gate protects.
 const demoResource = "https://api.acme.example"
 
-// startGate starts a gate before an API, and returns its URL. The gate runs only until stop is called, so that
+// startGate starts a gate in front of an API, and returns its URL. The gate runs only until stop is called, so that
 // the idle demo has one process less.
 func (d *demoCluster) startGate(ctx context.Context, api string) (url string, stop func(), _ error) {
 	c, err := d.command(ctx, "gate", "--data-dir", filepath.Join(d.dir, "gate"), "--name", "gate", "--server", strings.Join(d.addresses, ","),

@@ -20,7 +20,7 @@ import (
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 )
 
-// revokeSecret starts the provider on the mirror's files, and a gate before a small API. It requests a
+// revokeSecret starts the provider on the mirror's files, and a gate in front of a small API. It requests a
 // token and calls the API, before and after a revocation.
 func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the provider would log the refusal

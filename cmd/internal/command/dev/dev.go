@@ -69,7 +69,7 @@ issuers and clients. It ignores contexts and CPCTL_* variables.`,
 	fs.StringVar(&o.users, "users", "", "read test users from `FILE`, a YAML list of their claims (default: ana and ben)")
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:8080", "serve the issuers on `HOST:PORT`; port 0 picks a free port")
 	fs.StringVar(&o.url, "url", "", "base `URL` of the issuers, such as http://id.localhost:8080 (default: from --listen)")
-	fs.StringVar(&o.gate, "gate", "", "put a gate before the local MCP server or API at `URL`, on the port after that of --listen")
+	fs.StringVar(&o.gate, "gate", "", "put a gate in front of the local MCP server or API at `URL`, on the port after that of --listen")
 	return cmd
 }
 

@@ -28,20 +28,21 @@ func NewSession(env *cli.Env) *cobra.Command {
 // revokeLimits are printed after a session revocation, and explain what it cannot do.
 var revokeLimits = []string{
 	"the cluster does not know whether anyone matched; cpctl-provider logs each session that it refuses",
-	"JWTs that were already issued stay valid until they expire, and servers other than cpctl-provider ignore the revocation",
+	"gates and introspection refuse the access tokens; an API that only verifies signatures accepts them until they expire",
 	"end the session at your SSO too, or the same browser can log in again",
 }
 
 func newRevoke(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke", Short: "End the sessions of a person, a group or everyone",
-		Long: `End all existing sessions whose claims match, along with their codes, refresh tokens and opaque
-access tokens. Claims match as in login.deny, and are those that the SSO sent at the login or a recheck.
-The person can log in again at once; to prevent that, add a rule to login.deny.
+		Long: `End all existing sessions whose claims match, along with their codes and refresh tokens. Gates and
+introspection refuse their access tokens. Claims match as in login.deny, and are those that the SSO
+sent at the login or a recheck. Prefer sub, which cannot change; the provider's log has it. The person
+can log in again at once; to prevent that, add a rule to login.deny.
 
 A revocation cannot be reverted, not even by undo or restore. It needs cluster level 6. Upgrade
 your providers first: after a revocation, version 0.5.0 refuses every user of the tenant.`,
-		Example: "  cpctl session revoke -t acme --claim email=ana@acme.example --reason 'laptop stolen' --wait\n  cpctl session revoke -t acme --all",
+		Example: "  cpctl session revoke -t acme --claim email=ana@acme.example --reason 'laptop stolen' --wait-all\n  cpctl session revoke -t acme --all",
 		Args:    cli.ExactArgs(),
 	}
 	fs := cmd.Flags()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
-	"github.com/cpctl/cpctl/pkg/disk"
 )
 
 // A mirror keeps serving after it has lost its connection, so a node must remember it, even across
@@ -108,7 +107,7 @@ func (f *Feed) Dismiss(match func(tokenName, host string) bool) error {
 // mirrorFile is the state of the file. Its mutex is taken before Feed.mu, and is held during I/O.
 type mirrorFile struct {
 	mu      sync.Mutex
-	fs      disk.FS
+	write   func(path string, content []byte) error
 	path    string // empty if the mirrors are kept only in memory
 	closed  bool
 	version uint64 // Feed.version at the last attempt to save
@@ -128,8 +127,9 @@ type fileContent struct {
 }
 
 // Keep loads the mirrors from a file, and keeps the file up to date until stop is called. It must be
-// called before the first mirror is served.
-func (f *Feed) Keep(fsys disk.FS, path string) (stop func()) {
+// called before the first mirror is served. write must replace the file atomically and durably. It is a
+// parameter because clients link this package on systems that package disk does not support.
+func (f *Feed) Keep(path string, write func(path string, content []byte) error) (stop func()) {
 	var content fileContent
 	b, err := os.ReadFile(path)
 	if err == nil {
@@ -145,7 +145,7 @@ func (f *Feed) Keep(fsys disk.FS, path string) (stop func()) {
 
 	f.file.mu.Lock()
 	defer f.file.mu.Unlock()
-	f.file.fs, f.file.path, f.file.listed = fsys, path, countedIn(content.Mirrors)
+	f.file.write, f.file.path, f.file.listed = write, path, countedIn(content.Mirrors)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, m := range content.Mirrors {
@@ -226,7 +226,7 @@ func (f *Feed) save() error {
 	}
 	b, err := json.Marshal(content)
 	if err == nil {
-		err = disk.Save(file.fs, file.path, append(b, '\n'))
+		err = file.write(file.path, append(b, '\n'))
 	}
 
 	if err == nil {

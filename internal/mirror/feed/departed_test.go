@@ -17,14 +17,14 @@ import (
 // afterCrash returns the mirrors that a node would list if it started now.
 func (w *world) afterCrash(path string) []Mirror {
 	f := &Feed{Options: Options{Node: fakeNode{w}, Log: slog.New(slog.DiscardHandler)}, departed: departures{}}
-	f.Keep(disk.Real{}, path)
+	f.Keep(path, saveOn(disk.Real{}))
 	return f.Mirrors()
 }
 
 func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
 	run(t, func(w *world) {
 		path := filepath.Join(w.TempDir(), FileName)
-		w.Cleanup(w.feed.Keep(disk.Real{}, path))
+		w.Cleanup(w.feed.Keep(path, saveOn(disk.Real{})))
 		w.must(w.newMirror(w.token("acme")).dial())
 		mirrors := w.afterCrash(path)
 		w.wantEqual("mirrors", len(mirrors), 1)
@@ -35,7 +35,7 @@ func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
 func TestNodeWithAFullDiskServesOnlyMirrorsThatItHasSaved(t *testing.T) {
 	run(t, func(w *world) {
 		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
-		w.Cleanup(w.feed.Keep(d, path))
+		w.Cleanup(w.feed.Keep(path, saveOn(d)))
 		token := w.token("acme")
 		known, unknown := w.connect(token), w.newMirror(token)
 		d.Set(func(string, string) error { return syscall.ENOSPC })
@@ -59,7 +59,7 @@ func TestMirrorsThatConnectTogetherShareWrites(t *testing.T) {
 	run(t, func(w *world) {
 		const count = 2000
 		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
-		w.Cleanup(w.feed.Keep(d, path))
+		w.Cleanup(w.feed.Keep(path, saveOn(d)))
 		token, writes := w.token("acme"), 0
 		d.Set(func(call, _ string) error {
 			if call == "create" {
@@ -136,4 +136,8 @@ func TestOverflowOfDepartedMirrorsCountsForTheirTenants(t *testing.T) {
 	if !overflow.covers([]string{"acme"}) || overflow.covers([]string{"globex"}) {
 		t.Errorf("the overflow is for the tenants %q", overflow.Tenants)
 	}
+}
+
+func saveOn(fsys disk.FS) func(string, []byte) error {
+	return func(path string, content []byte) error { return disk.Save(fsys, path, content) }
 }

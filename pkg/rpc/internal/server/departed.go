@@ -8,7 +8,6 @@ import (
 
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -27,12 +26,12 @@ const (
 )
 
 // KeepMirrors makes the server remember its mirrors in a file, until stop is called. It must be
-// called before Serve.
-func (s *Server) KeepMirrors(path string) (stop func()) {
+// called before Serve. write must replace the file atomically and durably.
+func (s *Server) KeepMirrors(path string, write func(path string, content []byte) error) (stop func()) {
 	if s.mirrors == nil {
 		return func() {}
 	}
-	return s.mirrors.Keep(disk.Real{}, path)
+	return s.mirrors.Keep(path, write)
 }
 
 // pruneMirrors removes obsolete entries for disconnected mirrors until the server is closed.

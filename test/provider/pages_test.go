@@ -267,6 +267,23 @@ func TestDeviceCodesCountAsGuessesOnlyIfTheyAreWrong(t *testing.T) {
 	last.want(http.StatusTooManyRequests)
 }
 
+// Each use of a right code stores a login, so it must not be unlimited.
+func TestDeviceCodesCountAsLoginsIfTheyAreRight(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	u := newUser(t, startReplica(t, append(w.newMirror(), "--login-rate", "3")...))
+	device := u.post(issuer+"/device_authorization", "client_id", "app", "scope", "api")
+	code := device.field("user_code")
+	var linkRefused, formRefused bool
+	for range 2*(3+10) + 1 { // the minute may end once
+		linkRefused = linkRefused || !strings.Contains(u.get(device.field("verification_uri_complete")).text, `value="`+code)
+		formRefused = formRefused || u.post(issuer+"/device", "user_code", code).status == http.StatusTooManyRequests
+	}
+	if !linkRefused || !formRefused {
+		t.Errorf("the link was refused: %t, the form was refused: %t", linkRefused, formRefused)
+	}
+}
+
 func TestDevicePagesHandleRefusalsAndUnverifiedClients(t *testing.T) {
 	t.Parallel()
 	w, p := startPagesWorld(t)

@@ -46,7 +46,7 @@ func (s *Server) device(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.guesses.refund(r)
+	s.countAsLogin(r, &s.guesses)
 	if login.Client.Registered {
 		cookie := tenantCookie("device", login.Tenant)
 		cookie.Value = login.UserCode
@@ -60,6 +60,14 @@ func (s *Server) device(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// countAsLogin counts a right code as a login instead of a guess, because each use of it stores a new login.
+// A caller who is beyond the limit on logins uses up guesses.
+func (s *Server) countAsLogin(r *http.Request, guesses *limiter) {
+	if s.starts.allow(r) {
+		guesses.refund(r)
+	}
+}
+
 // mayFillIn reports whether a code from a link is that of an operator's client. Anyone can register a client and
 // send its link to a victim (RFC 8628 section 5.4). The result reveals valid codes, so it is rate limited.
 func (s *Server) mayFillIn(r *http.Request, code string) bool {
@@ -68,7 +76,7 @@ func (s *Server) mayFillIn(r *http.Request, code string) bool {
 	}
 	login, err := s.provider.DeviceLogin(r, code)
 	if err == nil {
-		s.links.refund(r)
+		s.countAsLogin(r, &s.links)
 	}
 	return err == nil && !login.Client.Registered
 }

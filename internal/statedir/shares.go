@@ -16,8 +16,11 @@ type shares struct {
 	minute   int64                     // the first minute that is still counted
 }
 
-// An owner is a tenant, or one of its services.
-type owner struct{ tenant, service string }
+// An owner is a tenant, one of its services, or its revocations.
+type owner struct {
+	tenant, service string
+	revocations     bool
+}
 
 const (
 	// maxServiceTokens limits the bytes of one service's opaque tokens, which is about 100,000 of them.
@@ -38,10 +41,9 @@ func newShares() shares {
 // add counts a new entry, unless its owner has no space left. A tenant may have half as many bytes as are still
 // free. bbolt's pages can be half empty, so that is up to half of the disk.
 func (s *shares) add(w *write, free int64) error {
-	tenant, limit := owner{tenant: w.owner.tenant}, free/2
-	if strings.HasPrefix(w.key, "revoked:") || strings.HasPrefix(w.key, "last-logout/") {
-		limit = free // a tenant that cannot gain access can still end it
-	}
+	// Revocations have their own share, so that a tenant that cannot gain access can still end it.
+	isRevocation := strings.HasPrefix(w.key, "revoked:") || strings.HasPrefix(w.key, "last-logout/")
+	tenant := owner{tenant: w.owner.tenant, revocations: isRevocation}
 	owners := []owner{tenant}
 	if w.owner.service != "" && strings.HasPrefix(w.key, "access:") {
 		if s.used[w.owner] > maxServiceTokens {
@@ -49,7 +51,7 @@ func (s *shares) add(w *write, free int64) error {
 		}
 		owners = append(owners, w.owner)
 	}
-	if s.used[tenant] > limit && free > fullDisk {
+	if s.used[tenant] > free/2 && free > fullDisk {
 		return errTenantShare
 	}
 

@@ -256,7 +256,7 @@ func TestFullDiskIsEmptiedWhenEntriesExpire(t *testing.T) {
 
 func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const free = 100 << 20
+		var free int64
 		s, value := newShares(), make([]byte, 1<<20)
 		fill := func(key string, o owner, want int, wantErr error) {
 			t.Helper()
@@ -270,10 +270,12 @@ func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 			}
 		}
 		for range 2 {
-			fill("access:a", owner{"acme", "job"}, 32, errServiceShare)
-			fill("access:a", owner{"acme", ""}, 18, errTenantShare)
-			fill("revoked:a", owner{"acme", "job"}, 50, errTenantShare)
-			fill("refresh:a", owner{"beta", ""}, 50, errTenantShare)
+			free = 100 << 20
+			fill("access:a", owner{tenant: "acme", service: "job"}, 32, errServiceShare)
+			fill("access:a", owner{tenant: "acme"}, 18, errTenantShare)
+			fill("refresh:a", owner{tenant: "beta"}, 50, errTenantShare)
+			free = 20 << 20 // less than acme has stored
+			fill("revoked:a", owner{tenant: "acme", service: "job"}, 10, errTenantShare)
 			time.Sleep(time.Hour + time.Minute)
 			if s.expire(); len(s.used)+len(s.expiring) > 0 {
 				t.Errorf("%v is still counted", s.used)

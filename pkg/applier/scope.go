@@ -181,10 +181,7 @@ func (ch *change) detach(path, scope string) error {
 	}
 	var b []byte
 	if ref.Kind == kinds.Client {
-		b, err = editDocument(ch, d, func(c *store.Client) *store.Meta {
-			c.Scopes = without(c.Scopes)
-			return &c.Meta
-		})
+		b, err = ch.editClientScopes(d, without)
 	} else {
 		b, err = editDocument(ch, d, func(s *store.Scope) *store.Meta {
 			s.DependsOn = without(s.DependsOn)
@@ -195,6 +192,22 @@ func (ch *change) detach(path, scope string) error {
 		return err
 	}
 	return ch.storeDependent(ref, b)
+}
+
+// editClientScopes is [editDocument] for a client's scopes. From level 7, a client that its registrar changed
+// last keeps that actor, because an operator's name there means that an operator may have chosen its scopes.
+func (ch *change) editClientScopes(d *store.Doc, edit func([]string) []string) ([]byte, error) {
+	c, err := store.Stored[store.Client](d)
+	if err != nil {
+		return nil, err
+	}
+	previous := c.UpdatedBy
+	c.Scopes = edit(c.Scopes)
+	ch.setUpdated(&c.Meta)
+	if ch.Level >= 7 && strings.HasPrefix(previous, string(access.Registrar)+"/") {
+		c.UpdatedBy = previous
+	}
+	return store.Encode(c), nil
 }
 
 // editDocument decodes d, modifies it with edit, and returns the encoded result. It is used for

@@ -178,8 +178,9 @@ func (c *Client) EffectiveScopes(t *Tenant) []string {
 // The function exists reports whether the tenant has a scope. The caller must not modify the result.
 func (c *Client) LoginScopes(t *Tenant, exists func(scope string) bool) []string {
 	scopes := slices.Clip(c.EffectiveScopes(t))
-	// Below cluster level 4, an operator's change to a public client locks no field.
-	unrecordedChange := c.TokenEndpointAuthMethod == "none" && len(c.LockedFields) == 0 && !strings.HasPrefix(c.UpdatedBy, "registrar/")
+	// An operator's change locks no field below cluster level 4, or in a confidential client without a
+	// registration access token. It may then have set the scopes.
+	unrecordedChange := len(c.LockedFields) == 0 && !strings.HasPrefix(c.UpdatedBy, "registrar/")
 	if !c.choosesScopes() || unrecordedChange {
 		return scopes
 	}

@@ -52,6 +52,7 @@ func TestLoginScopesAddRegistrationScopesUnlessAnOperatorDecides(t *testing.T) {
 		"registered":    {func(*reader.Client) {}, "[read new]"},
 		"labeled":       {func(c *reader.Client) { c.LockedFields, c.UpdatedBy = []string{"labels"}, "unix/0" }, "[read new]"},
 		"below level 4": {func(c *reader.Client) { c.UpdatedBy = "unix/0" }, "[read]"},
+		"confidential":  {func(c *reader.Client) { c.TokenEndpointAuthMethod, c.UpdatedBy = "client_secret_basic", "unix/0" }, "[read]"},
 		"created":       {func(c *reader.Client) { c.Registered = false }, "[admin read]"},
 		"locked":        {func(c *reader.Client) { c.LockedFields = []string{"scopes"} }, "[admin read]"},
 		"taken over":    {func(c *reader.Client) { c.FirstParty = true }, "[admin read]"},

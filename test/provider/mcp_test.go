@@ -76,6 +76,20 @@ func TestMCPClientGetsMoreScopesInALogin(t *testing.T) {
 	tokens.wantScope("write")
 }
 
+func TestMCPClientGetsMoreScopesAfterOneOfItsScopesWasDeleted(t *testing.T) {
+	t.Parallel()
+	w, p := startMCPWorld(t)
+	w.cpctl("tenant", "update", "acme", "--set", "gated=true") // level 7
+	w.cpctl("scope", "create", "old", "-t", "acme")
+	w.cpctl("scope", "create", "write", "-t", "acme")
+	w.allowForRegistration("api", "old", "write")
+	c := registerMCPClient(w, p, "api old")
+	w.allowForRegistration("api", "write")
+	w.cpctl("scope", "delete", "old", "-t", "acme", "--mode", "detach", "--yes", "--wait")
+	_, tokens := c.logIn("api write")
+	tokens.wantScope("api write")
+}
+
 func TestMCPServiceGetsNoMoreScopesOnItsOwn(t *testing.T) {
 	t.Parallel()
 	w, p := startMCPWorld(t)

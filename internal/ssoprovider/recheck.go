@@ -129,11 +129,18 @@ func (r recheck) await(ctx context.Context) (account, error) {
 	} else {
 		r.count("skipped")
 	}
-	return r.updateAccount(ctx, r.key, func(a *account) {
-		if a.Tried.Equal(r.tried) {
+	var firstFailure bool
+	a, err := r.updateAccount(ctx, r.key, func(a *account) {
+		noResult := a.Tried.Equal(r.tried)
+		firstFailure = noResult && a.Failed.IsZero()
+		if noResult {
 			a.recordFailure()
 		}
 	})
+	if firstFailure && err == nil {
+		r.log.Warn("a recheck had no result in time", "upstream", r.upstream.name)
+	}
+	return a, err
 }
 
 // runOnce runs the recheck, unless another caller does. Its errors are those of the store.
@@ -162,11 +169,15 @@ func (r recheck) runOnce(ctx context.Context) error {
 func (r recheck) run(ctx context.Context, a account) error {
 	grant, _ := openGrant(r.aead, r.key, a)
 	used := grant.RefreshToken
-	stop := r.upstream.backoff.watch()
+	stop := r.upstream.backoff.watch(r.key)
 	fresh, failure := r.ask(ctx, &grant)
-	stop()
+	ended := errors.Is(failure, errSessionEnded)
+	stop(failure == nil || ended)
 
-	if errors.Is(failure, errSessionEnded) {
+	if ended {
+		if current, _, err := r.readAccount(ctx, r.key); err != nil || r.hasNewerToken(current, used, grant) {
+			return err
+		}
 		r.log.Info("the upstream ended a session", "email", a.Claims.Text("email"), "reason", fmt.Sprintf("%.*s", maxReason, failure))
 		r.count("ended")
 		_, err := r.store.Take(ctx, r.key)
@@ -219,14 +230,11 @@ func (r recheck) ask(ctx context.Context, grant *upstreamGrant) (sources, error)
 
 // save stores a grant together with other changes. It outlasts a brief failure of the store, because
 // the upstream may no longer accept the token that was used.
-//
-// It changes nothing if another recheck has stored a newer token. That happens if the lock was lost in a
-// failover, or expired while this process was paused.
 func (r recheck) save(ctx context.Context, used string, grant upstreamGrant, change func(*account)) error {
 	sealed := grant.seal(r.aead, r.key)
 	for start := time.Now(); ; time.Sleep(10 * pollInterval) {
 		_, err := r.updateAccount(ctx, r.key, func(a *account) {
-			if stored, _ := openGrant(r.aead, r.key, *a); stored.RefreshToken == used || stored.RefreshToken == grant.RefreshToken {
+			if !r.hasNewerToken(*a, used, grant) {
 				a.Grant = sealed
 				change(a)
 			}
@@ -237,16 +245,28 @@ func (r recheck) save(ctx context.Context, used string, grant upstreamGrant, cha
 	}
 }
 
-// backoff keeps an upstream that hangs from delaying more than one request per retryDelay. A quick error
-// does not count, because it may concern one user.
+// hasNewerToken reports whether another recheck has replaced the token that this one used, in which case this one
+// must change nothing. That happens if the lock was lost in a failover, or expired while this process was paused.
+func (r recheck) hasNewerToken(a account, used string, grant upstreamGrant) bool {
+	stored, _ := openGrant(r.aead, r.key, a)
+	return stored.RefreshToken != used && stored.RefreshToken != grant.RefreshToken
+}
+
+// backoff keeps an upstream that hangs from delaying more than one request per retryDelay. Neither a quick
+// error nor a single slow session counts, because it may concern one user.
 type backoff struct {
 	mu    sync.Mutex
+	slow  string    // the first session that was slow since the upstream last responded
 	next  time.Time // of the next recheck; zero while the upstream responds
 	probe time.Time // when the last recheck was admitted during the backoff
 }
 
-// probeTime is how long other requests wait for a recheck that may show that the upstream has recovered.
-const probeTime = time.Second
+const (
+	// slowTime is when a recheck counts as slow, which is before its request stops waiting.
+	slowTime = maxRecheckWait - time.Second
+	// probeTime is how long other requests wait for a recheck that may show that the upstream has recovered.
+	probeTime = time.Second
+)
 
 // admit reports whether a recheck may start.
 func (b *backoff) admit() bool {
@@ -266,17 +286,20 @@ func (b *backoff) admit() bool {
 	return true
 }
 
-// watch starts to back off unless stop is called within maxRecheckWait.
-func (b *backoff) watch() (stop func()) {
-	set := func(next time.Time) {
+// watch times a session's recheck. The caller passes to stop whether the upstream has confirmed or ended the session.
+func (b *backoff) watch(session string) (stop func(decided bool)) {
+	timer := time.AfterFunc(slowTime, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.next = next
-	}
-	timer := time.AfterFunc(maxRecheckWait, func() { set(time.Now().Add(retryDelay)) })
-	return func() {
-		if timer.Stop() {
-			set(time.Time{})
+		if b.slow = cmp.Or(b.slow, session); b.slow != session {
+			b.next = time.Now().Add(retryDelay)
+		}
+	})
+	return func(decided bool) {
+		if inTime := timer.Stop(); inTime || decided {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.slow, b.next = "", time.Time{}
 		}
 	}
 }

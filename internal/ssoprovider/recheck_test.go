@@ -16,9 +16,21 @@ func TestBackoffAdmitsOneRecheckUntilTheUpstreamResponds(t *testing.T) {
 				t.Fatalf("got %t after %s, want %t after %s", got, time.Since(start), admitted, wait)
 			}
 		}
-		stop := b.watch()
-		time.Sleep(maxRecheckWait + time.Millisecond)
-		stop()
+		timeOut := func(session string) (stop func(decided bool)) {
+			defer time.Sleep(maxRecheckWait + time.Millisecond)
+			return b.watch(session)
+		}
+		timeOut("ana")(false)
+		timeOut("ana")(false)
+		want(true, 0)
+
+		stop := timeOut("ben")
+		want(false, 0)
+		stop(true) // a late response
+		want(true, 0)
+
+		timeOut("ben")(false)
+		timeOut("ana")(false)
 		want(false, 0)
 
 		time.Sleep(retryDelay)
@@ -29,7 +41,8 @@ func TestBackoffAdmitsOneRecheckUntilTheUpstreamResponds(t *testing.T) {
 		// Requests that arrive together with a successful probe are rechecked too.
 		time.Sleep(time.Hour)
 		want(true, 0)
-		time.AfterFunc(100*time.Millisecond, b.watch())
+		stop = b.watch("eve")
+		time.AfterFunc(100*time.Millisecond, func() { stop(false) })
 		want(true, 0)
 		want(true, 0)
 	})

@@ -33,8 +33,13 @@ func (s *sources) update(fresh sources, previous claims.Set, login *reader.Login
 			answered, silent, answer = silent, answered, fresh.Userinfo.Set
 			delete(answer, "xms_edov") // see mergeClaims
 		}
-		// An upstream may omit a list that has become empty, so the earlier answer counts too.
-		*silent, *answered = without(without(*silent, *answered), answer), answer
+		// An upstream may omit a claim that has become empty, so the earlier answer counts too. But a renewed
+		// ID token may also omit the profile, such as the email address, and leave it to userinfo.
+		earlier := maps.Clone(*answered)
+		if fresh.IDToken.Set != nil {
+			maps.DeleteFunc(earlier, func(_ string, value any) bool { return isScalar(value) })
+		}
+		*silent, *answered = without(without(*silent, earlier), answer), answer
 		if email := answer.Text("email"); email != "" && email != previous.Text("email") {
 			delete(*silent, "email_verified")
 			delete(*silent, "xms_edov")
@@ -47,6 +52,14 @@ func (s *sources) update(fresh sources, previous claims.Set, login *reader.Login
 		}
 	}
 	return user, unconfirmed
+}
+
+func isScalar(value any) bool {
+	switch value.(type) {
+	case []any, map[string]any:
+		return false
+	}
+	return true
 }
 
 // namedClaim returns one of the given claims that a rule of the login names and that can change, or "".

@@ -44,6 +44,8 @@ func TestRecheckReplacesClaimsBySource(t *testing.T) {
 		{"an empty list is omitted", parse(`{"groups":["a"]}`, `{"groups":["a"]}`), parse(``, `{}`), `{}`, ""},
 		{"only the missing ID token had it", parse(`{"groups":["a"]}`, `{}`), parse(``, `{}`), `{"groups":["a"]}`, "groups"},
 		{"only failed userinfo had it", parse(`{}`, `{"team":"sre"}`), parse(`{}`, ``), `{"team":"sre"}`, "team"},
+		{"a shorter ID token and failed userinfo", parse(`{"team":"sre"}`, `{"team":"sre"}`), parse(`{}`, ``), `{"team":"sre"}`, "team"},
+		{"userinfo omits an empty value", parse(`{"team":"sre"}`, `{"team":"sre"}`), parse(``, `{}`), `{}`, ""},
 		{"nested", parse(`{"realm":{"roles":["left"]}}`, `{"realm":{"id":1}}`), parse(``, `{"realm":{"id":2}}`), `{"realm":{"id":2,"roles":["left"]}}`, "realm.roles"},
 		{"how the user logged in", parse(`{"acr":"gold","auth_time":1}`, `{}`), parse(`{"acr":"none","amr":["x"],"auth_time":2}`, `{}`), `{"acr":"gold","auth_time":1}`, ""},
 		{"userinfo cannot change that", parse(`{"acr":"gold"}`, `{}`), parse(``, `{"acr":"none","amr":["x"]}`), `{"acr":"gold"}`, ""},

@@ -93,7 +93,9 @@ func (p *Provider) begin(r *http.Request, tenant *reader.Tenant, endpoint string
 // note adds what is known about a request to its event. The first value of each field stays.
 func note(ctx context.Context, known Event) {
 	if c := callOf(ctx); c.observed {
-		c.event.GrantType = cmp.Or(c.event.GrantType, known.GrantType)
+		if c.event.GrantType == "" && known.GrantType != "" { // a store may be reading it with [OwnerOf]
+			c.event.GrantType = known.GrantType
+		}
 		c.event.Subject = cmp.Or(c.event.Subject, known.Subject)
 		c.event.Email = cmp.Or(c.event.Email, known.Email)
 		c.event.SessionID = cmp.Or(c.event.SessionID, known.SessionID)

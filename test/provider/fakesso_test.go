@@ -28,11 +28,12 @@ type fakeSSO struct {
 	*httptest.Server
 	logins sync.Map // by code, which is also the access token
 
-	grants    sync.Map // logins by refresh token, each of which works once
-	refreshes atomic.Int32
-	onRefresh atomic.Pointer[func(*ssoLogin)]
-	reused    sync.Map // the time at which a spent refresh token was last sent, by subject
-	keysDown  atomic.Bool
+	grants        sync.Map // logins by refresh token, each of which works once
+	refreshes     atomic.Int32
+	onRefresh     atomic.Pointer[func(*ssoLogin)]
+	beforeRefresh atomic.Pointer[func()] // runs before the token is used up
+	reused        sync.Map               // the time at which a spent refresh token was last sent, by subject
+	keysDown      atomic.Bool
 }
 
 // change sets a function that changes the response to each refresh. It gets the original login, and may block.
@@ -91,6 +92,9 @@ func newFakeSSO(t testing.TB) *fakeSSO {
 	}
 	refresh := func(token string) (int, any) {
 		s.refreshes.Add(1)
+		if wait := s.beforeRefresh.Load(); wait != nil {
+			(*wait)()
+		}
 		stored, ok := s.grants.LoadAndDelete(token)
 		if !ok {
 			_, subject, _ := strings.Cut(token, " ")

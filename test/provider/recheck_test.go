@@ -278,8 +278,8 @@ func (p *replica) awaitRechecks(t *testing.T, result string, n int) {
 func TestRecheckBacksOffOnlyWhileTheSSOHangs(t *testing.T) {
 	t.Parallel()
 	w := newRecheckWorld(t, "1m")
-	var ana, ben, eve holdings
-	for h, login := range map[*holdings]ssoLogin{&ana: person("ana"), &ben: person("ben"), &eve: person("eve")} {
+	var ana, ana2, ben, eve holdings
+	for h, login := range map[*holdings]ssoLogin{&ana: person("ana"), &ana2: person("ana"), &ben: person("ben"), &eve: person("eve")} {
 		h.user = newUser(t, w.p)
 		w.after(t, -2*time.Minute, h.user, func(*testing.T) { h.tokens = h.logIn(w.sso, login) })
 	}
@@ -290,9 +290,11 @@ func TestRecheckBacksOffOnlyWhileTheSSOHangs(t *testing.T) {
 
 	release := w.sso.hang(t, "ana", inGroups("sre"))
 	ana.refreshHeld().want(http.StatusOK)
-	w.sso.awaitRefreshes(t, 2)
+	ana2.refreshHeld().want(http.StatusOK)
+	w.sso.awaitRefreshes(t, 3)
 	ben.refreshHeld().want(http.StatusOK)
 	w.p.awaitRechecks(t, "skipped", 1)
+	w.p.wantLog(t, "a recheck had no result in time", "subject=corp|ben")
 
 	// The tenant now uses another upstream, which has the same settings.
 	w.cpctl("tenant", "update", "acme", "--set", "login.upstream=other", "--wait")
@@ -303,7 +305,7 @@ func TestRecheckBacksOffOnlyWhileTheSSOHangs(t *testing.T) {
 
 	// The late response has the only valid refresh token.
 	release()
-	w.p.awaitRechecks(t, "ok", 1)
+	w.p.awaitRechecks(t, "ok", 2)
 	w.sso.change(inGroups("finance"))
 	w.after(t, 2*time.Minute, ana.user, func(t *testing.T) {
 		payload(t, ana.refreshHeld().want(http.StatusOK).field("access_token")).want(http.StatusOK, "finance")
@@ -364,15 +366,18 @@ func TestRecheckSurvivesAStalledReplica(t *testing.T) {
 	t.Parallel()
 	w := newRecheckWorld(t, "1m")
 	flags := append(w.newMirror(), w.redisFlags(w.redis.URL+"?")...)
+	logInSilently := func(h *holdings, p *replica) {
+		browser := http.Client{Transport: p, Jar: h.Jar, CheckRedirect: h.CheckRedirect}
+		go browser.Get(issuer + "/authorize?client_id=app&response_type=code&scope=api&prompt=none&code_challenge_method=S256&code_challenge=" +
+			oauth2.S256ChallengeFromVerifier(h.verifier))
+	}
 	stall := func(t *testing.T, p *replica) (h *holdings, release func()) {
 		h = &holdings{user: newUser(t, p)}
 		w.after(t, -2*time.Minute, h.user, func(*testing.T) { h.tokens = h.logIn(w.sso, person("ana")) })
 		var stalled atomic.Bool
 		released, cancel := context.WithCancel(t.Context())
 		w.sso.change(func(l *ssoLogin) { l.userinfo["slow"] = slowClaim(func() { stalled.Store(true); <-released.Done() }) })
-		browser := http.Client{Transport: p, Jar: h.Jar, CheckRedirect: h.CheckRedirect}
-		go browser.Get(issuer + "/authorize?client_id=app&response_type=code&scope=api&prompt=none&code_challenge_method=S256&code_challenge=" +
-			oauth2.S256ChallengeFromVerifier(h.verifier))
+		logInSilently(h, p)
 		poll.Until(t, live.Patience, "the provider asks for userinfo", stalled.Load)
 		w.sso.change(inGroups("sre"))
 		return h, cancel
@@ -390,6 +395,24 @@ func TestRecheckSurvivesAStalledReplica(t *testing.T) {
 		wantRenewed(t, h, 2*time.Minute)
 		release()
 		p.terminate() // it finishes the recheck first
+		wantRenewed(t, h, 4*time.Minute)
+	})
+	t.Run("and is refused after another replica's recheck", func(t *testing.T) {
+		p := startReplica(t, flags...)
+		h := &holdings{user: newUser(t, p)}
+		w.after(t, -2*time.Minute, h.user, func(*testing.T) { h.tokens = h.logIn(w.sso, person("ana")) })
+		w.sso.change(inGroups("sre"))
+		// Delay the SSO's handling of the first refresh, which then finds that its token was used.
+		released, release := context.WithCancel(t.Context())
+		var stalled atomic.Bool
+		w.sso.beforeRefresh.Store(new(func() { stalled.Store(true); <-released.Done() }))
+		logInSilently(h, p)
+		poll.Until(t, live.Patience, "the provider sends a refresh", stalled.Load)
+		w.sso.beforeRefresh.Store(nil)
+		w.dropRecheckLock(t)
+		wantRenewed(t, h, 2*time.Minute)
+		release()
+		p.terminate()
 		wantRenewed(t, h, 4*time.Minute)
 	})
 	t.Run("and dies", func(t *testing.T) {

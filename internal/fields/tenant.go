@@ -81,7 +81,7 @@ var tenantTexts = []text{
 	{"login.restrict.resource", "the restricted resource or audience", "Other users cannot request it, and it is left out of their tokens' aud claim.", "", nil},
 	{"login.restrict.allow", "rules of which a user must match at least one", "They match as those of login.allow do. The field is required, and an empty list allows nobody.", "", nil},
 	{"login.subject_prefix", "text before the SSO's user ID in the subject of tokens",
-		`By default, it is the upstream's name and "|". Set it to "" to keep the subjects that applications got from the SSO itself. A change ends all sessions, and applications then see new users.`, "", nil},
+		`By default, it is the upstream's name and "|". Set it to "" to keep the subjects that applications got from the SSO itself. After a change, everyone must log in again, and applications see new users.`, "", nil},
 	{"login.requires", "features that a server must implement to let people log in", "It appears only in the published file.", "", nil},
 	{"login.guarded_upstream", "the upstream of a login that has requires", "It replaces upstream in the published file, so that cpctl-provider 0.5.0 refuses people instead of ignoring those features.", "", nil},
 

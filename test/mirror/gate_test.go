@@ -155,6 +155,7 @@ func TestGateAndMirrorRejectEachOthersTokensAndDirectories(t *testing.T) {
 	m.Dir = filepath.Join(w.Dir, "m")
 	m.Start()
 	m.Logs("is the data directory of a gate")
+	m.Ends(8)
 }
 
 func TestGateWithdrawsWhenItsTokenOrTrustEnds(t *testing.T) {

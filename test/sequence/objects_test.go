@@ -4,7 +4,7 @@ import "os"
 
 // objectSteps create, change and delete tenants, clients and scopes.
 var objectSteps = []step{
-	{"tenant create", weights{undo: 3, access: 4}, (*world).createTenant},
+	{"tenant create", weights{undo: 6, access: 4}, (*world).createTenant},
 	{"tenant update", weights{undo: 2, access: 2, logins: 2}, func(w *world) bool {
 		name := w.unique("Name")
 		change := pick(w, "--display-name "+name, `--set login={"upstream":"corp","allow":[{"groups":"`+name+`"}]}`, "--set login=null")

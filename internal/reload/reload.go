@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
@@ -17,6 +18,9 @@ import (
 
 // interval is the minimum delay between two reads of a file.
 const interval = time.Second
+
+// MaxSize limits the size of a file, in bytes.
+const MaxSize = 1 << 20
 
 // Value holds a value that is parsed from files, and parses them again when their content changes. If
 // they become invalid, as they may be halfway through an update, it keeps the previous value.
@@ -73,11 +77,19 @@ func (r *Value[T]) load() (changed bool, err error) {
 	return true, nil
 }
 
-// ReadText returns the content of a text file as UTF-8, whatever editor saved it.
+// ReadText returns the content of a text file as UTF-8, whatever editor saved it. It rejects a file that exceeds [MaxSize].
 func ReadText(path string) ([]byte, error) {
-	content, err := os.ReadFile(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
+	}
+	defer file.Close()
+	content, err := io.ReadAll(io.LimitReader(file, MaxSize+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(content) > MaxSize {
+		return nil, fmt.Errorf("%s is larger than %d MiB", path, MaxSize>>20)
 	}
 	if content, err = text.Decode(content); err != nil {
 		return nil, fmt.Errorf("%s %w", path, err)

@@ -3,7 +3,6 @@ package reading
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -82,11 +81,9 @@ func WithState(e *cli.Env, path string, work func(*archived.State) error) error 
 	if st, err := os.Stat(path); err == nil && st.IsDir() {
 		return archived.WithStoppedNode(path, func(img *store.Image) error { return work(&archived.State{Image: img, Now: now}) })
 	}
-	return archived.WithFile(e, path, func(file string) error {
-		c, err := archived.Read(file)
-		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		return work(&archived.State{Image: c.Image, Now: now, Proof: &c.Proof})
-	})
+	c, err := archived.Read(e, path)
+	if err != nil {
+		return err
+	}
+	return work(&archived.State{Image: c.Image, Now: now, Proof: &c.Proof})
 }

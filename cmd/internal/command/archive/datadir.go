@@ -58,43 +58,41 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 		next += " --unlock-file " + store.ShellWord(unlockKeys.File())
 	}
 
-	return archived.WithFile(e, file, func(path string) error {
-		c, err := archived.Read(path)
-		if err != nil {
-			return fmt.Errorf("%s: %w", file, err)
-		}
-		checked, err := origin.Check(ctx, file, c.Proof)
-		if err != nil {
-			return err
-		}
+	c, err := archived.Read(e, file)
+	if err != nil {
+		return err
+	}
+	checked, err := origin.Check(ctx, file, c.Proof)
+	if err != nil {
+		return err
+	}
 
-		o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Unlock: unlockKeys, Archive: c, Now: e.CurrentTime()}
-		do := o.Found
-		if dryRun {
-			do = o.Check
-		}
+	o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Unlock: unlockKeys, Archive: c, Now: e.CurrentTime()}
+	do := o.Found
+	if dryRun {
+		do = o.Check
+	}
 
-		unix.Umask(0o077)
-		r, err := do()
-		if err != nil {
-			return err
-		}
-		if !dryRun {
-			recovery.RecordOffline(e, o.Dir, r.Name, audit.Event{Type: "restore", Target: "cluster", Revision: r.Revision,
-				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
-		}
+	unix.Umask(0o077)
+	r, err := do()
+	if err != nil {
+		return err
+	}
+	if !dryRun {
+		recovery.RecordOffline(e, o.Dir, r.Name, audit.Event{Type: "restore", Target: "cluster", Revision: r.Revision,
+			Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
+	}
 
-		e.Note("running mirrors do not follow the new cluster, so no revocation reaches them; to replace the old cluster, first move each mirror: give it a new token or trust, and empty its --data-dir and --files-dir")
-		e.Note("keys and secrets that were revoked after the archive was saved (%s) are valid again after an offline restore; revoke them again", c.Manifest.CreatedAt)
-		if hasLogin(c.Image) {
-			e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl session revoke -t SLUG --all --wait-all")
-		}
+	e.Note("running mirrors do not follow the new cluster, so no revocation reaches them; to replace the old cluster, first move each mirror: give it a new token or trust, and empty its --data-dir and --files-dir")
+	e.Note("keys and secrets that were revoked after the archive was saved (%s) are valid again after an offline restore; revoke them again", c.Manifest.CreatedAt)
+	if hasLogin(c.Image) {
+		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl session revoke -t SLUG --all --wait-all")
+	}
 
-		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
-			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
-			Counts: c.Image.Counts(), DryRun: dryRun, Next: next, Authenticity: checked.Authenticity}
-		return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
-	})
+	out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
+		ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
+		Counts: c.Image.Counts(), DryRun: dryRun, Next: next, Authenticity: checked.Authenticity}
+	return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
 }
 
 // hasLogin reports whether people can log in to any tenant.

@@ -208,7 +208,7 @@ func newSnapshotVerify(env *cli.Env) *cobra.Command {
 		if err := origin.ReadKeys(); err != nil {
 			return err
 		}
-		return archived.WithFile(env, args[0], func(path string) error { return verifyArchive(cmd.Context(), env, path, args[0], origin) })
+		return verifyArchive(cmd.Context(), env, args[0], origin)
 	}
 	return cmd
 }
@@ -222,10 +222,10 @@ type verifiedArchive struct {
 
 // verifyArchive checks an archive and its origin. If cluster keys were given, it also checks that
 // they decrypt the signing keys.
-func verifyArchive(ctx context.Context, e *cli.Env, path, name string, origin *archived.Origin) error {
-	archive, err := archived.Read(path)
+func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archived.Origin) error {
+	archive, err := archived.Read(e, name)
 	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+		return err
 	}
 	checked, err := origin.Check(ctx, name, archive.Proof)
 	if err != nil {

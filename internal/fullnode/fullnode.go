@@ -31,6 +31,7 @@ type Node interface {
 	CommitNotifier
 	KeyPublisher
 	Manifests
+	OtherCluster
 	Policy
 	RequestKeys
 	Trusts
@@ -70,6 +71,13 @@ type KeyPublisher interface {
 // Manifests applies manifests on the leader.
 type Manifests interface {
 	Apply(context.Context, *cluster.ApplyRequest, []plan.Wanted, access.Actor) (*cluster.Applied, error)
+}
+
+// OtherCluster reports that the node is the only member of its cluster, but is configured to join
+// another one.
+type OtherCluster interface {
+	// OtherCluster returns the problem and its remedy, or "" if there is none.
+	OtherCluster() string
 }
 
 // Policy reads or changes the cluster's policy on the leader.

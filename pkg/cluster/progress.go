@@ -32,7 +32,8 @@ type Progress struct {
 	// Degraded reports a problem with the member's files. A degraded member still applies entries.
 	Degraded bool
 	// Reason is disk_full, io_error or drift if Degraded is set. Otherwise it may be snapshot, if
-	// Raft snapshots are unreadable, or name a failing background task: backup, http or key_exec.
+	// Raft snapshots are unreadable, name a failing background task (backup, http or key_exec), or be
+	// other_cluster; see [HealthAnswer.Warning].
 	Reason string
 
 	// The cluster keys on the member's disk, identified by their check values.

@@ -40,7 +40,7 @@ type NodeStatus struct {
 	Address        string   `json:"address"`
 	Role           string   `json:"role"`    // leader, follower, non-voter
 	State          string   `json:"state"`   // alive, degraded, lost
-	Reason         string   `json:"reason"`  // "", drift, leaving, disk_full, io_error, clock_skew, time_ahead, cluster_key, certificate_revoked, certificate_expired, authority_replaced, audit_log, snapshot, lagging, backup, http, public, key_exec
+	Reason         string   `json:"reason"`  // "", drift, leaving, disk_full, io_error, clock_skew, time_ahead, cluster_key, certificate_revoked, certificate_expired, authority_replaced, audit_log, snapshot, lagging, backup, http, public, key_exec, other_cluster
 	Leaving        *Leaving `json:"leaving"` // null unless a removal is in progress
 	AppliedIndex   uint64   `json:"applied_index"`
 	PublishedIndex uint64   `json:"published_index"`
@@ -80,4 +80,7 @@ type HealthAnswer struct {
 	Ready  bool   `json:"ready"`  // a write would succeed through this node now
 	Reason string `json:"reason"` // why the node is not ready
 	Files  string `json:"files"`  // why the node's published files are out of date, or empty
+
+	// Warning is set if the node is its cluster's only member, but is configured to join another cluster.
+	Warning string `json:"warning,omitempty"`
 }

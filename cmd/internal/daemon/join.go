@@ -19,8 +19,8 @@ import (
 )
 
 // joiner joins the cluster given by --join, either through a member's socket or over the network with
-// a token. It reads the token and connects lazily, so a node that already belongs to a cluster does
-// neither.
+// a token. It reads the token and connects lazily, so a node that already belongs to a cluster
+// needs neither.
 type joiner struct {
 	env     *cli.Env
 	servers []string

@@ -18,7 +18,8 @@ func NewNode(env *cli.Env, version func() string) *cobra.Command {
 In an empty data directory, "cpctl node" creates a new cluster, and "cpctl node --join" joins
 an existing one. Later starts in the same directory resume as the same member. They ignore
 --token-file and use --join only to find members whose address has changed, so both flags can
-stay in a unit file.
+stay in a unit file. If a node is its cluster's only member and either flag belongs to another
+cluster, the node warns, and is not ready unless it has tenants.
 
 Joining through the socket of a member on the same machine (--join unix:PATH) needs no token.
 To join over the network, create a join token on a member ("cpctl token create --role node

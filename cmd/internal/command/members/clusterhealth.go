@@ -24,7 +24,8 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 		Long: "Check whether a write through the contacted node would succeed. Exits with 0 if it would, and\n" +
 			"with 10 if not. With --wait, the command waits until the cluster is healthy or --timeout expires.\n" +
 			"If the node cannot write its published files, writes still succeed, and a note gives the reason\n" +
-			"(\"files\" in JSON output).\n\n" +
+			"(\"files\" in JSON output). A sole member whose --join or join token belongs to another cluster\n" +
+			"exits with 10 if it has no tenants, and otherwise prints a note (\"warning\").\n\n" +
 			"A cluster with a bare quorum counts as healthy. For monitoring, add --can-lose 1: the command\n" +
 			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
 			"degraded or lost. The error names the member.\n\n" +
@@ -106,6 +107,9 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 		line += ", can lose " + output.Plural(st.CanLose, "voter")
 	}
 
+	if h.Warning != "" {
+		e.Note("%s", h.Warning)
+	}
 	if h.Files != "" {
 		e.Note("the published files of node %s are out of date: %s", h.Node, h.Files)
 	}

@@ -314,6 +314,7 @@ var reasonHelp = map[string]string{
 	"http":                   "it cannot listen on its --http address; check its log",
 	"public":                 "it cannot listen on its --public address; check its log",
 	"key_exec":               "the --exec command of its key export is failing; check its log",
+	"other_cluster":          "its --join or join token belongs to another cluster; see: cpctl cluster health",
 }
 
 // reasonOf returns the REASON column for a node. For an unreachable node it includes the address.

@@ -3,12 +3,16 @@ package server
 import (
 	"context"
 
+	"github.com/cpctl/cpctl/internal/fullnode"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
 // health reports whether a write through this node would currently succeed. That requires a leader
 // that accepts writes, an up-to-date state on this node, and a working audit log if one is required.
 // A failure to publish files does not prevent writes and is reported separately.
+//
+// A node that is configured to join another cluster is not ready either, unless it has tenants, in
+// which case it may be the real cluster after a recovery.
 func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.HealthAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -17,6 +21,13 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 	// Look up the leader only after catching up, because its name comes from the replicated state.
 	if m, known := s.node.Leader(); known {
 		h.Leader = s.node.NameOf(m.ID)
+	}
+	if node, ok := s.node.(fullnode.OtherCluster); ok {
+		h.Warning = node.OtherCluster()
+	}
+	if h.Warning != "" && s.node.Image().Counts().Tenants == 0 {
+		h.Reason = h.Warning
+		return h, nil
 	}
 	if err != nil {
 		h.Reason = err.Error()

@@ -1,0 +1,196 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/internal/base/parallel"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	otherClusterInterval = 2 * time.Second // delay between checks
+	otherClusterTimeout  = 3 * time.Second // limits one check, and so the delay of a start
+)
+
+// otherCluster detects that a node is the only member of its cluster, although its --join or its join
+// token belongs to another one. That happens if a node starts once with an empty directory and without
+// --join, for example after it has lost its disk.
+//
+// It only reports, because it cannot know which cluster is the real one: after a recovery or a
+// rebuild, the real cluster has one member too. For the same reason, it does not need to authenticate
+// the servers that it asks.
+type otherCluster struct {
+	env       *cli.Env
+	servers   []string // from --join
+	tokenFile string
+	log       *slog.Logger
+
+	joinFinding string                 // kept if the server becomes unreachable again
+	problem     atomic.Pointer[string] // nil before the first check
+}
+
+// describe returns the problem and its remedy, or "" if there is none.
+func (o *otherCluster) describe() string {
+	if problem := o.problem.Load(); problem != nil {
+		return *problem
+	}
+	return ""
+}
+
+// watch checks n once, and then in the background until ctx is done. It must be called before n
+// serves requests, so that a second cluster is not ready at first.
+func (o *otherCluster) watch(ctx context.Context, n *node.Node) {
+	if len(o.servers) == 0 && o.tokenFile == "" {
+		return
+	}
+
+	o.check(ctx, n)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(otherClusterInterval):
+				o.check(ctx, n)
+			}
+		}
+	}()
+}
+
+// check updates the problem, and logs it if it is new.
+func (o *otherCluster) check(ctx context.Context, n *node.Node) {
+	if members := n.Members(); len(members) != 1 || members[0].ID != n.ID() {
+		o.joinFinding = ""
+		o.problem.Store(nil)
+		return
+	}
+
+	if o.joinFinding == "" {
+		o.joinFinding = o.checkServers(ctx, n.ClusterID())
+	}
+	finding := cmp.Or(o.joinFinding, o.checkToken(n.Image()))
+	if finding == "" {
+		o.problem.Store(nil)
+		return
+	}
+
+	problem := fmt.Sprintf("this node is the only member of cluster %s, but %s; "+
+		"if this node has your tenants, restart it without --join and --token-file; "+
+		"otherwise stop it, move the contents of its data directory aside, and start it with an unused join token "+
+		"(if the other cluster still lists it, first run there: cpctl cluster remove %s)", n.ClusterID(), finding, store.ShellWord(n.Name()))
+	if problem != o.describe() {
+		o.log.Warn("this node may have become a second cluster", "problem", problem)
+		o.problem.Store(&problem)
+	}
+}
+
+// checkServers describes the first server that does not belong to the cluster ownID, or returns "".
+func (o *otherCluster) checkServers(ctx context.Context, ownID string) string {
+	ctx, cancel := context.WithTimeout(ctx, otherClusterTimeout)
+	defer cancel()
+
+	return firstResult(o.servers, func(server string) string {
+		addresses := []string{server}
+		if cli.IsRemote(server) {
+			addresses, _ = hosts.Addresses(ctx, o.env.Lookup, server) // an unknown name is unreachable
+		}
+		return firstResult(addresses, func(address string) string {
+			id, err := clusterAt(ctx, server, address)
+			if err != nil || id == ownID {
+				return ""
+			}
+			return fmt.Sprintf("--join %s belongs to cluster %s", server, id)
+		})
+	})
+}
+
+// firstResult calls ask for all addresses in parallel, so that a silent one hides no other, and
+// returns the first result that is not empty.
+func firstResult(addresses []string, ask func(string) string) string {
+	results := make([]string, len(addresses))
+	var calls parallel.Group
+	for i, address := range addresses {
+		calls.Go(func() { results[i] = ask(address) })
+	}
+	calls.Wait()
+	return cmp.Or(results...)
+}
+
+// clusterAt returns the cluster ID of the node at one address of a server.
+func clusterAt(ctx context.Context, server, address string) (string, error) {
+	if path, local := strings.CutPrefix(address, "unix:"); local {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", path) // the client would wait for a node that is down
+		if err != nil {
+			return "", err
+		}
+		conn.Close()
+
+		c := rpc.NewClient(rpc.Options{Servers: []string{address}})
+		defer c.Close()
+		status, err := c.Status(ctx)
+		if err != nil {
+			return "", err
+		}
+		return status.ClusterID, nil
+	}
+
+	// The enrollment protocol needs no client certificate. Nothing is sent after the handshake.
+	host, _, _ := net.SplitHostPort(server) // for proxies that route by SNI
+	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, NextProtos: []string{node.ProtocolEnrol}, InsecureSkipVerify: true}
+	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	id, err := pki.IdentityOf(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+	return id.ClusterID, err
+}
+
+// checkToken describes a join token of another cluster, or returns "". A member needs no token, so
+// one that is missing or invalid is ignored.
+func (o *otherCluster) checkToken(img *store.Image) string {
+	if info, err := os.Stat(o.tokenFile); o.tokenFile == "-" || err != nil || !info.Mode().IsRegular() { // a pipe could block
+		return ""
+	}
+	token, err := cli.ReadToken(o.env, o.tokenFile)
+	if err != nil || mayHaveIssued(img, token) {
+		return ""
+	}
+	return fmt.Sprintf("its join token belongs to the cluster with CA sha256:%x", token.CA[:8])
+}
+
+// mayHaveIssued reports whether a token may be from the cluster with the state img. A token names
+// only a CA, and a cluster forgets its retired CAs. An unknown CA is therefore conclusive only in a
+// cluster that no node has ever joined. Each node's newest certificate record is kept forever.
+func mayHaveIssued(img *store.Image, token pki.Token) bool {
+	var found mutation.Found
+	img.System(applier.ClusterPath, &found)
+	authorities := map[string]bool{pki.AuthorityID([]byte(found.CA)): true}
+	nodes := map[string]bool{}
+	for doc := range img.Scan(applier.CertsPrefix) {
+		var c mutation.Certificate
+		img.System(doc.Path, &c)
+		authorities[c.Authority] = true
+		if c.NodeID != "" {
+			nodes[c.NodeID] = true
+		}
+	}
+	return len(nodes) != 1 || authorities[hex.EncodeToString(token.CA[:])]
+}

@@ -3,6 +3,7 @@ package loginrules
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
@@ -91,9 +92,11 @@ func compareFactsWithClaims(t *testing.T, seed uint64) (granted, refused int) {
 		revoke(&later, "after")
 
 		d := Decide(&later, user, request)
-		want := d.Refusal == nil && len(d.Dropped) == 0 && RevokedBy(&later, user, atLogin) == nil
-		if err := stamp.CheckPerson(&reader.Tenant{UID: "uid", Login: &later}, fmt.Sprint(seed), request); (err == nil) != want {
-			t.Fatalf("seed %d: the facts give %v, but the claims %t\nuser %v\nlogin %+v", seed, err, want, user.Claims, later)
+		want := d.Refusal == nil && RevokedBy(&later, user, atLogin) == nil
+		dropped, err := stamp.CheckPerson(&reader.Tenant{UID: "uid", Login: &later}, fmt.Sprint(seed), request)
+		sameTarget := func(a, b *Refusal) bool { return a.Target == b.Target }
+		if (err == nil) != want || (want && !slices.EqualFunc(dropped, d.Dropped, sameTarget)) {
+			t.Fatalf("seed %d: the facts give %v without %v, but the claims %t without %v\nuser %v\nlogin %+v", seed, err, dropped, want, d.Dropped, user.Claims, later)
 		}
 		if want {
 			granted++
@@ -142,7 +145,7 @@ func TestStampWithTooManyFactsEndsWithEveryRelevantChange(t *testing.T) {
 		var stamp Stamp
 		stamp.SetPerson(tenant, "id", User{Claims: claims.Set{"sub": "u1", "groups": groups}}, request)
 		change(tenant)
-		if err := stamp.CheckPerson(tenant, "id", request); stamp.Facts != nil || !stamp.IsPerson() || (err == nil) != (name == "nothing") {
+		if _, err := stamp.CheckPerson(tenant, "id", request); stamp.Facts != nil || !stamp.IsPerson() || (err == nil) != (name == "nothing") {
 			t.Errorf("%s: got %v for %+v", name, err, stamp)
 		}
 	}

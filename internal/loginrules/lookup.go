@@ -8,9 +8,15 @@ import (
 
 // This file has the only functions of the package that read the published files.
 
+// Documents is the part of a [reader.Cache] that the rules need.
+type Documents interface {
+	Client(tenant, id string) (*reader.Client, error)
+	Scope(tenant, name string) (*reader.Scope, error)
+}
+
 // Dependencies returns a value for [Request.DependsOn]. If a scope cannot be read, that function sets
 // *readErr, and the caller must discard the decision.
-func Dependencies(files *reader.Cache, t *reader.Tenant, readErr *error) func(string) []string {
+func Dependencies(files Documents, t *reader.Tenant, readErr *error) func(string) []string {
 	return func(name string) []string {
 		scope, err := files.Scope(t.Slug, name)
 		if err == nil {
@@ -27,7 +33,7 @@ func Dependencies(files *reader.Cache, t *reader.Tenant, readErr *error) func(st
 var ErrSubjectTaken = errors.New("the person's subject is also the ID of a client; rename that client, or change login.subject_prefix")
 
 // CheckSubject returns [ErrSubjectTaken] if a person who uses the client c has the subject of a client.
-func CheckSubject(files *reader.Cache, t *reader.Tenant, c *reader.Client, subject string) error {
+func CheckSubject(files Documents, t *reader.Tenant, c *reader.Client, subject string) error {
 	if t.Login.SubjectPrefix == nil { // no client ID contains "|"
 		return nil
 	}

@@ -1,6 +1,8 @@
 package loginrules
 
 import (
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +13,18 @@ import (
 // the time of creation, because a restore can give a secret another ID, or lead to the reuse of one.
 func SecretRef(s *reader.Secret) string {
 	return s.ID + "." + strconv.FormatInt(s.CreatedAt.UnixMicro(), 36)
+}
+
+// CheckService returns an error if a token that a client obtained on its own behalf has ended. ref is the
+// [SecretRef] of the secret that obtained it.
+func CheckService(c *reader.Client, ref string) error {
+	switch {
+	case !slices.Contains(c.GrantTypes, "client_credentials"):
+		return errors.New("the client's grant_types no longer include client_credentials")
+	case SecretRevoked(c, ref):
+		return errors.New("the secret that obtained the token has been revoked")
+	}
+	return nil
 }
 
 // SecretRevoked reports whether the tokens with a [SecretRef] have ended. They outlive a secret that expired

@@ -15,7 +15,7 @@ import (
 const StampVersion = 1
 
 // Stamp is the claim "cpctl" in the access tokens of a gated tenant. With it, a gate can decide whether the
-// provider would still issue the token.
+// token's access has been revoked.
 type Stamp struct {
 	ClientUID string `json:"uid"`
 
@@ -52,34 +52,32 @@ func digestRules(t *reader.Tenant, request Request) []byte {
 	return sum[:12]
 }
 
-// CheckPerson returns nil if the tenant's current login, which must not be nil, still grants a person's token
-// all of the request. Dropping a scope would not be enough, because the API may read the token itself.
-func (s *Stamp) CheckPerson(t *reader.Tenant, tokenID string, request Request) error {
+// CheckPerson returns an error if the tenant's current login, which must not be nil, refuses a person's token.
+// Otherwise it returns what the login no longer grants, as in [Decision.Dropped].
+func (s *Stamp) CheckPerson(t *reader.Tenant, tokenID string, request Request) (dropped []*Refusal, err error) {
 	if refusal := checkSupported(t.Login); refusal != nil {
-		return refusal
+		return nil, refusal
 	}
 	if len(s.Rules) > 0 {
 		if !bytes.Equal(s.Rules, digestRules(t, request)) {
-			return errors.New("the person has too many claims for a gate, and the tenant's rules have changed; the client must get a new token")
+			return nil, errors.New("the person has too many claims for a gate, and the tenant's rules have changed; the client must get a new token")
 		}
-		return nil
+		return nil, nil
 	}
 
 	f := newFacts(t, tokenID, s.Facts)
 	if !f.contains(factOrigin, t.Login.Upstream, t.Login.Subject("")) {
-		return errors.New("the tenant's upstream or subject prefix has changed")
+		return nil, errors.New("the tenant's upstream or subject prefix has changed")
 	}
 	user := subject{f}
 	for _, r := range t.Login.Revocations {
 		if user.isRevokedBy(r) && !f.contains(factSurvived, "", r.ID) {
-			return fmt.Errorf("the session has been ended by revocation %s", r.ID)
+			return nil, fmt.Errorf("the session has been ended by revocation %s", r.ID)
 		}
 	}
-	switch d := decide(t.Login, user, request); {
-	case d.Refusal != nil:
-		return d.Refusal
-	case len(d.Dropped) > 0:
-		return d.Dropped[0]
+	d := decide(t.Login, user, request)
+	if d.Refusal != nil {
+		return nil, d.Refusal
 	}
-	return nil
+	return d.Dropped, nil
 }

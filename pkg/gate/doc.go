@@ -15,15 +15,17 @@
 //
 // # Design
 //
-// A gate verifies a token's signature, issuer, audience, times and scopes, and then asks whether the provider
-// would still issue it. A person's token has keyed hashes of their claims, to which the gate applies the
+// A gate verifies a token's signature, issuer, audience, times and scopes, and then compares it with the current
+// tenant and client. A person's token has keyed hashes of their claims, to which the gate applies the
 // tenant's current rules with the provider's own code. A rule that is written after the token therefore ends
 // that token and no other. No clock is involved, so a revocation also ends a token that a lagging provider
 // issues after it.
 //
 // A gate does not see what only the provider's store knows: /revoke, logouts, the reuse of a refresh token,
-// and sessions that a recheck has ended.
+// and sessions that a recheck has ended. It also ignores the fields that only govern how a client obtains
+// tokens, such as its redirect URIs or its authentication method.
 //
-// The result for a token is remembered until the files change, and its signature is verified again only if the
-// keys have changed. Start reading at [Gate.Check].
+// The result for a token is remembered with the documents that it used or found absent, so an unrelated write
+// applies no rule again. The signature is verified again only if the keys have changed. The age of the files
+// and their withdrawal are checked every time. Start reading at [Gate.Check].
 package gate

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -19,32 +20,41 @@ func From(ctx context.Context) *Token {
 	return t
 }
 
-// Wrap returns a handler that calls [Gate.ServePublic] and [Gate.Authorize], and passes admitted requests to next.
-//
-// A request in progress, such as an event stream or a WebSocket, is aborted if its token is revoked, and five
-// minutes after the token has expired. Its context is then canceled, and its connection fails. A request is in
-// progress until next returns, so next must not leave a hijacked connection to another goroutine.
+// Wrap returns a handler that calls [Gate.ServePublic], and for all other requests, [Gate.Serve].
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if g.ServePublic(w, r) {
-			return
-		}
-		token, err := g.Authorize(w, r)
-		if err != nil {
-			return
-		}
-		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), tokenKey{}, token))
-		defer cancel()
-		open := &request{w: w, cancel: cancel}
-		open.token, _ = bearerToken(r)
-		g.track(open)
-		defer g.untrack(open, r)
-
-		// A sweep that ran after the first check has not seen the request.
-		if _, err := g.Authorize(w, r); err == nil {
-			next.ServeHTTP(w, r.WithContext(ctx))
+		if !g.ServePublic(w, r) {
+			_ = g.Serve(w, r, next) // it has responded
 		}
 	})
+}
+
+// Serve passes an admitted request to next. Otherwise it responds and returns an error as [Gate.Authorize] does.
+//
+// A request in progress, such as an event stream or a WebSocket, is aborted if its token is revoked or loses a
+// scope, and [Options.StreamGrace] after the token has expired. Its context is then canceled, and its connection
+// fails. A request is in progress until next returns, so next must not leave a hijacked connection to another
+// goroutine.
+func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, next http.Handler) error {
+	text, err := bearerToken(r)
+	if err != nil {
+		g.refuse(w, r, nil, err)
+		return err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	open := &request{token: text, w: w, cancel: cancel}
+	body := g.watchInput(open, r)
+	defer g.untrack(open, r)
+	v, err := g.admit(open)
+	if err != nil {
+		g.refuse(w, r, v, err)
+		return err
+	}
+	admitted := r.WithContext(context.WithValue(ctx, tokenKey{}, v.granted))
+	admitted.Body = body
+	next.ServeHTTP(w, admitted)
+	return nil
 }
 
 var (
@@ -68,23 +78,27 @@ func bearerToken(r *http.Request) (string, error) {
 // Authorize checks the bearer token of a request. If it returns an error, it has logged the reason and
 // responded: with 401 for [ErrInvalid], with 403 for [ErrScope], and otherwise with 503.
 func (g *Gate) Authorize(w http.ResponseWriter, r *http.Request) (*Token, error) {
-	var token *signedToken
+	var v *verdict
 	text, err := bearerToken(r)
 	if err == nil {
-		if token, err = g.check(text, 0); err == nil {
-			return &token.Token, nil
+		if v, err = g.check(text, nil, g.leeway); err == nil {
+			return v.granted, nil
 		}
 	}
+	g.refuse(w, r, v, err)
+	return nil, err
+}
 
-	// A refusal reveals nothing, so scripts of every origin may read it.
+// refuse responds with an error, and logs it. The verdict may be nil.
+func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, v *verdict, err error) {
 	h := w.Header()
-	h.Set("Access-Control-Allow-Origin", "*")
+	g.AllowOrigin(h, r)
 	h.Set("Access-Control-Expose-Headers", "WWW-Authenticate")
 	h.Set("Cache-Control", "no-store")
 	switch {
 	case err == errNoToken: // which is how a client finds the metadata, so it is not logged
 		g.challenge(w, http.StatusUnauthorized, "")
-		return nil, err
+		return
 	case errors.Is(err, ErrInvalid):
 		g.challenge(w, http.StatusUnauthorized, "invalid_token")
 	case errors.Is(err, ErrScope):
@@ -93,8 +107,7 @@ func (g *Gate) Authorize(w http.ResponseWriter, r *http.Request) (*Token, error)
 		h.Set("Retry-After", "1")
 		http.Error(w, "The token cannot be checked. Please try again later.", http.StatusServiceUnavailable)
 	}
-	g.log("refused a request", token, err)
-	return nil, err
+	g.log("refused a request", v, err)
 }
 
 // challenge responds as RFC 6750 section 3 and RFC 9728 section 5.1 describe.
@@ -110,16 +123,16 @@ func (g *Gate) challenge(w http.ResponseWriter, status int, code string) {
 	http.Error(w, http.StatusText(status), status)
 }
 
-// log logs each reason once a minute, and for signed tokens, once for each subject. The token may be nil.
-func (g *Gate) log(message string, token *signedToken, err error) {
+// log logs each reason once a minute, and for signed tokens, once for each subject. The verdict may be nil.
+func (g *Gate) log(message string, v *verdict, err error) {
 	level, key := slog.LevelInfo, message+err.Error()
 	attributes := []any{"tenant", g.options.Tenant, "resource", g.options.Resource, "reason", err.Error()}
 	if !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrScope) {
 		level = slog.LevelWarn
 	}
-	if token != nil {
-		key += token.Subject
-		attributes = append(attributes, "client", token.ClientID, "subject", token.Subject)
+	if v != nil {
+		key += v.Subject
+		attributes = append(attributes, "client", v.ClientID, "subject", v.Subject)
 	}
 	if first, repeats := g.logged.First(key, ""); first && repeats > 0 {
 		slog.Log(context.Background(), level, message, append(attributes, "repeats", repeats)...)
@@ -133,17 +146,36 @@ func (g *Gate) log(message string, token *signedToken, err error) {
 func (g *Gate) ServePublic(w http.ResponseWriter, r *http.Request) bool {
 	switch h := w.Header(); {
 	case r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "":
-		h.Set("Access-Control-Allow-Origin", "*")
-		h.Set("Access-Control-Allow-Methods", "*")
-		h.Set("Access-Control-Allow-Headers", "Authorization, *") // the wildcard does not cover Authorization
+		methods, headers := "*", "Authorization, *" // the wildcard does not cover Authorization
+		if g.AllowOrigin(h, r) {
+			methods, headers = r.Header.Get("Access-Control-Request-Method"), strings.Join(r.Header["Access-Control-Request-Headers"], ", ")
+		}
+		h.Set("Access-Control-Allow-Methods", methods)
+		h.Set("Access-Control-Allow-Headers", headers)
 		h.Set("Access-Control-Max-Age", "7200")
 		w.WriteHeader(http.StatusNoContent)
 	case r.URL.Path == g.metadata.Path:
-		h.Set("Access-Control-Allow-Origin", "*")
+		g.AllowOrigin(h, r)
 		g.serveMetadata(w)
 	default:
 		return false
 	}
+	return true
+}
+
+// AllowOrigin lets the page that sent r read a response that reveals nothing, such as an error. It reports
+// whether the page is one of [Options.CORSOrigins], for which browsers accept no wildcards.
+func (g *Gate) AllowOrigin(h http.Header, r *http.Request) (credentials bool) {
+	if len(g.options.CORSOrigins) > 0 {
+		h.Add("Vary", "Origin")
+	}
+	origin := r.Header.Get("Origin")
+	if origin == "" || !slices.Contains(g.options.CORSOrigins, origin) {
+		h.Set("Access-Control-Allow-Origin", "*")
+		return false
+	}
+	h.Set("Access-Control-Allow-Origin", origin)
+	h.Set("Access-Control-Allow-Credentials", "true")
 	return true
 }
 

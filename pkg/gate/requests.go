@@ -2,16 +2,19 @@ package gate
 
 import (
 	"context"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// expiryGrace is how long a request in progress may outlive its token.
-	expiryGrace = 5 * time.Minute
+	// defaultGrace is the default of [Options.StreamGrace], and its maximum while the caller can send commands.
+	defaultGrace = 5 * time.Minute
 	// sweepInterval is the delay between two checks of the requests in progress.
 	sweepInterval = 500 * time.Millisecond
 )
@@ -21,6 +24,14 @@ type request struct {
 	token  string
 	w      http.ResponseWriter
 	cancel context.CancelFunc
+
+	// hasInput is set while the caller can send more: during an upload, and after an upgrade.
+	hasInput atomic.Bool
+
+	// mu guards the next two fields. It is held during a check, and taken before the lock of [requests].
+	mu      sync.Mutex
+	granted *Token   // what the handler received; nil if the request was refused
+	verdict *verdict // the latest one, which the cache may have evicted
 
 	// returned is created when the request is aborted, and closed when its handler has returned.
 	returned chan struct{}
@@ -32,6 +43,72 @@ type requests struct {
 	mu        sync.Mutex
 	open      map[*request]struct{}
 	scheduled bool // a sweep is scheduled
+}
+
+// admit tracks a request and then checks it. Either the check sees a change of the files, or the sweep that
+// follows the change sees the request. That sweep waits for the check, so a refusal is never aborted.
+func (g *Gate) admit(r *request) (*verdict, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g.track(r)
+	v, err := g.check(r.token, nil, g.leeway)
+	if err == nil {
+		r.granted, r.verdict = v.granted, v
+	}
+	return v, err
+}
+
+// recheck returns an error if an admitted request must be aborted.
+func (g *Gate) recheck(r *request) (*verdict, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.granted == nil {
+		return nil, nil
+	}
+	grace := max(g.options.StreamGrace, g.leeway)
+	if r.hasInput.Load() {
+		grace = min(grace, defaultGrace)
+	}
+	v, err := g.check(r.token, r.verdict, grace)
+	if err != nil {
+		return v, err
+	}
+	if v.granted.Scope != r.granted.Scope {
+		if scope := missing(strings.Fields(r.granted.Scope), strings.Fields(v.granted.Scope)); scope != "" {
+			return v, invalid("it has lost the scope %s", scope)
+		}
+	}
+	r.verdict = v
+	return v, nil
+}
+
+// watchInput maintains the field hasInput, and returns the body that the handler must read.
+func (g *Gate) watchInput(r *request, served *http.Request) io.ReadCloser {
+	switch {
+	case g.options.StreamGrace <= defaultGrace:
+		return served.Body
+	case served.Header["Upgrade"] != nil || served.Method == http.MethodConnect: // HTTP/2 opens WebSockets with CONNECT
+		r.hasInput.Store(true)
+	case served.ContentLength != 0:
+		r.hasInput.Store(true)
+		return &upload{served.Body, served.ContentLength, r}
+	}
+	return served.Body
+}
+
+// upload is a body that clears its request's hasInput when all of it has been read.
+type upload struct {
+	io.ReadCloser
+	remaining int64 // negative if the length is unknown
+	request   *request
+}
+
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.ReadCloser.Read(p)
+	if u.remaining -= int64(n); u.remaining == 0 || err == io.EOF {
+		u.request.hasInput.Store(false)
+	}
+	return n, err
 }
 
 func (g *Gate) track(r *request) {
@@ -93,10 +170,10 @@ func (g *Gate) abortRefused() (aborted []chan struct{}) {
 	g.requests.mu.Unlock()
 
 	for _, r := range open {
-		if token, err := g.check(r.token, expiryGrace); err != nil {
+		if v, err := g.recheck(r); err != nil {
 			if returned := g.requests.abort(r); returned != nil {
 				aborted = append(aborted, returned)
-				g.log("aborted a request in progress", token, err)
+				g.log("aborted a request in progress", v, err)
 			}
 		}
 	}

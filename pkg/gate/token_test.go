@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 // testKey is fixed, so that the fuzzer's corpus stays valid.
@@ -64,17 +66,17 @@ func TestTokenHasOnlyAVerifiedAddress(t *testing.T) {
 }
 
 func TestCacheIsBounded(t *testing.T) {
-	g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: 10_000})
+	c, gates := NewCache(10_000), []*Gate{{}, {}}
 	for i := range 200 {
-		g.remember(strings.Repeat("x", i), &verdict{})
-		g.remember(strings.Repeat("x", i), &verdict{})
+		c.put(gates[i%2], strings.Repeat("x", i), &verdict{})
+		c.put(gates[i%2], strings.Repeat("x", i), &verdict{used: make([]document, i%5)})
 	}
 	var size int
-	for token := range g.verdicts {
-		size += footprint(token)
+	for key, v := range c.verdicts {
+		size += footprint(key.token, v)
 	}
-	if size != g.size || size > 10_000 || size < 9000 {
-		t.Errorf("the cache has %d bytes, and counts %d", size, g.size)
+	if size != c.size || size > 10_000 || size < 9000 {
+		t.Errorf("the cache has %d bytes, and counts %d", size, c.size)
 	}
 }
 
@@ -98,7 +100,9 @@ func TestCacheSizeLimitsTheHeap(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.remember(fmt.Sprint(text, i), &verdict{signedToken: token})
+			v := &verdict{signedToken: token, used: make([]document, 2)}
+			v.confirmed.Store(new(reader.Marker))
+			g.options.Cache.put(g, fmt.Sprint(text, i), v)
 		}
 		if used := heap() - before; used > limit*5/4 || used < limit/2 {
 			t.Errorf("tokens of %d bytes take %d bytes, want about %d", len(text), used, limit)

@@ -98,7 +98,7 @@ func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 
-	const tenant, app = "tenant update acme ", "client update app -t acme "
+	const tenant, app, batchClient = "tenant update acme ", "client update app -t acme ", "client update batch -t acme "
 	for _, c := range []struct {
 		change, undo, reason string
 		refused, accepted    []string
@@ -112,6 +112,7 @@ func TestMiddlewareFollowsTheCurrentState(t *testing.T) {
 		{tenant + "--set state=suspended", tenant + "--set state=active", "suspended", []string{ana, batch}, nil},
 		{tenant + "--set issuer=https://new.acme.test", tenant + "--set issuer=" + issuer, "issuer", []string{ana, batch}, nil},
 		{"client disable app -t acme", "client enable app -t acme", "disabled", []string{ana, ben}, []string{batch}},
+		{batchClient + "--set grant_types=[]", batchClient + "--add grant_types=client_credentials", "client_credentials", []string{batch}, []string{ana, ben}},
 		{app + "--remove scopes=root", app + "--add scopes=root", "scope root", []string{ana}, []string{ben}},
 		{app + "--remove audience=" + ledger, app + "--add audience=" + ledger, "no longer use", []string{ana, ben}, []string{batch}},
 		{app + "--add identity_providers=other", app + "--set identity_providers=[]", "identity_providers", []string{ana}, []string{batch}},

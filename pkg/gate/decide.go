@@ -1,0 +1,167 @@
+package gate
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// step is a client's use of a token at a resource.
+type step struct {
+	clientID, clientUID string
+	secret              string // see [loginrules.Stamp.Secret]
+	resource            string
+}
+
+// lostScope is a scope that a token has, but would no longer be granted.
+type lostScope struct{ name, reason string }
+
+// decide compares a token with the current files, and returns what remains of it. It reads no clock.
+func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (*Token, error) {
+	t, err := files.Tenant()
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(token.audience, func(uri string) bool { return loginrules.SameAudience(uri, g.options.Resource) })
+	switch {
+	case t.State != "active":
+		return nil, invalid("the tenant is suspended")
+	case token.issuer != t.Issuer:
+		return nil, invalid("its issuer is %q, but the tenant's is %q", token.issuer, t.Issuer)
+	case i < 0:
+		return nil, invalid("its audience is %.200q; add the resource to the client's audience, or to the tenant's resources", token.audience)
+	}
+
+	lost, err := decideStep(files, t, token, step{token.ClientID, token.stamp.ClientUID, token.stamp.Secret, token.audience[i]})
+	if err != nil {
+		return nil, err
+	}
+	if len(lost) == 0 {
+		if scope := missing(g.options.Scopes, strings.Fields(token.Scope)); scope != "" {
+			return nil, fmt.Errorf("%w: %s", ErrScope, scope)
+		}
+		return &token.Token, nil
+	}
+
+	// Without required scopes, the gate cannot tell whether the lost ones were the token's right to use the API.
+	// A digest of the rules says nothing about a part of the scopes.
+	if mayDropScopes && len(g.options.Scopes) > 0 && len(token.stamp.Rules) == 0 {
+		narrowed := withoutScopes(token.Token, lost, loginrules.Dependencies(files, t, &files.err))
+		if missing(g.options.Scopes, strings.Fields(narrowed.Scope)) == "" {
+			return narrowed, nil
+		}
+	}
+	return nil, invalid("%s", lost[0].reason)
+}
+
+// withoutScopes returns a token without the lost scopes and those that depend on them.
+func withoutScopes(token Token, lost []lostScope, dependsOn func(string) []string) *Token {
+	isLost := func(scope string) bool {
+		return slices.ContainsFunc(loginrules.WithDependencies(scope, dependsOn), func(needed string) bool {
+			return slices.ContainsFunc(lost, func(l lostScope) bool { return l.name == needed })
+		})
+	}
+	scopes := strings.Fields(token.Scope)
+	if slices.Contains(scopes, "email") && isLost("email") { // a gate does not receive the claims of other scopes
+		token.Email = ""
+	}
+	token.Scope = strings.Join(slices.DeleteFunc(scopes, isLost), " ")
+	return &token
+}
+
+// decideStep returns an error if a step is no longer allowed, and otherwise the scopes that it has lost.
+func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (lost []lostScope, err error) {
+	c, err := stepClient(files, t, s)
+	switch {
+	case err != nil:
+		return nil, err
+	case !c.Enabled:
+		return nil, invalid("the client is disabled")
+	case c.UID != s.clientUID:
+		return nil, invalid("the client has been deleted and created again")
+	case !slices.Contains(loginrules.Resources(t, c), s.resource):
+		return nil, invalid("the client may no longer use this resource")
+	}
+
+	scopes := strings.Fields(token.Scope)
+	var allowed []string
+	if token.IsService {
+		allowed, err = c.EffectiveScopes(t), loginrules.CheckService(c, s.secret)
+		if err != nil {
+			return nil, invalid("%v", err)
+		}
+	} else {
+		allowed = c.LoginScopes(t, func(name string) bool {
+			if !slices.Contains(scopes, name) { // the verdict must not depend on other scopes
+				return false
+			}
+			_, err := files.Scope(t.Slug, name)
+			return err == nil
+		})
+		request := loginrules.Request{Client: c.ClientID, Scopes: scopes, Named: []string{s.resource}, Resources: t.Resources}
+		if lost, err = decidePerson(files, t, c, token, request); err != nil {
+			return nil, err
+		}
+	}
+	for _, scope := range scopes {
+		if !slices.Contains(allowed, scope) {
+			lost = append(lost, lostScope{scope, "the client may no longer have the scope " + scope})
+		}
+	}
+	return lost, nil
+}
+
+// stepClient returns a step's client. One that comes from a metadata document has only what the tenant gives it.
+func stepClient(files *recorder, t *reader.Tenant, s step) (*reader.Client, error) {
+	c, err := files.Client(t.Slug, s.clientID)
+	if !errors.Is(err, reader.ErrNotFound) {
+		return c, err
+	}
+	metadata, err := url.Parse(s.clientID)
+	switch {
+	case err != nil || metadata.Scheme != "https":
+		return nil, invalid("the client has been deleted")
+	case !loginrules.TrustsHost(t, metadata.Hostname()):
+		return nil, invalid("the client's host is no longer in the tenant's client_metadata_hosts")
+	}
+	return &reader.Client{ClientID: s.clientID, UID: s.clientUID, Enabled: true, Registered: true, Scopes: t.RegistrationScopes}, nil
+}
+
+// decidePerson applies the tenant's login, and returns the scopes that its restrictions take away.
+func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *signedToken, request loginrules.Request) (lost []lostScope, err error) {
+	if t.Login == nil {
+		return nil, invalid("the tenant no longer has a login")
+	}
+	if err := loginrules.CheckSubject(files, t, c, token.Subject); err != nil {
+		return nil, invalid("%v", err)
+	}
+	if err := loginrules.CheckUpstream(c, t.Login.Upstream); err != nil {
+		return nil, invalid("%v", err)
+	}
+	request.DependsOn = loginrules.Dependencies(files, t, &files.err)
+	dropped, err := token.stamp.CheckPerson(t, token.id, request)
+	if refusal, ok := errors.AsType[*loginrules.Refusal](err); ok && refusal.Kind == loginrules.KindUnsupported {
+		return nil, err
+	} else if err != nil {
+		return nil, invalid("%v", err)
+	}
+	for _, refusal := range dropped {
+		lost = append(lost, lostScope{refusal.Target, refusal.Reason})
+	}
+	return lost, nil
+}
+
+// missing returns the first of the wanted items that a list lacks, or "".
+func missing(wanted, list []string) string {
+	for _, item := range wanted {
+		if !slices.Contains(list, item) {
+			return item
+		}
+	}
+	return ""
+}

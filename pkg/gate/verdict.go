@@ -1,0 +1,181 @@
+package gate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// verdict is one gate's result for a token whose signature is valid, apart from its times. It holds for as
+// long as the keys and the documents that it used are unchanged. Only the field confirmed ever changes.
+type verdict struct {
+	*signedToken
+	granted *Token // the token without its lost scopes; nil if err is set
+	err     error
+	used    []document
+
+	// confirmed is a version of the files for which the verdict is known to hold.
+	confirmed atomic.Pointer[reader.Marker]
+}
+
+// currentVerdict returns a verdict that holds for the current files. The earlier one may be nil.
+func (g *Gate) currentVerdict(token string, earlier *verdict) (*verdict, error) {
+	version, err := g.files.Marker() // fails if the files are too old or have been withdrawn
+	if err != nil {
+		return nil, err
+	}
+	if earlier != nil && g.holds(earlier, version) {
+		return earlier, nil
+	}
+	cached := g.options.Cache.get(g, token)
+	if cached != nil && cached != earlier && g.holds(cached, version) {
+		return cached, nil
+	}
+	return g.judge(token, cmp.Or(cached, earlier), version)
+}
+
+// holds reports whether a verdict is still correct. The caller has just read the version.
+func (g *Gate) holds(v *verdict, version reader.Marker) bool {
+	if version.Settled && *v.confirmed.Load() == version {
+		return true
+	}
+	if keys, err := g.currentKeys(); err != nil || keys != v.verifiedBy {
+		return false
+	}
+	for _, used := range v.used {
+		if _, sum, _ := g.read(used.kind, used.name); sum != used.sum {
+			return false
+		}
+	}
+	v.confirmed.Store(new(version))
+	return true
+}
+
+// judge returns and remembers a new verdict. The outdated one may be nil.
+func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*verdict, error) {
+	keys, err := g.currentKeys()
+	if err != nil {
+		return nil, err
+	}
+	v := new(verdict)
+	if outdated != nil && outdated.verifiedBy == keys {
+		v.signedToken = outdated.signedToken
+	} else if v.signedToken, err = keys.verify(token); err != nil {
+		return nil, err
+	}
+
+	// The files may lack what a newer token was granted. A 401 would make the client discard a token that this
+	// gate may soon accept, and dropping a scope would make the API refuse what the caller may do.
+	isNewer := v.stamp.Revision > version.Revision
+	files := &recorder{gate: g}
+	v.granted, v.err = g.decide(files, v.signedToken, g.options.DropLostScopes && !isNewer)
+	if files.err != nil {
+		v.granted, v.err = nil, files.err
+	} else if isNewer && errors.Is(v.err, ErrInvalid) {
+		v.err = fmt.Errorf("the token is newer than this gate's files, according to which %s", v.err.Error())
+	}
+	v.used = files.used
+	v.confirmed.Store(&version)
+	if v.err == nil || errors.Is(v.err, ErrInvalid) || errors.Is(v.err, ErrScope) {
+		g.options.Cache.put(g, token, v)
+	}
+	return v, nil
+}
+
+// document identifies the content of one of the tenant's documents. It has a checksum instead of a pointer,
+// which would keep old copies in memory, and instead of a revision, which a recovery can reuse.
+type document struct {
+	kind documentKind
+	name string
+	sum  uint64
+}
+
+type documentKind int
+
+const (
+	tenantDocument documentKind = iota
+	clientDocument
+	scopeDocument
+)
+
+// These are in place of the checksum of a document that has no content.
+const (
+	sumAbsent = iota
+	sumUnreadable
+)
+
+// seed is secret, so nobody can construct two documents with the same checksum.
+var seed = maphash.MakeSeed()
+
+// hashedTenant saves hashing a tenant's rules once for each token.
+type hashedTenant struct {
+	*reader.Tenant
+	sum uint64
+}
+
+// read returns the current document with its checksum.
+func (g *Gate) read(kind documentKind, name string) (doc any, sum uint64, err error) {
+	switch slug := g.options.Tenant; kind {
+	case tenantDocument:
+		var t *reader.Tenant
+		if t, err = g.files.Tenant(slug); err == nil {
+			hashed := g.tenant.Load()
+			if hashed == nil || hashed.Tenant != t {
+				hashed = &hashedTenant{t, maphash.Bytes(seed, t.Raw)}
+				g.tenant.Store(hashed)
+			}
+			return t, hashed.sum, nil
+		}
+	case clientDocument:
+		var c *reader.Client
+		if c, err = g.files.Client(slug, name); err == nil {
+			return c, maphash.Bytes(seed, c.Raw), nil
+		}
+	case scopeDocument:
+		var s *reader.Scope
+		if s, err = g.files.Scope(slug, name); err == nil {
+			return s, maphash.Bytes(seed, s.Raw), nil
+		}
+	}
+	if errors.Is(err, reader.ErrNotFound) {
+		return nil, sumAbsent, err
+	}
+	return nil, sumUnreadable, err
+}
+
+// recorder is a decision's only access to the files, so that the verdict lists everything that it depends on.
+// It implements [loginrules.Documents] for the gate's tenant.
+type recorder struct {
+	gate *Gate
+	used []document
+	err  error // a document could not be read, so the decision must be discarded
+}
+
+func (r *recorder) Tenant() (*reader.Tenant, error) {
+	return record[reader.Tenant](r, tenantDocument, "")
+}
+
+func (r *recorder) Client(_, id string) (*reader.Client, error) {
+	return record[reader.Client](r, clientDocument, id)
+}
+
+func (r *recorder) Scope(_, name string) (*reader.Scope, error) {
+	return record[reader.Scope](r, scopeDocument, name)
+}
+
+func record[T any](r *recorder, kind documentKind, name string) (*T, error) {
+	doc, sum, err := r.gate.read(kind, name)
+	if used := (document{kind, name, sum}); !slices.Contains(r.used, used) {
+		r.used = append(r.used, used)
+	}
+	if sum == sumUnreadable {
+		r.err = err
+	}
+	found, _ := doc.(*T)
+	return found, err
+}

@@ -21,16 +21,16 @@ func CheckService(c *reader.Client, ref string) error {
 	switch {
 	case !slices.Contains(c.GrantTypes, "client_credentials"):
 		return errors.New("the client's grant_types no longer include client_credentials")
-	case SecretRevoked(c, ref):
+	case secretRevoked(c, ref):
 		return errors.New("the secret that obtained the token has been revoked")
 	}
 	return nil
 }
 
-// SecretRevoked reports whether the tokens with a [SecretRef] have ended. They outlive a secret that expired
+// secretRevoked reports whether the tokens with a [SecretRef] have ended. They outlive a secret that expired
 // after a rotation, but not one that was revoked or that the client has no record of. An empty ref is not
 // revoked: the client used no secret, or an earlier version issued the token.
-func SecretRevoked(c *reader.Client, ref string) bool {
+func secretRevoked(c *reader.Client, ref string) bool {
 	if ref == "" {
 		return false
 	}

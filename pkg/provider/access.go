@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -76,7 +77,13 @@ func (p *Provider) lookUpAccessToken(ctx context.Context, token string) (accessT
 			return t, err
 		}
 	}
-	return t, p.validate(ctx, t.owner, t.grant)
+	if err := p.validate(ctx, t.owner, t.grant); err != nil || !t.isMachine() {
+		return t, err
+	}
+	if err := loginrules.CheckService(t.owner.Client, t.SecretRef); err != nil {
+		return t, because(oauth.InvalidGrant, "%v", err)
+	}
+	return t, nil
 }
 
 // userinfo serves the UserInfo endpoint (OpenID Connect Core section 5.3).

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -202,9 +201,6 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 		return because(oauth.InvalidGrant, "the code or token belongs to another client")
 	}
 	note(ctx, Event{Subject: g.Subject, SessionID: g.SessionID})
-	if loginrules.SecretRevoked(c.Client, g.SecretRef) {
-		return because(oauth.InvalidGrant, "the secret that obtained the token has been revoked")
-	}
 	if g.isMachine() {
 		c = c.asService()
 	}

@@ -696,6 +696,21 @@ func TestStatelessMachineTokens(t *testing.T) {
 	x.equal("active with a disabled client", x.isActive("api", token), false)
 }
 
+// The person is named like the client, and must not be taken for the service.
+func TestMachineTokensEndWithTheirGrantType(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"anna": confidential(nil)})
+	stored := x.ok(x.machineToken("anna"))
+	x.start(provider.Options{StatelessMachineTokens: true})
+	stateless, person := x.ok(x.machineToken("anna")), x.tokens("anna")
+	for _, change := range []string{"--remove", "--add"} {
+		x.cpctl("client", "update", "anna", "-t", x.slug, change, "grant_types=client_credentials")
+		x.equal("a stored token is active after "+change, x.isActive("anna", stored), change == "--add")
+		x.equal("a stateless token is active after "+change, x.isActive("anna", stateless), change == "--add")
+		x.equal("a person's token is active after "+change, x.isActive("anna", person), true)
+		x.equal("a new login is active after "+change, x.isActive("anna", x.tokens("anna")), true)
+	}
+}
+
 func TestRefreshMayRepeatTheScopesOfTheLogin(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{"mcp": {"scopes": []string{"orders", "profile", "email"}}})
 	grant := x.session

@@ -23,8 +23,9 @@ type owner struct {
 }
 
 const (
-	// maxServiceTokens limits the bytes of one service's opaque tokens, which is about 100,000 of them.
-	maxServiceTokens = 32 << 20
+	// minServiceShare is how many bytes of opaque tokens a service may have on a small disk, which is about
+	// 100,000 of them. On a larger one, it may have an eighth of the free space.
+	minServiceShare = 32 << 20
 	// fullDisk is the free space below which tenants have no shares, so that writes fail and [Store.Err] reports it.
 	fullDisk = 1 << 20
 )
@@ -46,7 +47,7 @@ func (s *shares) add(w *write, free int64) error {
 	tenant := owner{tenant: w.owner.tenant, revocations: isRevocation}
 	owners := []owner{tenant}
 	if w.owner.service != "" && strings.HasPrefix(w.key, "access:") {
-		if s.used[w.owner] > maxServiceTokens {
+		if s.used[w.owner] > max(minServiceShare, free/8) {
 			return errServiceShare
 		}
 		owners = append(owners, w.owner)

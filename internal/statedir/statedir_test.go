@@ -270,6 +270,9 @@ func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 			}
 		}
 		for range 2 {
+			free = 800 << 20
+			fill("access:a", owner{tenant: "large", service: "job"}, 100, errServiceShare)
+			fill("access:a", owner{tenant: "large", service: "other"}, 100, errServiceShare)
 			free = 100 << 20
 			fill("access:a", owner{tenant: "acme", service: "job"}, 32, errServiceShare)
 			fill("access:a", owner{tenant: "acme"}, 18, errTenantShare)

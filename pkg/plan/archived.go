@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/revocation"
@@ -98,11 +99,15 @@ func (p *planner) filterArchivedSecrets(c, current *store.Client) error {
 		return store.Errorf(store.CodeInvalid, "was deleted and recreated after the archive was saved; use --replace to overwrite it with the archived client")
 	}
 
+	tracked := c.TracksOperatorChanges()
 	withheld, err := p.revoked.FilterClient(c)
 	if err != nil {
 		return err
 	}
 	p.noteWithheld(withheld)
+	if tracked && !c.TracksOperatorChanges() {
+		c.LockedFields = nil // without its token, later changes would be missing from the list
+	}
 
 	if current != nil && current.UID == c.UID {
 		c.Secrets = current.Secrets
@@ -185,12 +190,28 @@ func (p *planner) verificationTTL(slug string) store.Duration {
 	return tenant.Head.(*store.Tenant).KeyPolicy.VerificationTTL
 }
 
+// keepsRegistrar reports whether the archived client c was deleted, and last changed by its registrar. It then keeps
+// that actor, because an operator's name there tells readers that the operator may have chosen its scopes.
+func keepsRegistrar(c, current *store.Client) bool {
+	deleted := current == nil || current.UID != c.UID
+	return deleted && c.TracksOperatorChanges() && strings.HasPrefix(c.UpdatedBy, "registrar/")
+}
+
 // addRestored adds a restored document to the plan if it differs from the current document.
 func (p *planner) addRestored(ref store.Ref, path string, doc *store.Doc, next *document) error {
 	o := Object{Name: ref.String(), Action: Create, path: path}
 	meta := p.source.Meta()
 	meta.CreatedAt = next.meta.CreatedAt
 	meta.UpdatedAt = max(meta.CreatedAt, meta.UpdatedAt)
+	if c, ok := next.value.(*store.Client); ok && c.Registered {
+		current, err := stored[store.Client](doc)
+		if err != nil {
+			return err
+		}
+		if keepsRegistrar(c, current) {
+			meta.UpdatedBy = c.UpdatedBy
+		}
+	}
 	if doc != nil {
 		o.Action = Update
 		o.Revision = doc.Revision

@@ -34,24 +34,66 @@ func (w *world) editWeb(level uint32, change func(*store.Client)) {
 	w.img, _ = tx.Freeze(w.img.Index+1, 1)
 }
 
+// restoreWeb returns the document that a restore of acme/web would write.
+func (w *world) restoreWeb(archive *store.Image) *store.Client {
+	w.t.Helper()
+	p, err := New(w.img, archived(w.t, archive, false, "client/acme/web"), mine, w.source)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	restored, err := store.Stored[store.Client](&store.Doc{Bytes: p.Documents()[0].Bytes})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return restored
+}
+
 func TestPartialRestoreLimitsTheRegistrationToken(t *testing.T) {
 	for _, level := range []uint32{3, 4} {
 		w := newRegisteredWorld(t, level)
 		archive := w.img
 		w.editWeb(level, func(c *store.Client) { c.RedirectURIs = []string{"https://bad.example/cb"} })
 
-		p, err := New(w.img, archived(t, archive, false, "client/acme/web"), mine, w.source)
-		if err != nil {
-			t.Fatal(err)
-		}
-		restored, err := store.Stored[store.Client](&store.Doc{Bytes: p.Documents()[0].Bytes})
-		if err != nil {
-			t.Fatal(err)
-		}
+		restored := w.restoreWeb(archive)
 		locked, revoked := slices.Contains(restored.LockedFields, "redirect_uris"), restored.RegistrationTokenHash == ""
 		if locked != (level == 4) || revoked != (level == 3) {
 			t.Errorf("level %d: the field is locked: %t, the token is revoked: %t", level, locked, revoked)
 		}
+	}
+}
+
+// Readers let a client request more scopes if it has a locked field, or its registrar changed it last.
+func TestPartialRestoreOfALabelKeepsWhatReadersAllow(t *testing.T) {
+	for _, c := range []struct {
+		level     uint32
+		updatedBy string
+		want      []string
+	}{
+		{4, "registrar/anyone@acme", []string{"labels"}},
+		{4, "unix/0", nil}, // that change may have set the scopes
+		{3, "registrar/anyone@acme", nil},
+	} {
+		w := newRegisteredWorld(t, c.level)
+		archive := w.img
+		w.editWeb(c.level, func(web *store.Client) { web.Labels, web.UpdatedBy = map[string]string{"team": "web"}, c.updatedBy })
+
+		restored := w.restoreWeb(archive)
+		if !slices.Equal(restored.LockedFields, c.want) || restored.RegistrationTokenHash == "" || restored.UpdatedBy != w.source.Meta().UpdatedBy {
+			t.Errorf("%+v: got %s", c, store.Encode(restored))
+		}
+	}
+}
+
+// Without a token, an operator's next change of the scopes would lock nothing, and readers would ignore it.
+func TestPartialRestoreWithoutTheRevokedTokenLocksNothing(t *testing.T) {
+	w := newRegisteredWorld(t, 4)
+	w.editWeb(4, func(c *store.Client) {
+		c.TokenEndpointAuthMethod, c.JWKSURI, c.LockedFields = "private_key_jwt", "https://good.example/keys", []string{"labels"}
+	})
+	archive := w.img
+	w.editWeb(4, func(c *store.Client) { c.ClientName, c.RegistrationTokenHash, c.LockedFields = "New", "", nil })
+	if restored := w.restoreWeb(archive); restored.RegistrationTokenHash != "" || len(restored.LockedFields) > 0 {
+		t.Errorf("got %s", store.Encode(restored))
 	}
 }
 

@@ -169,11 +169,14 @@ func errNoChallenge(c client) error {
 // newUserGrant returns a grant that a user must approve, and fills in the client's defaults in request.
 func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequest, form url.Values) (*grant, error) {
 	scope, resources := form.Get("scope"), c.inferResources(form["resource"], c.resources())
-	// An MCP client that does not know its resource's scopes falls back to those of OpenID Connect. If none of
-	// them is allowed, it gets its default scopes (RFC 6749 section 3.3).
+	// An MCP client that does not know its resource's scopes requests only offline_access, or falls back to the
+	// scopes of OpenID Connect. If none of those is allowed, it gets its default scopes (RFC 6749 section 3.3).
 	isMCP := c.Registered && strings.Join(resources, "") != ""
-	allowed := c.allowed(strings.Fields(scope))
-	if isMCP && hasOpenID(scope) && (len(allowed) == 0 || slices.Equal(allowed, []string{oauth.ScopeOfflineAccess})) {
+	requested := strings.Fields(scope)
+	named := slices.DeleteFunc(slices.Clone(requested), func(s string) bool { return s == oauth.ScopeOfflineAccess })
+	onlyOffline := len(requested) > 0 && len(named) == 0
+	onlyOpenID := hasOpenID(scope) && len(c.allowed(named)) == 0
+	if isMCP && (onlyOffline || onlyOpenID) {
 		defaults, err := p.defaultScopes(ctx, c, true)
 		if err != nil {
 			return nil, err

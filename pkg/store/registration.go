@@ -65,6 +65,9 @@ func (c *Client) TracksOperatorChanges() bool { return c.RegistrationTokenHash !
 // changed fields that the token could overwrite are added to LockedFields. That needs cluster level
 // 4; if canLock is false, the token is revoked instead. A shared public client has no token, and all
 // its changed fields are locked for [Client.RepeatRegistration].
+//
+// To readers, an operator's change without any locked field means that the operator may have chosen
+// the scopes. So the first change locks its fields even if the token cannot write them.
 func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 	if !c.TracksOperatorChanges() {
 		return nil
@@ -75,11 +78,14 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 		return err
 	}
 	locked := slices.Clone(c.LockedFields)
+	var reserved []string // changed fields that only operators can write
 	for _, change := range changes {
 		field, _, _ := strings.Cut(change.Path, ".")
 		writable := field == "scopes" || field == "localized" || slices.Contains(registrationFields, field)
 		if writable || c.isShared() {
 			locked = append(locked, field)
+		} else {
+			reserved = append(reserved, field)
 		}
 	}
 	if c.isShared() && len(changes) > 0 && before.hasUnrecordedChange() {
@@ -100,6 +106,9 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 	if before.TakenOver() || c.TakenOver() || !sameSecrets || unprotected {
 		c.RegistrationTokenHash = ""
 		locked = nil
+	} else if len(locked) == 0 && canLock && before.changedByRegistration() {
+		slices.Sort(reserved)
+		locked = slices.Compact(reserved)
 	}
 	c.LockedFields = locked
 	return nil

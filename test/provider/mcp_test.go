@@ -90,6 +90,47 @@ func TestMCPClientGetsMoreScopesAfterOneOfItsScopesWasDeleted(t *testing.T) {
 	tokens.wantScope("api write")
 }
 
+func TestMCPClientKeepsItsScopesAfterALabelAndARestore(t *testing.T) {
+	t.Parallel()
+	w, p := startMCPWorld(t)
+	w.cpctl("scope", "create", "write", "-t", "acme")
+	w.allowForRegistration("api", "write")
+	public, u := registerMCPClient(w, p, "api"), newUser(t, p)
+	registerConfidential := func() mcpClient {
+		r := u.read(u.Post(issuer+"/register", "application/json", strings.NewReader(`{"redirect_uris": ["`+appCallback+`"], "scope": "api"}`))).want(http.StatusCreated)
+		return mcpClient{newUser(t, roundTripper(func(request *http.Request) (*http.Response, error) {
+			request.SetBasicAuth(r.field("client_id"), r.field("client_secret"))
+			return p.RoundTrip(request)
+		})), w.sso, r.field("client_id")}
+	}
+	plain, labeled, narrowed := registerConfidential(), registerConfidential(), registerConfidential()
+	w.cpctl("client", "update", narrowed.id, "-t", "acme", "--set", `scopes=["write"]`)
+	label := func(team string, clients ...mcpClient) {
+		for _, c := range clients {
+			w.cpctl("client", "update", c.id, "-t", "acme", "--set", "labels.team="+team, "--wait")
+		}
+	}
+	check := func() {
+		t.Helper()
+		for c, want := range map[mcpClient]string{public: "api write", plain: "api write", labeled: "api write", narrowed: "write"} {
+			_, tokens := c.logIn("api write")
+			tokens.wantScope(want)
+		}
+	}
+	label("data", labeled, narrowed)
+	check()
+
+	archive := w.Dir + "/backup.tgz"
+	w.cpctl("snapshot", "save", archive)
+	w.cpctl("tenant", "delete", "acme", "--yes")
+	w.cpctl("restore", archive, "-t", "acme", "--yes", "--wait-all")
+	check()
+
+	label("web", public, plain, labeled, narrowed)
+	w.cpctl("restore", archive, "-t", "acme", "--yes", "--wait-all")
+	check()
+}
+
 func TestMCPServiceGetsNoMoreScopesOnItsOwn(t *testing.T) {
 	t.Parallel()
 	w, p := startMCPWorld(t)
@@ -110,6 +151,8 @@ func TestMCPClientMayFallBackToOpenIDScopes(t *testing.T) {
 	for _, step := range []struct{ allowed, requested, want string }{
 		{"api", fallback, "api"},
 		{"api offline_access", fallback + " offline_access", "offline_access api"},
+		{"api", "offline_access", "api"},
+		{"api offline_access", "offline_access", "offline_access api"},
 		{"api " + fallback, fallback + " api", fallback + " api"},
 	} {
 		w.allowForRegistration(strings.Fields(step.allowed)...)

@@ -120,7 +120,8 @@ func canGetFirstToken(grants []string) bool {
 }
 
 // chooseScopes gives the client the allowed scopes that it requests, or all of them if it requests
-// none. So does an MCP client that falls back to the scopes of OpenID Connect, if those are not allowed.
+// none. So does an MCP client that requests only offline_access, or falls back to the scopes of OpenID
+// Connect if those are not allowed.
 func (reg *registration) chooseScopes(allowed []string) error {
 	var scope string
 	if raw := reg.sent[scopeName]; !isEmpty(raw) && json.Unmarshal(raw, &scope) != nil {
@@ -131,7 +132,8 @@ func (reg *registration) chooseScopes(allowed []string) error {
 	if requested := strings.Fields(scope); len(requested) > 0 {
 		scopes = slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return !slices.Contains(requested, s) })
 		useless := len(scopes) == 0 || slices.Equal(scopes, []string{"offline_access"})
-		if useless && slices.Contains(requested, "openid") {
+		onlyOffline := slices.Equal(requested, []string{"offline_access"})
+		if onlyOffline || (useless && slices.Contains(requested, "openid")) {
 			scopes = allowed
 		}
 		if len(scopes) == 0 {

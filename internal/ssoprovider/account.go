@@ -47,9 +47,11 @@ type account struct {
 	Tried     time.Time `json:"tried,omitzero"`     // when the last recheck succeeded or failed
 	Failed    time.Time `json:"failed,omitzero"`    // when the first recheck since Checked failed
 	Tokenless time.Time `json:"tokenless,omitzero"` // when the session was found to have no usable Grant
-}
 
-func (a *account) recordFailure() { a.Tried, a.Failed = time.Now(), cmp.Or(a.Failed, time.Now()) }
+	// Refused is the time since which every recheck has been a refusal; see [isRefusal]. Version 0.7.0 drops it
+	// when it saves an account, which only starts the series again.
+	Refused time.Time `json:"refused,omitzero"`
+}
 
 func (a *account) replaceClaims(user claims.Set) {
 	former := claims.Set{}
@@ -164,6 +166,11 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 	u, err := s.upstreamOf(t)
 	if err != nil {
 		return nil, until, err // a mistake in --upstreams must not revoke tokens
+	}
+	if u.name == a.Upstream && u.Issuer != a.Issuer {
+		if _, err := u.discover(); err != nil {
+			return nil, until, err // the new issuer may be a typo
+		}
 	}
 	if u.name != a.Upstream || u.Issuer != a.Issuer {
 		return nil, until, fmt.Errorf("%w: the tenant's upstream has changed", errRefused)

@@ -101,6 +101,7 @@ func (p *Provider) waitForAge(ctx context.Context) error {
 
 // LogProblems logs the problems that can be found without asking an upstream or reading every client.
 func (p *Provider) LogProblems(ctx context.Context) {
+	logWarnings(p.sso.upstreams())
 	slugs, err := p.files.Tenants()
 	if err != nil {
 		return // requests log this
@@ -113,6 +114,14 @@ func (p *Provider) LogProblems(ctx context.Context) {
 		_, r := p.checkTenant(slug)
 		for _, problem := range r.problems {
 			slog.Warn("a tenant has a problem", "tenant", slug, "problem", problem)
+		}
+	}
+}
+
+func logWarnings(upstreams map[string]*upstream) {
+	for name, u := range upstreams {
+		for _, warning := range u.warnings {
+			slog.Warn("an upstream has a problem", "upstream", name, "problem", warning)
 		}
 	}
 }
@@ -148,6 +157,7 @@ func (p *Provider) checkProvider(ctx context.Context, slugs []string) (r report)
 
 // checkUpstream lists the redirect URIs of an upstream's tenants, and tests its discovery, its keys and the client secret.
 func (p *Provider) checkUpstream(ctx context.Context, u *upstream, slugs []string) (r report) {
+	r.warnings = slices.Clone(u.warnings)
 	var callback string
 	for _, slug := range slugs {
 		if t, err := p.cache.Tenant(slug); err == nil && u.serves(slug) && t.Issuer != "" {

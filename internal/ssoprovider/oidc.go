@@ -161,7 +161,7 @@ func (m *metadata) userClaims(ctx context.Context, clientID, nonce string, token
 	}
 	info, err := m.userinfoClaims(ctx, tokens)
 	if err != nil { // without these claims, a deny rule might not match
-		return sources{}, err
+		return sources{}, fmt.Errorf(`%w; if it never works, give the upstream "userinfo: false"`, err)
 	}
 	if info != nil && info.Text("sub") != id.Subject {
 		return sources{}, permanentf("the userinfo response is about another user")
@@ -204,7 +204,7 @@ func (m *metadata) userinfoClaims(ctx context.Context, tokens *oauth2.Token) (cl
 		err = permanentf("the response has no sub")
 	}
 	if err != nil {
-		return nil, fmt.Errorf(`the userinfo request failed: %w; if it never works, give the upstream "userinfo: false"`, err)
+		return nil, fmt.Errorf("the userinfo request failed: %w", err)
 	}
 	return info.Set, nil
 }

@@ -13,7 +13,8 @@
 // The package opens no listener, handles no signals and leaves the default logger as it is, so that it can
 // share a process with a node.
 //
-// Start reading at [New]. sso.go has the login, account.go what is saved about the user, and recheck.go its renewal.
+// Start reading at [New]. sso.go has the login, account.go what is saved about the user, and recheck.go its renewal,
+// whose states are in recheckstate.go.
 package ssoprovider
 
 import (
@@ -145,14 +146,19 @@ func New(c Config) (p *Provider, err error) {
 		p.sso.store, storeID = provider.NewBoundedMemory(), rand.Text()[:10]
 	}
 	if c.UpstreamsFile != "" {
+		var isReload bool // at startup, LogProblems or Check reports the warnings
 		parse := func(contents [][]byte) (map[string]*upstream, error) {
-			return parseUpstreams(contents[0], filepath.Dir(c.UpstreamsFile))
+			all, err := parseUpstreams(contents[0], filepath.Dir(c.UpstreamsFile))
+			if isReload {
+				logWarnings(all)
+			}
+			return all, err
 		}
 		upstreams, err := reload.New(parse, c.UpstreamsFile)
 		if err != nil {
 			return nil, fmt.Errorf("--upstreams: %w", err)
 		}
-		p.sso.upstreams = upstreams.Get
+		p.sso.upstreams, isReload = upstreams.Get, true
 	}
 
 	options := server.Options{

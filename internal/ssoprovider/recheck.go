@@ -24,10 +24,6 @@ import (
 //   - The account is only ever changed with a compare-and-swap, which cannot bring back a session that has ended.
 
 const (
-	// graceTime is how long a session gets tokens after its first failed recheck.
-	graceTime = time.Hour
-	// tokenlessTime is how long a session lasts that cannot be rechecked.
-	tokenlessTime = 12 * time.Hour
 	// retryDelay is the pause after a session's failed recheck, and between the rechecks at an upstream that hangs.
 	retryDelay = 10 * time.Second
 
@@ -61,37 +57,40 @@ func openGrant(aead cipher.AEAD, key string, a account) (g upstreamGrant, ok boo
 	return g, err == nil && json.Unmarshal(encoded, &g) == nil
 }
 
-// olderThan also reports a time that is far in the future, so that a replica's wrong clock postpones nothing.
-func olderThan(t time.Time, age time.Duration) bool { return time.Since(t).Abs() >= age }
-
 // recheck is one session's recheck.
 type recheck struct {
 	*sso
 	upstream *upstream
 	tenant   *reader.Tenant
-	key      string    // of the account
-	tried    time.Time // the account's Tried when the recheck was found to be due
+	lifetime time.Duration // of the client's access tokens
+	key      string        // of the account
+	tried    time.Time     // the account's Tried when the recheck was found to be due
 	log      *slog.Logger
 }
 
 // keepCurrent returns a session's account after any recheck that is due. If the session is about to get
 // a token, and its rechecks have failed for too long, the error is [provider.ErrUnconfirmed].
 func (s *sso) keepCurrent(ctx context.Context, session provider.Session, u *upstream, key string, a account) (_ account, err error) {
-	overdue := session.Issuing && olderThan(cmp.Or(a.Checked, a.Started), u.recheck)
-	if a.Grant != nil && !overdue {
+	lifetime, _, _ := session.Client.Lifetimes(session.Tenant)
+	state := a.recheckState(u.recheck, lifetime)
+	if state == stateCurrent || (state != stateTokenless && !session.Issuing) {
 		return a, nil
 	}
-	r := recheck{s, u, session.Tenant, key, a.Tried, slog.With("tenant", session.Tenant.Slug, "subject", session.Subject, "session", session.ID)}
+	r := recheck{s, u, session.Tenant, lifetime, key, a.Tried, slog.With("tenant", session.Tenant.Slug, "subject", session.Subject, "session", session.ID)}
 	if _, ok := openGrant(s.aead, key, a); !ok {
 		return r.limitTokenless(ctx, a)
 	}
 	if olderThan(a.Tried, min(u.recheck, retryDelay)) {
-		a, err = r.await(ctx)
+		if a, err = r.await(ctx); err != nil {
+			return a, err
+		}
 	}
-	if err == nil && !a.Failed.IsZero() && time.Since(a.Failed) >= graceTime {
-		err = fmt.Errorf("%w: its rechecks at upstream %q have failed since %s", provider.ErrUnconfirmed, u.name, a.Failed.UTC().Format(time.RFC3339))
+	switch a.recheckState(u.recheck, lifetime) {
+	case stateUnconfirmed, stateRefused:
+		return a, fmt.Errorf("%w: its rechecks at upstream %q have failed since %s", provider.ErrUnconfirmed, u.name, a.Failed.UTC().Format(time.RFC3339))
+	default:
+		return a, nil
 	}
-	return a, err
 }
 
 func (r recheck) count(result string) {
@@ -134,7 +133,7 @@ func (r recheck) await(ctx context.Context) (account, error) {
 		noResult := a.Tried.Equal(r.tried)
 		firstFailure = noResult && a.Failed.IsZero()
 		if noResult {
-			a.recordFailure()
+			a.recordFailure(false)
 		}
 	})
 	if firstFailure && err == nil {
@@ -169,8 +168,12 @@ func (r recheck) runOnce(ctx context.Context) error {
 func (r recheck) run(ctx context.Context, a account) error {
 	grant, _ := openGrant(r.aead, r.key, a)
 	used := grant.RefreshToken
+	started, lastConfirmation := time.Now(), r.upstream.lastConfirmation.Load()
 	stop := r.upstream.backoff.watch(r.key)
 	fresh, failure := r.ask(ctx, &grant)
+	if isRefusal(failure) && r.refusesOnlyThis(a, lastConfirmation) {
+		failure = fmt.Errorf("%w: it keeps refusing this one, but confirms others: %w", errSessionEnded, failure)
+	}
 	ended := errors.Is(failure, errSessionEnded)
 	stop(failure == nil || ended)
 
@@ -198,15 +201,24 @@ func (r recheck) run(ctx context.Context, a account) error {
 		r.count("failed")
 	} else {
 		r.count("ok")
+		r.upstream.lastConfirmation.Store(&started)
 	}
 	return r.save(ctx, used, grant, func(a *account) {
 		a.replaceClaims(user)
 		if failure != nil {
-			a.recordFailure()
+			a.recordFailure(isRefusal(failure))
 		} else {
-			a.Checked, a.Tried, a.Failed, a.Tokenless = time.Now(), time.Now(), time.Time{}, time.Time{}
+			a.recordSuccess()
 		}
 	})
+}
+
+// refusesOnlyThis reports whether one more refusal ends the session. Some upstreams refuse a dead refresh token
+// with an error that a wrong setting also causes, so another session must have been confirmed since the previous refusal.
+func (r recheck) refusesOnlyThis(a account, lastConfirmation *time.Time) bool {
+	othersWork := lastConfirmation != nil && lastConfirmation.After(a.Tried)
+	a.recordFailure(true)
+	return othersWork && a.recheckState(r.upstream.recheck, r.lifetime) == stateRefused
 }
 
 // ask returns the claims of the sources that answered, and an error if one did not.

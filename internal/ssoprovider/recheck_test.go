@@ -48,6 +48,47 @@ func TestBackoffAdmitsOneRecheckUntilTheUpstreamResponds(t *testing.T) {
 	})
 }
 
+func TestRecheckStateFollowsTheTimestamps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := account{Started: time.Now()}
+		want := func(after time.Duration, state recheckState) {
+			t.Helper()
+			time.Sleep(after)
+			if got := a.recheckState(5*time.Minute, 15*time.Minute); got != state {
+				t.Fatalf("got state %d, want %d for %+v", got, state, a)
+			}
+		}
+		want(0, stateTokenless)
+		a.Grant = []byte("sealed")
+		want(5*time.Minute-1, stateCurrent)
+		want(1, stateDue)
+
+		// The grace counts from the first failure.
+		a.recordFailure(true)
+		want(30*time.Minute, stateInGrace)
+		a.recordFailure(true)
+		want(30*time.Minute-1, stateInGrace)
+		want(1, stateRefused)
+
+		// Another kind of failure starts the series of refusals again, and waiting does not extend it.
+		a.recordFailure(false)
+		a.recordFailure(true)
+		want(time.Minute-1, stateUnconfirmed)
+		a.recordFailure(true)
+		want(1, stateUnconfirmed)
+		a.recordFailure(true)
+		want(0, stateRefused)
+
+		// A late first failure gets only the rest of the grace.
+		a.recordSuccess()
+		want(0, stateCurrent)
+		want(70*time.Minute, stateDue)
+		a.recordFailure(true)
+		want(10*time.Minute-1, stateInGrace)
+		want(1, stateUnconfirmed)
+	})
+}
+
 func TestCheckExplainsMissingRefreshTokens(t *testing.T) {
 	offline := &metadata{Scopes: []any{"openid", "offline_access"}, GrantTypes: []any{"authorization_code", "refresh_token"}}
 	for i, c := range []struct {

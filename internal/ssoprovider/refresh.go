@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -24,6 +26,21 @@ var errSessionEnded = errors.New("the upstream no longer confirms the session")
 // page looks the same.
 var errUserinfoRefused = errors.New("the upstream refused its own access token, so the user may be disabled")
 
+// endsSession reports whether the upstream has rejected a refresh because the user must log in again. Entra ID,
+// Auth0 and Google have their own codes for that.
+func (e *tokenError) endsSession() bool {
+	return slices.Contains([]string{"invalid_grant", "interaction_required", "login_required", "consent_required", "mfa_required", "admin_policy_enforced"}, e.code)
+}
+
+// isRefusal reports whether err is an OAuth error in response to a refresh that may concern only that session.
+func isRefusal(err error) bool {
+	e, ok := errors.AsType[*tokenError](err)
+	if !ok || e.endsSession() || slices.Contains([]string{"", "invalid_client", "temporarily_unavailable"}, e.code) {
+		return false
+	}
+	return e.status == http.StatusBadRequest || e.status == http.StatusForbidden
+}
+
 // refresh uses the refresh token, and replaces it if the response has another. It repeats the request only
 // if the upstream has rejected the client, because the token may have been spent after any other error.
 func (g *upstreamGrant) refresh(ctx context.Context, config *oauth2.Config) (*oauth2.Token, error) {
@@ -42,10 +59,14 @@ func (g *upstreamGrant) refresh(ctx context.Context, config *oauth2.Config) (*oa
 	}
 
 	tokens, err := request(g.SecretInForm)
-	if e, ok := errors.AsType[*tokenError](err); ok && e.code != "invalid_grant" && e.rejectsClient() && config.ClientSecret != "" {
+	if e, ok := errors.AsType[*tokenError](err); ok && !e.endsSession() && e.rejectsClient() && config.ClientSecret != "" {
+		first := err
 		tokens, err = request(!g.SecretInForm)
+		if e, ok := errors.AsType[*tokenError](err); ok && e.code == "invalid_client" {
+			err = first // the upstream does not accept the other method, which says nothing about the session
+		}
 	}
-	if e, ok := errors.AsType[*tokenError](err); ok && e.code == "invalid_grant" {
+	if e, ok := errors.AsType[*tokenError](err); ok && e.endsSession() {
 		err = fmt.Errorf("%w: %w", errSessionEnded, err)
 	}
 	return tokens, err

@@ -23,7 +23,13 @@ var loginClaims = []string{"auth_time", "acr", "amr"}
 
 // update replaces the sources that answered a recheck, of which there must be one, and returns the claims that
 // replace previous. If a rule of the login names a claim that only the silent source had, it also returns that name.
+// If a rule names a list that the ID token cannot supply in place of userinfo, it returns that name and changes nothing.
 func (s *sources) update(fresh sources, previous claims.Set, login *reader.Login) (user claims.Set, unconfirmed string) {
+	if fresh.Userinfo.Set == nil {
+		if name := namedClaim(login, uncoveredLists(s.Userinfo.Set, s.IDToken.Set, fresh.IDToken.Set)); name != "" {
+			return previous, name
+		}
+	}
 	if fresh.IDToken.Set != nil && fresh.Userinfo.Set != nil {
 		*s = fresh
 		user = mergeClaims(s.IDToken.Set, s.Userinfo.Set)
@@ -52,6 +58,29 @@ func (s *sources) update(fresh sources, previous claims.Set, login *reader.Login
 		}
 	}
 	return user, unconfirmed
+}
+
+// uncoveredLists returns the lists in info, including those of nested objects, for which a new ID token cannot stand
+// in: it lacks the list, or info has an item that is in neither ID token. An item that only the old one has was removed.
+func uncoveredLists(info, oldID, newID map[string]any) map[string]any {
+	uncovered := map[string]any{}
+	for name, value := range info {
+		switch value := value.(type) {
+		case map[string]any:
+			oldObject, _ := oldID[name].(map[string]any)
+			newObject, _ := newID[name].(map[string]any)
+			if nested := uncoveredLists(value, oldObject, newObject); len(nested) > 0 {
+				uncovered[name] = nested
+			}
+		case []any:
+			oldList, _ := oldID[name].([]any)
+			newList, ok := newID[name].([]any)
+			if known := joinLists(oldList, newList); !ok || len(joinLists(known, value)) > len(known) {
+				uncovered[name] = value
+			}
+		}
+	}
+	return uncovered
 }
 
 func isScalar(value any) bool {

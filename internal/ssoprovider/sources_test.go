@@ -40,7 +40,12 @@ func TestRecheckReplacesClaimsBySource(t *testing.T) {
 	}{
 		{"both answer", parse(`{"groups":["a"],"name":"A"}`, `{"groups":["b"],"name":"A"}`), parse(`{"groups":["c"]}`, `{"name":"B"}`), `{"groups":["c"],"name":"B"}`, ""},
 		{"userinfo wins over a missing ID token", parse(`{"groups":["a","b"],"iss":"i"}`, `{"groups":["a","b"]}`), parse(``, `{"groups":["a"]}`), `{"groups":["a"],"iss":"i"}`, ""},
-		{"the ID token wins over failed userinfo", parse(`{}`, `{"groups":["a","b"],"name":"A"}`), parse(`{"groups":["a"]}`, ``), `{"groups":["a"],"name":"A"}`, ""},
+		{"the ID token wins over failed userinfo", parse(`{"groups":["a","b"]}`, `{"groups":["a","b"],"name":"A"}`), parse(`{"groups":["a"]}`, ``), `{"groups":["a"],"name":"A"}`, ""},
+		{"the ID token now has the whole list", parse(`{}`, `{"groups":["a"]}`), parse(`{"groups":["a","b"]}`, ``), `{"groups":["a","b"]}`, ""},
+		{"it has only a part", parse(`{"name":"A"}`, `{"groups":["a","b"]}`), parse(`{"groups":["a"],"name":"B"}`, ``), `{"groups":["a","b"],"name":"A"}`, "groups"},
+		{"it leaves the list to userinfo", parse(`{"groups":["a"]}`, `{"groups":["a"]}`), parse(`{}`, ``), `{"groups":["a"]}`, "groups"},
+		{"or a nested one", parse(`{"realm":{"roles":["left"]}}`, `{"realm":{"roles":["left"]}}`), parse(`{"realm":{}}`, ``), `{"realm":{"roles":["left"]}}`, "realm.roles"},
+		{"or one that no rule names", parse(`{"tags":["a"]}`, `{"tags":["a"]}`), parse(`{}`, ``), `{}`, ""},
 		{"an empty list is omitted", parse(`{"groups":["a"]}`, `{"groups":["a"]}`), parse(``, `{}`), `{}`, ""},
 		{"only the missing ID token had it", parse(`{"groups":["a"]}`, `{}`), parse(``, `{}`), `{"groups":["a"]}`, "groups"},
 		{"only failed userinfo had it", parse(`{}`, `{"team":"sre"}`), parse(`{}`, ``), `{"team":"sre"}`, "team"},

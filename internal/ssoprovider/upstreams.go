@@ -41,7 +41,8 @@ type upstream struct {
 	TrustEmail bool `yaml:"trust_email"`
 
 	// Recheck is the age, such as "5m", from which a session's claims are renewed before a token is issued.
-	Recheck string `yaml:"recheck"`
+	// It is a node, so that a blank value can be told from a missing field.
+	Recheck yaml.Node `yaml:"recheck"`
 
 	// Parameters are added to each authorization request.
 	Parameters map[string]string `yaml:"authorization_parameters"`
@@ -51,6 +52,10 @@ type upstream struct {
 	backoff      backoff
 	discovery    discovery
 	secretInForm atomic.Bool // see exchange
+	warnings     []string    // about fields that are valid, but probably not meant
+
+	// lastConfirmation is when this replica started the recheck that succeeded last.
+	lastConfirmation atomic.Pointer[time.Time]
 }
 
 // secretRef says where a secret is kept. The zero value means that there is none.
@@ -147,9 +152,12 @@ func (u *upstream) validate() error {
 	case slices.ContainsFunc(u.Tenants, hasSeparator), slices.ContainsFunc(u.Scopes, hasSeparator):
 		return errors.New("each item of tenants and scopes must be one name, as in [a, b]")
 	}
-	if u.Recheck != "" {
-		if u.recheck, _ = time.ParseDuration(u.Recheck); u.recheck < time.Second {
-			return fmt.Errorf("recheck is %q, but must be a duration of at least 1s, such as 90s, 5m or 24h", u.Recheck)
+	if err := u.parseRecheck(); err != nil {
+		return err
+	}
+	for _, field := range []string{"recheck", "userinfo", "trust_email", "discovery_url"} {
+		if _, ok := u.Parameters[field]; ok {
+			u.warnings = append(u.warnings, field+" is inside authorization_parameters, so it is only sent to the SSO: indent it like issuer")
 		}
 	}
 	for name, value := range u.Parameters {
@@ -160,6 +168,25 @@ func (u *upstream) validate() error {
 	}
 	if _, err := u.ClientSecret.read(); err != nil {
 		return fmt.Errorf("client_secret: %w", err)
+	}
+	return nil
+}
+
+// parseRecheck sets u.recheck. A blank value, which a template's unset variable leaves, only warns, because 0.7.0 accepts it.
+func (u *upstream) parseRecheck() error {
+	if u.Recheck.IsZero() {
+		return nil
+	}
+	var value string
+	if err := u.Recheck.Decode(&value); err != nil {
+		return errors.New(yamlWording.Replace(err.Error()))
+	}
+	if value == "" {
+		u.warnings = append(u.warnings, "recheck is blank, so sessions are never rechecked: set a duration such as 5m, or remove the field")
+		return nil
+	}
+	if u.recheck, _ = time.ParseDuration(value); u.recheck < time.Second {
+		return fmt.Errorf("recheck is %q, but must be a duration of at least 1s, such as 90s, 5m or 24h", value)
 	}
 	return nil
 }

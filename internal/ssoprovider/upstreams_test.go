@@ -55,6 +55,45 @@ func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
 
 const validUpstreams = "corp:\n  issuer: https://sso.test\n  client_id: cpctl\n  tenants: [acme]\n"
 
+func TestUpstreamsWarnAboutARecheckWithoutEffect(t *testing.T) {
+	for fields, want := range map[string]string{
+		"":              "",
+		"  recheck: 5m": "",
+		"  authorization_parameters: {prompt: consent, other: &age 5m}\n  recheck: *age": "",
+		"  recheck:":        "recheck is blank",
+		"  recheck: # 5m":   "recheck is blank",
+		"  recheck: ~":      "recheck is blank",
+		`  recheck: ""`:     "recheck is blank",
+		"  <<: {recheck: }": "recheck is blank",
+		"  authorization_parameters:\n    prompt: consent\n    recheck: 5m": "recheck is inside authorization_parameters",
+		"  authorization_parameters:\n    userinfo: false":                  "userinfo is inside authorization_parameters",
+	} {
+		all, err := parseUpstreams([]byte(validUpstreams+fields), "")
+		must(t, err)
+		got := strings.Join(all["corp"].warnings, "\n")
+		if (got == "") != (want == "") || !strings.Contains(got, want) || (all["corp"].recheck > 0) != (fields != "" && want == "") {
+			t.Errorf("got %s and the warning %q, want %q for:\n%s", all["corp"].recheck, got, want, fields)
+		}
+	}
+}
+
+func TestFilesOfTheProviderHaveASizeLimit(t *testing.T) {
+	dir := t.TempDir()
+	huge := writeFile(t, dir, "huge", "")
+	must(t, os.Truncate(huge, 2<<30))
+	for i, c := range []Config{
+		{UpstreamsFile: huge},
+		{UpstreamsFile: writeFile(t, dir, "upstreams.yaml", validUpstreams+"  client_secret: {file: huge}")},
+		{SecretKeyFile: huge},
+		{TLSCertFile: huge, TLSKeyFile: huge},
+	} {
+		c.DataDir, c.KeysDir = dir, dir
+		if _, err := New(c); err == nil || !strings.Contains(err.Error(), "huge is larger than 1 MiB") {
+			t.Errorf("case %d: got %v", i, err)
+		}
+	}
+}
+
 func TestInvalidUpstreamsAreExplained(t *testing.T) {
 	dir := t.TempDir()
 	for content, want := range map[string]string{
@@ -69,6 +108,8 @@ func TestInvalidUpstreamsAreExplained(t *testing.T) {
 		validUpstreams + "  client_secret: {env: CPCTL_NONE}":              "CPCTL_NONE is not set",
 		validUpstreams + "  recheck: 300":                                  "such as 90s, 5m",
 		validUpstreams + "  recheck: 500ms":                                "at least 1s",
+		validUpstreams + "  recheck: [5m]":                                 "line 5: got a seq, want text",
+		validUpstreams + "    recheck: 5m":                                 "did not find expected key",
 		validUpstreams + "  recheck: true":                                 "must be a duration",
 		validUpstreams + "  authorization_parameters: {Redirect_URI: x}":   "must not set Redirect_URI",
 		validUpstreams + "  authorization_parameters: {prompt: none}":      "must not set prompt",

@@ -146,6 +146,11 @@ func TestRecheckResponses(t *testing.T) {
 		{"invalid_grant with 401", ended, failsWith(http.StatusUnauthorized, "invalid_grant")},
 		{"invalid_grant with 403", ended, failsWith(http.StatusForbidden, "invalid_grant")},
 		{"invalid_grant with 500", ended, failsWith(http.StatusInternalServerError, "invalid_grant")},
+		{"interaction_required", ended, failsWith(http.StatusBadRequest, "interaction_required")},
+		{"login_required", ended, failsWith(http.StatusUnauthorized, "login_required")},
+		{"consent_required", ended, failsWith(http.StatusBadRequest, "consent_required")},
+		{"mfa_required", ended, failsWith(http.StatusForbidden, "mfa_required")},
+		{"admin_policy_enforced", ended, failsWith(http.StatusBadRequest, "admin_policy_enforced")},
 		{"another user in the ID token", ended, func(l *ssoLogin) { l.idToken["sub"] = "eve" }},
 		{"another user in userinfo", ended, func(l *ssoLogin) { l.userinfo["sub"] = "eve" }},
 		{"no longer in the allowed group", refused, func(l *ssoLogin) { l.userinfo["groups"] = nil }},
@@ -154,6 +159,9 @@ func TestRecheckResponses(t *testing.T) {
 		{"an error without a cause", failed, failsWith(http.StatusInternalServerError, "invalid_request")},
 		{"no source answers", failed, func(l *ssoLogin) { l.noIDToken, l.userinfo["error"] = true, "down" }},
 		{"the source of the groups does not answer", failed, func(l *ssoLogin) { l.userinfo["error"] = "down" }},
+		{"the ID token has only other groups", failed, func(l *ssoLogin) {
+			l.userinfo["error"], l.idToken["groups"] = http.StatusTooManyRequests, []string{"all"}
+		}},
 		{"userinfo refuses the new token", failed, func(l *ssoLogin) { l.userinfo["error"], l.idToken["groups"] = http.StatusUnauthorized, []string{"eng"} }},
 		{"the keys are unavailable after a rotation", failed, func(l *ssoLogin) { w.sso.keysDown.Store(true); l.userinfo["error"] = "down" }},
 		{"the login's ID token again", failed, func(l *ssoLogin) { l.idToken["iat"], l.idToken["groups"], l.userinfo["error"] = 1000, "eng", "down" }},
@@ -209,6 +217,104 @@ func TestRecheckResponses(t *testing.T) {
 			w.after(t, 100*time.Minute, h.user, works)
 		})
 	}
+}
+
+func TestRecheckGivesAnIdleSessionNoGrace(t *testing.T) {
+	t.Parallel()
+	w := newRecheckWorld(t, "5m")
+	h := holdings{user: newUser(t, w.p)}
+	w.after(t, -21*24*time.Hour, h.user, func(*testing.T) { h.tokens = h.logIn(w.sso, person("ana")) })
+
+	w.sso.change(func(l *ssoLogin) { l.userinfo["error"] = http.StatusUnauthorized })
+	h.refreshHeld().want(http.StatusServiceUnavailable)
+	h.authorize("prompt=none").want(http.StatusFound, "error=login_required")
+	w.p.wantLog(t, "a recheck failed", "the user may be disabled")
+	if strings.Contains(readFile(t, w.p.logFile), "userinfo: false") {
+		t.Error("the log suggests a setting that would admit the disabled user")
+	}
+
+	w.sso.change(nil)
+	w.after(t, time.Minute, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusOK) })
+}
+
+func TestRecheckEndsASessionThatAloneIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newRecheckWorld(t, "1s")
+	// After two hours, ana's refreshes fail, with these steps between them.
+	const wait, brief, confirm, outage = "wait", "wait briefly", "confirm ben", "fail with status 502"
+	for _, c := range []struct {
+		name   string
+		status int
+		code   string
+		steps  [][]string
+		ends   bool
+	}{
+		{"Dex", http.StatusBadRequest, "invalid_request", [][]string{{wait, confirm}}, true},
+		{"status 403", http.StatusForbidden, "access_denied", [][]string{{wait}, {brief, confirm}}, true},
+		{"an error that may mean the client", http.StatusBadRequest, "unauthorized_client", [][]string{{wait, confirm}}, true},
+
+		{"everybody is refused", http.StatusBadRequest, "invalid_request", [][]string{{wait}, {wait}}, false},
+		{"an earlier confirmation", http.StatusBadRequest, "invalid_request", [][]string{{brief, confirm}, {wait}}, false},
+		{"an outage in between", http.StatusBadRequest, "invalid_request", [][]string{{wait, outage, brief, confirm}}, false},
+		{"invalid_client", http.StatusBadRequest, "invalid_client", [][]string{{wait, confirm}}, false},
+		{"temporarily_unavailable", http.StatusBadRequest, "temporarily_unavailable", [][]string{{wait, confirm}}, false},
+		{"no OAuth error", http.StatusForbidden, "", [][]string{{wait, confirm}}, false},
+		{"status 429", http.StatusTooManyRequests, "invalid_request", [][]string{{wait, confirm}}, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			ana, ben := holdings{user: newUser(t, w.p)}, holdings{user: newUser(t, w.p)}
+			ana.tokens, ben.tokens = ana.logIn(w.sso, person("ana")), ben.logIn(w.sso, person("ben"))
+			refreshWith := func(status int, code string) page {
+				w.sso.change(func(l *ssoLogin) { l.status, l.code = status, code })
+				defer w.sso.change(nil)
+				return ana.refreshHeld()
+			}
+			w.after(t, 2*time.Hour, ana.user, func(t *testing.T) {
+				ben.t, ben.Transport = t, ana.Transport
+				response := refreshWith(c.status, c.code)
+				for _, steps := range c.steps {
+					response.want(http.StatusServiceUnavailable)
+					for _, step := range steps {
+						switch step {
+						case wait:
+							time.Sleep(time.Minute)
+						case brief:
+							time.Sleep(10 * time.Second)
+						case confirm:
+							ben.refreshHeld().want(http.StatusOK)
+						case outage:
+							refreshWith(http.StatusBadGateway, "").want(http.StatusServiceUnavailable)
+						}
+					}
+					response = refreshWith(c.status, c.code)
+				}
+
+				time.Sleep(time.Minute) // the SSO would now confirm the session
+				if c.ends {
+					response.want(http.StatusBadRequest, "invalid_grant")
+					ana.authorize("prompt=none").want(http.StatusFound, "error=login_required")
+				} else {
+					response.want(http.StatusServiceUnavailable)
+					ana.refreshHeld().want(http.StatusOK)
+				}
+				ben.refreshHeld().want(http.StatusOK)
+			})
+		})
+	}
+}
+
+func TestRecheckWithoutEffectIsReported(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	w.writeUpstreams("tenants: [acme], recheck: ")
+	flags := w.newMirror()
+	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: recheck is blank")
+	p := startReplica(t, flags...)
+	p.wantLog(t, "level=WARN", "upstream=corp", "recheck is blank")
+
+	w.writeUpstreams("tenants: [acme], authorization_parameters: {recheck: 5m}")
+	poll.Until(t, live.Patience, "the file is reloaded", func() bool { return newUser(t, p).authorize("").parameter("recheck") != "" })
+	p.wantLog(t, "level=WARN", "recheck is inside authorization_parameters")
 }
 
 func TestRecheckIsSharedByClientsAndReplicas(t *testing.T) {

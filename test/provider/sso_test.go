@@ -207,9 +207,19 @@ func TestUpstreamsAreReloaded(t *testing.T) {
 	u.refresh(tokens).want(http.StatusServiceUnavailable)
 	p.wantLog(t, "does not list acme in its tenants")
 
+	settings := strings.Replace(readFile(t, w.upstreams), "globex", "acme", 1)
+	setIssuer := func(address string) {
+		writeFile(t, w.Dir, "upstreams.yaml", strings.Replace(settings, w.sso.URL, address, 1))
+	}
+	setIssuer(w.sso.URL + "/")
+	poll.Until(t, live.Patience, "the mistyped issuer is loaded", func() bool {
+		u.refresh(tokens).want(http.StatusServiceUnavailable)
+		return strings.Contains(readFile(t, p.logFile), "has the issuer")
+	})
+
 	w.writeUpstreams("tenants: ['*'], trust_email: true")
 	awaitLoginStatus(http.StatusSeeOther)
-	u.refresh(tokens).want(http.StatusOK) // the mistake has revoked nothing
+	u.refresh(tokens).want(http.StatusOK) // the mistakes have revoked nothing
 	w.setLogin(`"allow": [{"email": "anna@acme.test"}]`)
 	tokens = newUser(t, p).logIn(w.sso, ssoLogin{userinfo: map[string]any{"email_verified": nil}})
 	payload(t, tokens.field("access_token")).want(http.StatusOK, `"email_verified":true`)
@@ -222,6 +232,11 @@ func TestUpstreamsAreReloaded(t *testing.T) {
 	w.setLogin(`"allow": [{"groups": "eng"}]`)
 	tokens = newUser(t, p).logIn(w.sso, ssoLogin{userinfo: map[string]any{"email_verified": nil}})
 	payload(t, tokens.field("access_token")).want(http.StatusOK, `"email_verified":false`)
+
+	other := newFakeSSO(t)
+	setIssuer(other.URL)
+	poll.Until(t, live.Patience, "the new issuer is loaded", func() bool { return strings.HasPrefix(newUser(t, p).authorize("").address, other.URL+"/") })
+	u.refresh(tokens).want(http.StatusBadRequest, "invalid_grant")
 }
 
 func TestMaxSessionEndsTheSessionAndItsTokens(t *testing.T) {

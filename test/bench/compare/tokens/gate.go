@@ -71,6 +71,13 @@ func (b *bench) measureGate() error {
 		return err
 	}
 
+	// This is first, because --wait-all would wait for the gates that have been killed.
+	if err := h.measureWrites(gated["EdDSA"]); err != nil {
+		return fmt.Errorf("streams: %w", err)
+	}
+	if err := h.measureAPIs(gated["ES256"]); err != nil {
+		return fmt.Errorf("APIs: %w", err)
+	}
 	for _, t := range []*tenant{gated["ES256"], gated["RS256"]} {
 		tokens := sync.OnceValues(func() ([]string, error) { return h.issue(t, *people) })
 		if err := h.measureChecks(t, tokens); err != nil {

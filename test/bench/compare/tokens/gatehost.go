@@ -64,14 +64,16 @@ func (h *gateHost) startNode() (err error) {
 	return err
 }
 
+// run runs a command of cpctl.
+func (h *gateHost) run(args ...string) error {
+	cmd := exec.Command(h.cluster.Binary, args...)
+	cmd.Env = append(os.Environ(), "CPCTL_SERVER="+h.cluster.Nodes[0].Server(), "XDG_CONFIG_HOME="+h.dir, "XDG_STATE_HOME="+h.dir)
+	_, err := nodes.Timed(cmd)
+	return err
+}
+
 // createTenants creates a tenant for each algorithm, and one token for all their gates.
 func (h *gateHost) createTenants(algs ...string) (map[string]*tenant, error) {
-	run := func(args ...string) error {
-		cmd := exec.Command(h.cluster.Binary, args...)
-		cmd.Env = append(os.Environ(), "CPCTL_SERVER="+h.cluster.Nodes[0].Server(), "XDG_CONFIG_HOME="+h.dir, "XDG_STATE_HOME="+h.dir)
-		_, err := nodes.Timed(cmd)
-		return err
-	}
 	all, tokenArgs := map[string]*tenant{}, []string{"token", "create", "--role", "gate", "--name", "api", "--out", h.tokenFile()}
 	for _, alg := range algs {
 		t := &tenant{slug: strings.ToLower(alg), alg: alg, dataDir: h.dir}
@@ -84,7 +86,7 @@ func (h *gateHost) createTenants(algs ...string) (map[string]*tenant, error) {
 			return nil, err
 		}
 		for _, args := range [][]string{{"apply", "-f", manifests}, {"key", "rotate", "-t", t.slug, "--wait"}, {"key", "export", "-t", t.slug, "--out", t.keyFile()}} {
-			if err := run(args...); err != nil {
+			if err := h.run(args...); err != nil {
 				return nil, err
 			}
 		}
@@ -96,7 +98,7 @@ func (h *gateHost) createTenants(algs ...string) (map[string]*tenant, error) {
 			return nil, err
 		}
 	}
-	return all, run(tokenArgs...)
+	return all, h.run(tokenArgs...)
 }
 
 // newProvider returns a provider that issues tokens as cpctl-provider does. It takes a login's hint for the person.

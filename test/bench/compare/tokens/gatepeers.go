@@ -20,16 +20,20 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
-// gateServer returns a function that starts "cpctl gate" with additional flags.
+// gateServer returns a function that starts "cpctl gate" for one API, with additional flags.
 func (h *gateHost) gateServer(flags ...string) func(*subject) error {
 	return func(s *subject) error {
-		name := fmt.Sprint("gate-", len(h.processes))
-		command := []string{
-			h.cluster.Binary, "gate", "--name", name, "--data-dir", filepath.Join(h.dir, name), "--server", h.member, "--token-file", h.tokenFile(),
-			"-t", s.tenant.slug, "--resource", audience, "--scope", scope, "--listen", "127.0.0.1:0",
-		}
-		return h.launchReady(s, "/check", nil, append(command, flags...)...)
+		return h.startGate(s, "/check", append([]string{"-t", s.tenant.slug, "--resource", audience, "--scope", scope}, flags...)...)
 	}
+}
+
+func (h *gateHost) startGate(s *subject, path string, flags ...string) error {
+	name := fmt.Sprint("gate-", len(h.processes))
+	command := []string{
+		h.cluster.Binary, "gate", "--name", name, "--data-dir", filepath.Join(h.dir, name), "--server", h.member, "--token-file", h.tokenFile(),
+		"--listen", "127.0.0.1:0",
+	}
+	return h.launchReady(s, path, nil, append(command, flags...)...)
 }
 
 // baseline returns a function that starts one of the servers of [newBaseline].

@@ -40,6 +40,7 @@ var (
 var (
 	people      = flag.Int("people", 10_000, "number of tokens that take turns at a gate")
 	distinct    = flag.Int64("distinct", 100_000, "number of different tokens after which a gate's memory is read")
+	streams     = flag.Int("streams", 5000, "number of open streams during writes")
 	cpctl       = flag.String("cpctl", "", "`PROGRAM` of cpctl (default: build it)")
 	oauth2Proxy = flag.String("oauth2-proxy", "oauth2-proxy", "`PROGRAM` of oauth2-proxy; skipped if it is missing")
 	haproxy     = flag.String("haproxy", "haproxy", "`PROGRAM` of HAProxy; skipped if it is missing")

@@ -75,18 +75,26 @@ func (d *deployment) startProvider(i int) {
 	d.providers[i] = p
 }
 
-// startGates starts as many gates as there are providers. The second one withdraws when it stops.
+// startGates starts as many gates as there are providers. The second one withdraws when it stops. It also
+// requires a scope, and therefore admits tokens that have lost another.
 func (d *deployment) startGates() {
-	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		d.traffic.forwarded.Store(r.URL.RawQuery, r.Header.Get("X-Auth-Scope"))
+		serveTestAPI(w, r)
+	}))
 	d.t.Cleanup(api.Close)
 	d.cpctl("tenant", "update", "acme", "--set", "gated=true")
+	d.cpctl("scope", "create", "ledger", "-t", "acme")
 	for _, client := range []string{"app", "batch"} {
-		d.cpctl("client", "update", client, "-t", "acme", "--add", "audience="+ledger, "--wait-all")
+		d.cpctl("client", "update", client, "-t", "acme", "--add", "audience="+ledger, "--add", "scopes=ledger", "--wait-all")
 	}
 	token := d.GateToken("ledger", "-t", "acme")
 	for i := range d.providers {
-		g := d.startGate(fmt.Sprint("gate", i+1), token, "-t", "acme", "--resource", ledger, "--to", api.URL, fmt.Sprint("--withdraw-on-stop=", i == 1))
-		d.traffic.gates = append(d.traffic.gates, g)
+		flags := []string{"-t", "acme", "--resource", ledger, "--to", api.URL}
+		if i == 1 {
+			flags = append(flags, "--withdraw-on-stop", "--scope", "ledger")
+		}
+		d.traffic.gates = append(d.traffic.gates, d.startGate(fmt.Sprint("gate", i+1), token, flags...))
 	}
 }
 
@@ -342,6 +350,9 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 		"gate refused for " + revokedSecret, "gate refused for " + revokedKey}
 	for _, request := range []string{"refresh", "cookie", "userinfo", "gate", "stream"} {
 		checks = append(checks, request+" granted", request+" refused for "+restricted, request+" refused for "+revokedSession)
+	}
+	if len(tr.gates) > 1 {
+		checks = append(checks, "forwarded scope refused for "+restricted)
 	}
 
 	names := slices.Sorted(maps.Keys(faults))

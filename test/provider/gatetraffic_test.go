@@ -4,6 +4,7 @@ package provider
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -42,9 +43,10 @@ func (tr *traffic) offer(response page, token issuedToken) {
 // gateCaller presents the tokens of all other callers to one gate, and keeps a WebSocket open for each.
 type gateCaller struct {
 	*traffic
-	gate    *gateProcess
-	current map[string]*heldToken // by email address; replaced once the gate refuses it
-	former  []*heldToken
+	gate        *gateProcess
+	dropsScopes bool                  // the gate admits a token that has lost the scope api, without that scope
+	current     map[string]*heldToken // by email address; replaced once the gate refuses it
+	former      []*heldToken
 }
 
 type heldToken struct {
@@ -52,6 +54,8 @@ type heldToken struct {
 	refused  bool
 	socket   io.ReadWriteCloser // or nil
 	lastEcho time.Time          // no later than the socket last worked
+
+	socketHasScope bool // the API was told of the scope api when the socket was opened
 }
 
 // round tries the current tokens, those whose socket is not yet known to be closed for a cause, and any other one.
@@ -89,9 +93,10 @@ func (c *gateCaller) round() {
 
 // checkRequest sends a request, which may open the token's socket.
 func (c *gateCaller) checkRequest(held *heldToken, upgrade bool) {
-	r := c.gate.request("GET", "/", held.text)
+	id := fmt.Sprint(rand.Uint64())
+	r := c.gate.request("GET", "/?"+id, held.text)
 	if upgrade {
-		r = c.gate.request("GET", "/", held.text, webSocket...)
+		r = c.gate.request("GET", "/?"+id, held.text, webSocket...)
 	}
 	start, state := c.now()
 	result := page{status: http.StatusBadGateway, address: c.gate.Name}
@@ -103,7 +108,16 @@ func (c *gateCaller) checkRequest(held *heldToken, upgrade bool) {
 		response.Body.Close()
 	}
 	held.refused = result.status >= 400
-	c.check("gate", result, !held.refused, c.expect(held, start, start, state))
+	c.check("gate", result, !held.refused, c.expect(held, held.hasScope && !c.dropsScopes, start, start, state))
+
+	scopes, reached := c.forwarded.LoadAndDelete(id)
+	hasScope := reached && slices.Contains(strings.Fields(scopes.(string)), "api")
+	if upgrade {
+		held.socketHasScope = hasScope
+	}
+	if !held.refused && held.hasScope {
+		c.check("forwarded scope", result, hasScope, c.expect(held, true, start, start, state))
+	}
 }
 
 // checkSocket needs no timeout, because either the echo arrives or the socket is closed.
@@ -119,7 +133,7 @@ func (c *gateCaller) checkSocket(held *heldToken) {
 		open = lines.Text()+"\n" == ping
 	}
 
-	want := c.expect(held, held.lastEcho, start, state)
+	want := c.expect(held, held.socketHasScope, held.lastEcho, start, state)
 	want.mayRefuse = want.mayRefuse || c.happened(held.lastEcho, c.gate.Name)
 	c.check("stream", page{address: c.gate.Name}, open, want)
 	if open {
@@ -137,10 +151,10 @@ func (h *heldToken) hangUp() {
 }
 
 // expect describes the response to a request that began at start, or to one on a socket that has been idle since
-// an earlier time.
-func (c *gateCaller) expect(held *heldToken, since, start time.Time, state confirmed) (want expectation) {
+// an earlier time. needsScope says whether it depends on the scope api.
+func (c *gateCaller) expect(held *heldToken, needsScope bool, since, start time.Time, state confirmed) (want expectation) {
 	restrictable := held.email != "" && !held.staff
-	isRestricted := state.restriction == "client" || (state.restriction == "scope" && held.hasScope)
+	isRestricted := state.restriction == "client" || (state.restriction == "scope" && needsScope)
 	switch {
 	case slices.Contains(state.revokedKeys, held.kid):
 		want.refusal = revokedKey

@@ -69,6 +69,8 @@ type traffic struct {
 	events map[string][]*span
 	checks map[string]int
 	newest map[string]issuedToken // by email address, which is empty for the service
+
+	forwarded sync.Map // the X-Auth-Scope that the API received, by the request's query
 }
 
 // employee is a person who uses one session for as long as it works.
@@ -106,8 +108,8 @@ func (tr *traffic) start(w *world) {
 	for _, p := range tr.people {
 		repeat(func() { tr.personRound(p) })
 	}
-	for _, g := range tr.gates {
-		repeat((&gateCaller{traffic: tr, gate: g, current: map[string]*heldToken{}}).round)
+	for i, g := range tr.gates {
+		repeat((&gateCaller{traffic: tr, gate: g, dropsScopes: i == 1, current: map[string]*heldToken{}}).round)
 	}
 }
 
@@ -301,7 +303,7 @@ func (tr *traffic) personRound(p *employee) {
 
 	if p.user == nil || p.visitor {
 		p.user, p.started, p.issued, p.code, p.mayBeLost, revoked = newUser(tr.t, tr), start, start, "", false, false
-		response := p.authorize(personScopes)
+		response := p.authorize(tr.scopes())
 		for trips := 0; trips < 3 && strings.HasPrefix(response.address, tr.sso.URL); trips++ { // a revocation causes another one
 			response = p.get(tr.sso.authenticate(response, p.login()))
 		}
@@ -329,7 +331,7 @@ func (tr *traffic) personRound(p *employee) {
 	}
 
 	// The browser gets another code without the SSO, and two requests race to redeem it.
-	response, code := p.consent(p.authorize(personScopes))
+	response, code := p.consent(p.authorize(tr.scopes()))
 	if code != "" {
 		rival := make(chan page, 1)
 		go func() { rival <- p.redeem(code) }()
@@ -363,6 +365,14 @@ func (tr *traffic) lostSSOToken(p *employee) bool {
 }
 
 const personScopes = "scope=openid+api+offline_access"
+
+// scopes returns the query with which people log in. A gate requires the scope ledger.
+func (tr *traffic) scopes() string {
+	if len(tr.gates) > 0 {
+		return personScopes + "+ledger"
+	}
+	return personScopes
+}
 
 func (p *employee) login() ssoLogin {
 	claims := map[string]any{"sub": p.email, "email": p.email}

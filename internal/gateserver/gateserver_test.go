@@ -1,11 +1,14 @@
 package gateserver
 
 import (
+	"cmp"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -45,14 +48,14 @@ func TestStickyEOFDoesNotReadAClosedBody(t *testing.T) {
 const ledger = "ledger: {tenant: acme, resource: https://ledger.test, scopes: [a, b]}\n"
 
 func TestParseAPIsAcceptsOtherSpellings(t *testing.T) {
-	want := map[string]gate.Options{"ledger": {Tenant: "acme", Resource: "https://ledger.test", Scopes: []string{"a", "b"}}}
+	want := map[string]API{"ledger": {Options: gate.Options{Tenant: "acme", Resource: "https://ledger.test", Scopes: []string{"a", "b"}}}}
 	for _, text := range []string{
 		ledger,
 		"---\n# nothing\n---\n" + ledger + "---\n",
 		"ledger:\r\n  tenant: acme\r\n  resource: https://ledger.test # public\r\n  scopes:\r\n  - a b\r\n",
 		`{"ledger": {"tenant": "acme", "resource": "https://ledger.test", "scopes": ["a,b"]}}`,
 	} {
-		if got, err := ParseAPIs([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, blank, err := ParseAPIs([]byte(text)); err != nil || blank != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %v, %v", text, got, err)
 		}
 	}
@@ -70,16 +73,114 @@ func TestParseAPIsNamesTheMistake(t *testing.T) {
 		strings.Replace(ledger, "[a, b]", `[""]`, 1):     "not the name of one scope",
 		strings.Replace(ledger, "tenant: acme, ", "", 1): "the tenant is missing",
 	} {
-		if _, err := ParseAPIs([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := ParseAPIs([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestParseAPIsReportsBlankScopes(t *testing.T) {
+	const start = "other: {tenant: acme, resource: https://other.test, scopes: &none []}\nledger:\n  tenant: acme\n  resource: https://ledger.test\n"
+	for rest, want := range map[string]struct {
+		scopes []string
+		blank  bool
+	}{
+		"":                         {},
+		"  scopes: []":             {},
+		"  scopes: *none":          {},
+		"  scopes: ['a, b']":       {[]string{"a", "b"}, false},
+		"  scopes:":                {nil, true},
+		"  scopes: ~":              {nil, true},
+		"  scopes:\n  - \n":        {nil, true},
+		"  scopes:\n  - a\n  - \n": {[]string{"a"}, true},
+		"  scopes: ['a,']":         {[]string{"a"}, true},
+	} {
+		apis, blank, err := ParseAPIs([]byte(start + rest))
+		if err != nil || !slices.Equal(apis["ledger"].Scopes, want.scopes) || slices.Contains(blank, "ledger") != want.blank || slices.Contains(blank, "other") {
+			t.Errorf("%q: got %v, %v, %v", rest, apis, blank, err)
+		}
+	}
+}
+
+func TestParseCORSOrigins(t *testing.T) {
+	got, err := ParseCORSOrigins([]string{"HTTPS://App.test:443/", "http://localhost:8080, capacitor://localhost", "http://[::1]:80"})
+	if want := []string{"https://app.test", "http://localhost:8080", "capacitor://localhost", "http://[::1]"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	for _, text := range []string{"*", "null", "app.test", "localhost:3000", "https://*.test", "https://app.test/a", "https://app.test?", "https://u@app.test", "https://bücher.test"} {
+		if got, err := ParseCORSOrigins([]string{text}); err == nil {
+			t.Errorf("%q is accepted as %q", text, got)
+		}
+	}
+}
+
+func TestPublicLocationReplacesOnlyTheAPIsAddress(t *testing.T) {
+	for _, c := range []struct{ to, location, want string }{
+		{"http://api:3000", "http://api:3000/a%2Fb/%zz?c=http://api:3000#d", "https://ledger.test/a%2Fb/%zz?c=http://api:3000#d"},
+		{"http://api:3000", "HTTPS://API:3000", "https://ledger.test"},
+		{"http://api:3000", "//api:3000?a", "https://ledger.test?a"},
+		{"http://[::1]:3000", "http://[::1]:3000//a", "https://ledger.test//a"},
+		{"http://api", "https://api/", "https://ledger.test/"},
+		{"http://api", "http://api:80/", "https://ledger.test/"},
+		{"https://api:443", "https://api/", "https://ledger.test/"},
+		{"http://api", "http://api:8080/", ""},
+		{"http://api:3000", "http://api/", ""},
+		{"http://api:3000", "http://api:30001/", ""},
+		{"http://api:3000", "http://api:3000@other.test/", ""},
+		{"http://api:3000", "app://api:3000/", ""},
+		{"http://api:3000", "/a?b=//api:3000", ""},
+	} {
+		to, _ := ParseOrigin(c.to)
+		a := &api{API: API{To: to}, resource: &url.URL{Scheme: "https", Host: "ledger.test", Path: "/mcp"}}
+		if got := a.publicLocation(c.location); got != cmp.Or(c.want, c.location) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+type closableConn struct {
+	net.Conn
+	closed bool
+}
+
+func (c *closableConn) Close() error { c.closed = true; return nil }
+
+func TestSocketsCloseOnlyUnusedConnections(t *testing.T) {
+	s, _ := newSockets(8) // four for callers
+	open := func(states ...http.ConnState) *closableConn {
+		c := new(closableConn)
+		for _, state := range append([]http.ConnState{http.StateNew}, states...) {
+			s.track(c, state)
+		}
+		return c
+	}
+	busy, oldest, idle, silent := open(http.StateActive), open(), open(http.StateActive, http.StateIdle), open()
+	if !s.acquire(1) || !oldest.closed || idle.closed || silent.closed {
+		t.Error("a request does not replace just the oldest unused connection")
+	}
+	if s.closeNew(); !silent.closed || idle.closed {
+		t.Error("closeNew does not close just the connection without a request")
+	}
+	s.track(idle, http.StateActive)
+	if !s.acquire(1) || s.acquire(1) || !open().closed || busy.closed || idle.closed {
+		t.Error("at the limit, newcomers are not refused")
+	}
+
+	s.release(2)
+	s.track(busy, http.StateHijacked)
+	s.track(oldest, http.StateActive) // its request had arrived just before it was closed
+	for _, c := range []net.Conn{oldest, idle, silent} {
+		s.track(c, http.StateClosed)
+	}
+	if s.free != 4 || len(s.conns)+s.unused.Len() > 0 {
+		t.Errorf("%d descriptors are free, and %d connections remain", s.free, len(s.conns))
 	}
 }
 
 func FuzzParseAPIs(f *testing.F) {
 	f.Add([]byte(ledger))
 	f.Fuzz(func(t *testing.T, content []byte) {
-		apis, err := ParseAPIs(content)
+		apis, _, err := ParseAPIs(content)
 		if err != nil {
 			return
 		}

@@ -1,6 +1,7 @@
 package gateserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,10 +15,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/gate"
 )
 
-// ParseOrigin parses a value for [Config.To].
+// ParseOrigin parses a value for [API.To].
 func ParseOrigin(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
@@ -29,33 +31,98 @@ func ParseOrigin(text string) (*url.URL, error) {
 	return u, nil
 }
 
+const (
+	// dialTimeout limits the time for connecting to the API, and again for the TLS handshake.
+	dialTimeout = 10 * time.Second
+	// apiIdleTimeout is below that of common servers, such as gunicorn's two seconds. If the API closed a connection
+	// just as a POST arrives, the gate could not know whether it has been handled.
+	apiIdleTimeout = time.Second
+)
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
+
+// dial connects to the API.
+func (a *api) dial(ctx context.Context) (net.Conn, error) {
+	address := net.JoinHostPort(a.To.Hostname(), cmp.Or(a.To.Port(), defaultPorts[a.To.Scheme]))
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err == nil {
+		a.reached.Store(true)
+	}
+	return conn, err
+}
+
 // newProxy returns the handler for admitted requests.
-func (s *Server) newProxy(resource *url.URL) http.Handler {
+func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 	proxy := &httputil.ReverseProxy{
-		Rewrite:        func(r *httputil.ProxyRequest) { s.rewrite(r, resource) },
-		BufferPool:     new(bufferPool),
-		ModifyResponse: protectUpload,
-		ErrorLog:       s.http.ErrorLog,
+		Rewrite:    a.rewrite,
+		BufferPool: new(bufferPool),
+		ErrorLog:   s.http.ErrorLog,
 		Transport: &http.Transport{
-			DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSHandshakeTimeout: 10 * time.Second,
-			MaxIdleConnsPerHost: 1024, IdleConnTimeout: 90 * time.Second, DisableCompression: true,
+			DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return a.dial(ctx) },
+			TLSHandshakeTimeout: dialTimeout, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: apiIdleTimeout, DisableCompression: true,
+		},
+		ModifyResponse: func(response *http.Response) error {
+			if locations := response.Header["Location"]; locations != nil {
+				locations[0] = a.publicLocation(locations[0])
+			}
+			protectUpload(response)
+			s.endOnStop(response)
+			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			if r.Context().Err() == nil { // otherwise the caller has left, or a sweep has aborted the request
+			switch context.Cause(r.Context()) {
+			case errStopping: // a browser reconnects after a broken connection, but not after a 502
+				panic(http.ErrAbortHandler)
+			case nil: // otherwise the caller has left, or a sweep has aborted the request
 				s.apiErrors.Add(1)
 				s.warn("the API did not respond", "error", err)
 			}
+			a.AllowOrigin(w.Header(), r)
 			http.Error(w, "The API did not respond. Please try again later.", http.StatusBadGateway)
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.count(nil)
+		descriptors := 1
+		if r.Header["Upgrade"] != nil {
+			descriptors++ // for the caller's connection, which the server stops tracking
+		}
+		if !s.sockets.acquire(descriptors) {
+			s.warnOfLimit()
+			a.AllowOrigin(w.Header(), r)
+			w.Header().Set("Retry-After", "1")
+			http.Error(w, "There are too many connections. Please try again later.", http.StatusServiceUnavailable)
+			return
+		}
+		defer s.sockets.release(descriptors)
 		s.open.Add(1)
 		defer s.open.Add(-1)
+
+		if r.ContentLength != 0 { // an upload may take long; if this undoes an abort, the next sweep repeats it
+			_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+		}
 		if r.ProtoMajor == 2 {
 			defer closeIfStalled(r.Context())()
 		}
+		if asksForNotifications(r) {
+			var finished func()
+			r, finished = s.cancelOnStop(r)
+			defer finished()
+		}
 		proxy.ServeHTTP(w, r)
 	})
+}
+
+var urlOrigin = lazy.Regexp(`^(?i:https?:)?//([^/?#]*)`)
+
+// publicLocation replaces the API's own address with the resource's origin. The scheme does not matter, because
+// frameworks combine Host with X-Forwarded-Proto.
+func (a *api) publicLocation(location string) string {
+	match, port := urlOrigin().FindStringSubmatch(location), ":"+defaultPorts[a.To.Scheme]
+	if match == nil || !strings.EqualFold(strings.TrimSuffix(match[1], port), strings.TrimSuffix(a.To.Host, port)) {
+		return location
+	}
+	return a.resource.Scheme + "://" + a.resource.Host + location[len(match[0]):]
 }
 
 // stallTimeout is how long an HTTP/2 connection may take to accept the reset of a stream.
@@ -80,19 +147,18 @@ func closeIfStalled(ctx context.Context) (finished func()) {
 
 // protectUpload gives up an HTTP/1 connection whose response begins during the upload. To reuse the connection,
 // the server would first discard a part of the body, which the API would never receive.
-func protectUpload(response *http.Response) error {
+func protectUpload(response *http.Response) {
 	body, _ := response.Request.Body.(*stickyEOF)
 	uploading := body != nil && !body.ended.Load()
 	if uploading && response.Request.ProtoMajor == 1 && response.StatusCode != http.StatusSwitchingProtocols {
 		response.Header.Set("Connection", "close")
 	}
-	return nil
 }
 
 // rewrite runs after the headers that Connection names have been removed, so a caller cannot remove ours.
-func (s *Server) rewrite(r *httputil.ProxyRequest, resource *url.URL) {
+func (a *api) rewrite(r *httputil.ProxyRequest) {
 	out, h := r.Out, r.Out.Header
-	out.URL.Scheme, out.URL.Host, out.Host = s.config.To.Scheme, s.config.To.Host, ""
+	out.URL.Scheme, out.URL.Host, out.Host = a.To.Scheme, a.To.Host, ""
 	out.URL.RawQuery = r.In.URL.RawQuery // the gate does not read it, so it need not be cleaned
 	out.Trailer = nil
 	if out.Body != nil {
@@ -105,20 +171,22 @@ func (s *Server) rewrite(r *httputil.ProxyRequest, resource *url.URL) {
 		}
 	}
 	setIdentity(h, gate.From(r.In.Context()))
-	if !s.config.PassToken {
+	if !a.PassToken {
 		delete(h, "Authorization")
 	}
-	// After an upgrade to h2c, the caller could send requests with any headers.
-	if upgrade := h["Upgrade"]; upgrade != nil && !strings.EqualFold(upgrade[0], "websocket") {
-		delete(h, "Upgrade")
-		delete(h, "Connection")
+	// The transport would repeat a POST that has one of these headers, unless the name is spelled differently.
+	for _, name := range [...]string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values := h[name]; values != nil {
+			delete(h, name)
+			h[strings.ToLower(name)] = values
+		}
 	}
 
 	caller, _, _ := net.SplitHostPort(r.In.RemoteAddr)
 	if earlier := r.In.Header["X-Forwarded-For"]; earlier != nil {
 		caller = strings.Join(earlier, ", ") + ", " + caller
 	}
-	values := []string{caller, resource.Host, resource.Scheme}
+	values := []string{caller, a.resource.Host, a.resource.Scheme}
 	h["X-Forwarded-For"], h["X-Forwarded-Host"], h["X-Forwarded-Proto"] = values[0:1:1], values[1:2:2], values[2:3:3]
 }
 

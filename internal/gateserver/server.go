@@ -39,27 +39,37 @@ const (
 // Config configures a [Server].
 type Config struct {
 	// APIs maps the NAME of /check/NAME to an API. The API with the empty name is checked at /check.
-	APIs map[string]gate.Options
+	APIs map[string]API
 
-	// To, if not nil, is the origin to which requests are forwarded. There must then be exactly one API.
-	To *url.URL
-
-	// PassToken forwards the Authorization header too.
-	PassToken bool
+	// MaxFiles is the number of file descriptors that the process may use. Zero means no limit.
+	MaxFiles int
 
 	// Certificate is nil for a server without TLS.
 	Certificate *reload.Value[*tls.Certificate]
 }
 
+// API holds the settings of one API.
+type API struct {
+	// Options must leave Cache, StrictExpiry and DropLostScopes to the server.
+	gate.Options
+
+	// To, if not nil, is the origin to which requests are forwarded. The server must then have no other API.
+	To *url.URL
+
+	// PassToken forwards the Authorization header too.
+	PassToken bool
+}
+
 // A Server protects APIs.
 type Server struct {
-	config  Config
-	files   *reader.Cache
-	http    *http.Server
-	apis    []*api          // sorted by name
-	byPath  map[string]*api // by the path of the subrequest
-	forward http.Handler    // nil without Config.To
-	logged  limit.Once
+	config   Config
+	files    *reader.Cache
+	http     *http.Server
+	sockets  *sockets
+	stopping context.Context // done when the listener is closed
+	apis     []*api          // sorted by name
+	byPath   map[string]*api // by the path of the subrequest
+	logged   limit.Once
 
 	requests  [len(Results)]atomic.Uint64
 	apiErrors atomic.Uint64
@@ -67,35 +77,48 @@ type Server struct {
 }
 
 type api struct {
+	API
 	*gate.Gate
-	tenant   string
 	resource *url.URL
-	scopes   []string
+	forward  http.Handler // nil without To
+	reached  atomic.Bool  // the API has accepted a connection
 }
 
 // New returns a server that decides with the given files.
 func New(files *reader.Cache, c Config) (*Server, error) {
-	s := &Server{config: c, files: files, byPath: map[string]*api{}}
-	for _, name := range slices.Sorted(maps.Keys(c.APIs)) {
-		o := c.APIs[name]
-		o.CacheSize = cacheSize / len(c.APIs)
-		g, err := gate.New(files, o)
-		if err != nil {
-			return nil, err
-		}
-		resource, _ := url.Parse(o.Resource) // gate.New has validated it
-		a := &api{g, o.Tenant, resource, o.Scopes}
-		s.apis = append(s.apis, a)
-		s.byPath[strings.TrimSuffix("/check/"+name, "/")] = a
-	}
-
+	sockets, maxIdle := newSockets(c.MaxFiles)
+	s := &Server{config: c, files: files, sockets: sockets, byPath: map[string]*api{}}
 	s.http = &http.Server{
 		Handler: s, TLSConfig: reload.TLSConfig(c.Certificate), ErrorLog: log.New(errorLog{s}, "", 0),
 		ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, DisableGeneralOptionsHandler: true,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ConnState: func(c net.Conn, state http.ConnState) {
+			if !sockets.track(c, state) {
+				s.warnOfLimit()
+			}
+		},
 	}
-	if c.To != nil {
-		s.forward = s.apis[0].Wrap(s.newProxy(s.apis[0].resource))
+	stopping, stop := context.WithCancel(context.Background())
+	s.stopping = stopping
+	s.http.RegisterOnShutdown(stop)
+	s.http.RegisterOnShutdown(sockets.closeNew)
+
+	cache := gate.NewCache(cacheSize)
+	for _, name := range slices.Sorted(maps.Keys(c.APIs)) {
+		a := &api{API: c.APIs[name]}
+		// An API that receives the token would reject an expired one. It would also trust the lost scopes, as it
+		// might after a subrequest.
+		a.Cache, a.StrictExpiry, a.DropLostScopes = cache, a.PassToken, a.To != nil && !a.PassToken
+		var err error
+		if a.Gate, err = gate.New(files, a.Options); err != nil {
+			return nil, err
+		}
+		a.resource, _ = url.Parse(a.Resource) // gate.New has validated it
+		if a.To != nil {
+			a.forward = s.newProxy(a, maxIdle)
+		}
+		s.apis = append(s.apis, a)
+		s.byPath[strings.TrimSuffix("/check/"+name, "/")] = a
 	}
 	return s, nil
 }
@@ -111,10 +134,10 @@ func (s *Server) Serve(l net.Listener) error {
 // Drain asks callers to close their connections. Requests are still served.
 func (s *Server) Drain() { s.http.SetKeepAlivesEnabled(false) }
 
-// Shutdown stops accepting requests, and closes the connections of those that have not finished when ctx
-// is done. WebSockets stay open until a sweep aborts them or the process exits.
+// Shutdown stops accepting requests, ends the streams of notifications, and closes the connections of the requests
+// that have not finished when ctx is done. WebSockets stay open until a sweep aborts them or the process exits.
 func (s *Server) Shutdown(ctx context.Context) {
-	_ = s.http.Shutdown(ctx) // streams never finish
+	_ = s.http.Shutdown(ctx) // other streams may never finish
 	_ = s.http.Close()
 }
 
@@ -125,18 +148,23 @@ func (s *Server) Sweep(ctx context.Context) error {
 
 // ServeHTTP forwards a request, or answers a subrequest.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if s.forward != nil {
-		if a := s.apis[0]; !a.ServePublic(w, r) && s.authorize(a, w, r) != nil {
-			if r.ContentLength != 0 { // an upload may take long; from here on, a sweep can set the deadline
-				_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-			}
-			s.forward.ServeHTTP(w, r)
+	if a := s.apis[0]; a.forward != nil {
+		// After an upgrade to h2c, the caller could send requests with any headers.
+		if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+			delete(r.Header, "Upgrade")
+		}
+		if a.ServePublic(w, r) {
+			return
+		}
+		if err := a.Serve(w, r, a.forward); err != nil {
+			s.count(err)
 		}
 		return
 	}
 
 	if a := s.byPath[r.URL.Path]; a != nil {
-		if token := s.authorize(a, w, r); token != nil {
+		token, err := a.Authorize(w, r)
+		if s.count(err); err == nil {
 			setIdentity(w.Header(), token)
 		}
 		return
@@ -147,6 +175,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if s.servePublic(w, r) {
 		return
 	}
+	s.apis[0].AllowOrigin(w.Header(), r)
 	http.NotFound(w, r)
 }
 
@@ -172,9 +201,8 @@ const (
 	undecided
 )
 
-// authorize returns the request's token, or responds with a refusal and returns nil.
-func (s *Server) authorize(a *api, w http.ResponseWriter, r *http.Request) *gate.Token {
-	token, err := a.Authorize(w, r)
+// count records the result of checking a request's token.
+func (s *Server) count(err error) {
 	result := undecided
 	switch {
 	case err == nil:
@@ -185,7 +213,6 @@ func (s *Server) authorize(a *api, w http.ResponseWriter, r *http.Request) *gate
 		result = forbidden
 	}
 	s.requests[result].Add(1)
-	return token
 }
 
 // Figures holds the statistics of a [Server].
@@ -193,12 +220,18 @@ type Figures struct {
 	Requests       [len(Results)]uint64
 	APIErrors      uint64
 	Open           int64
-	CertificateEnd time.Time // zero without TLS
+	CertificateEnd time.Time       // zero without TLS
+	Gated          map[string]bool // by tenant; those that cannot be read are missing
 }
 
 // Figures returns the current statistics.
 func (s *Server) Figures() Figures {
-	f := Figures{APIErrors: s.apiErrors.Load(), Open: s.open.Load()}
+	f := Figures{APIErrors: s.apiErrors.Load(), Open: s.open.Load(), Gated: map[string]bool{}}
+	for _, a := range s.apis {
+		if t, err := s.files.Tenant(a.Tenant); err == nil {
+			f.Gated[a.Tenant] = t.Gated
+		}
+	}
 	for i := range s.requests {
 		f.Requests[i] = s.requests[i].Load()
 	}
@@ -211,25 +244,39 @@ func (s *Server) Figures() Figures {
 // Ready returns an error if the server cannot decide for any of its APIs.
 func (s *Server) Ready() (err error) {
 	for _, a := range s.apis {
-		if _, err = s.files.Tenant(a.tenant); err == nil {
+		if _, err = s.files.Tenant(a.Tenant); err == nil {
 			break
 		}
 	}
 	return err
 }
 
+// Reach returns an error until the API has accepted a first connection. Later failures do not count, because a
+// load balancer would then drop every gate of an API that is down.
+func (s *Server) Reach() error {
+	a := s.apis[0]
+	if a.To == nil || a.reached.Load() {
+		return nil
+	}
+	conn, err := a.dial(s.stopping) // it may outlast an impatient probe, and then counts for the next one
+	if err != nil {
+		return fmt.Errorf("waiting for the API: %w", err)
+	}
+	return conn.Close()
+}
+
 // LogProblems warns about the APIs for which every token would be refused.
 func (s *Server) LogProblems() {
 	for _, a := range s.apis {
-		switch t, err := s.files.Tenant(a.tenant); {
+		switch t, err := s.files.Tenant(a.Tenant); {
 		case errors.Is(err, reader.ErrNotFound):
-			slog.Warn("the tenant does not exist, or the gate's token or trust does not include it", "tenant", a.tenant, "resource", a.resource.String())
+			slog.Warn("the tenant does not exist, or the gate's token or trust does not include it", "tenant", a.Tenant, "resource", a.Resource)
 		case err == nil && !t.Gated:
-			slog.Warn("the tenant's tokens are refused until it has gated=true", "tenant", a.tenant, "resource", a.resource.String())
+			slog.Warn("the tenant's tokens are refused until it has gated=true", "tenant", a.Tenant, "resource", a.Resource)
 		case err == nil:
-			for _, scope := range a.scopes {
-				if _, err := s.files.Scope(a.tenant, scope); errors.Is(err, reader.ErrNotFound) {
-					slog.Warn("the tenant lacks a required scope, so every token is refused", "tenant", a.tenant, "resource", a.resource.String(), "scope", scope)
+			for _, scope := range a.Scopes {
+				if _, err := s.files.Scope(a.Tenant, scope); errors.Is(err, reader.ErrNotFound) {
+					slog.Warn("the tenant lacks a required scope, so every token is refused", "tenant", a.Tenant, "resource", a.Resource, "scope", scope)
 				}
 			}
 		}
@@ -241,6 +288,10 @@ func (s *Server) warn(message string, attributes ...any) {
 	if first, repeats := s.logged.First(message, ""); first {
 		slog.Warn(message, append(attributes, "repeats", repeats)...)
 	}
+}
+
+func (s *Server) warnOfLimit() {
+	s.warn("refused a caller because there are too many connections; raise the limit of open files", "limit", s.config.MaxFiles)
 }
 
 // errorLog receives the log of net/http.

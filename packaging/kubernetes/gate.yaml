@@ -67,7 +67,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # The pod stays ready while the cluster is unreachable, but not after its trust is deleted.
+          # The pod is ready once the API listens. It stays ready while the cluster is unreachable, but not after its trust is deleted.
           readinessProbe: {httpGet: {path: /readyz, port: gate-http}, periodSeconds: 5}
           livenessProbe: {httpGet: {path: /livez, port: gate-http}, periodSeconds: 10, failureThreshold: 6}
           volumeMounts:

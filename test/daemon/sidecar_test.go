@@ -3,6 +3,7 @@ package daemon
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -123,9 +124,11 @@ func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
 	pod, c := readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec, clusterForMirror(t)
 	spec, address, probeAddress := pod.Containers[0], freeAddress(t), freeAddress(t)
 	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "reference/gate.md"), pod, spec)
+	api := httptest.NewServer(http.NotFoundHandler())
+	defer api.Close()
 	gate := &container{
 		name:    "gate",
-		args:    mapArgs(t, spec.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:8081", address, "0.0.0.0:7783", probeAddress),
+		args:    mapArgs(t, spec.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:8081", address, "0.0.0.0:7783", probeAddress, "http://127.0.0.1:3000", api.URL),
 		environ: live.Environ(c.Dir, spec.Env[0].Name+"="+c.CAFingerprint(c.Nodes[0])),
 	}
 	gate.start(t)

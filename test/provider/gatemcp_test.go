@@ -3,10 +3,12 @@
 package provider
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -117,7 +119,7 @@ func TestGateProtectsAnMCPServer(t *testing.T) {
 		address := live.ReserveAddress(t)
 		resource := addResource(address)
 		w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience="+resource, "--wait")
-		g := w.startGate(name, gateToken, "-t", "acme", "--resource", resource, "--scope", "api", "--withdraw-on-stop")
+		g := w.startGate(name, gateToken, "-t", "acme", "--resource", resource, "--scope", "api", "--withdraw-on-stop", "--cors-origin", "https://app.test")
 		t.Run(name, func(t *testing.T) {
 			startManualProxy(t, name, address, "127.0.0.1:8081", strings.TrimPrefix(g.url, "http://"), "127.0.0.1:3000", strings.TrimPrefix(server, "http://"))
 			ida := logIn(t, resource, strings.ToLower(name))
@@ -125,6 +127,7 @@ func TestGateProtectsAnMCPServer(t *testing.T) {
 
 			proxy := &gateProcess{t: t, url: "http://" + address, client: g.client}
 			proxy.send("GET", "/mcp", "junk").want(http.StatusUnauthorized, "invalid_token", "Access-Control-Allow-Origin: *")
+			proxy.send("GET", "/mcp", "", "Origin", "https://app.test").want(http.StatusUnauthorized, "Allow-Origin: https://app.test", "Allow-Credentials: true")
 			proxy.send("OPTIONS", "/mcp", "", "Access-Control-Request-Method", "POST").want(http.StatusNoContent)
 			proxy.send("POST", "/mcp", "", "Access-Control-Request-Method", "POST", "X-Forwarded-Method", "OPTIONS").want(http.StatusUnauthorized)
 
@@ -135,6 +138,23 @@ func TestGateProtectsAnMCPServer(t *testing.T) {
 			r.Body = io.NopCloser(strings.NewReader(`{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "token"}}`))
 			if got := proxy.do(r).want(http.StatusOK, "X-Auth-Subject:[batch]", "X-Auth-Type:[service]"); strings.Contains(got.text, "forged") {
 				t.Errorf("the server has received a caller's header: %s", got.text)
+			}
+
+			// Another instance of the proxy is in front of an API that redirects to its own address.
+			api := httptest.NewServer(http.HandlerFunc(redirectToSelf))
+			defer api.Close()
+			other := live.ReserveAddress(t)
+			startManualProxy(t, name, other, "127.0.0.1:8081", strings.TrimPrefix(g.url, "http://"), "127.0.0.1:3000", api.Listener.Addr().String())
+			proxy.url = "http://" + other
+			r = proxy.request("POST", "/mcp?rest=/mcp/", token.field("access_token"))
+			r.Body = io.NopCloser(bytes.NewReader(make([]byte, 2<<20)))
+			proxy.do(r).want(http.StatusCreated, "Location: "+proxy.url+"/mcp/\r")
+			proxy.send("GET", "/mcp?rest=0/", token.field("access_token")).want(http.StatusCreated, api.Listener.Addr().String()+"0/\r")
+			if name == "nginx" { // which would turn any failure of the gate into 500
+				other = live.ReserveAddress(t)
+				startManualProxy(t, name, other, "127.0.0.1:8081", live.ReserveAddress(t), "127.0.0.1:3000", api.Listener.Addr().String())
+				proxy.url = "http://" + other
+				proxy.send("GET", "/mcp", token.field("access_token")).want(http.StatusServiceUnavailable)
 			}
 
 			w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub="+strings.ToLower(name), "--yes", "--wait-all")

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
@@ -27,6 +30,8 @@ const (
 	gateStartAge = 3 * time.Second
 	// gateDrainTime is how long requests in progress may take after the listener is closed.
 	gateDrainTime = 10 * time.Second
+	// defaultStreamGrace is the default of [gate.Options.StreamGrace].
+	defaultStreamGrace = 5 * time.Minute
 	// minGateMaxAge allows for an election, during which the files age.
 	minGateMaxAge = 10 * time.Second
 )
@@ -34,14 +39,15 @@ const (
 // GateFlagNames lists the flags of "cpctl gate" that environment variables can set.
 var GateFlagNames = []string{
 	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "apis", "to", "pass-token",
-	"listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
+	"stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
 }
 
 // gateOptions holds the flags of "cpctl gate".
 type gateOptions struct {
 	mirrorOptions
 	resource, apisFile, to    string
-	scopes                    []string
+	scopes, corsOrigins       []string
+	streamGrace               time.Duration
 	passToken                 bool
 	listen, certFile, keyFile string
 	maxAge, shutdownDelay     time.Duration
@@ -56,23 +62,27 @@ func NewGate(env *cli.Env, version func() string) *cobra.Command {
 		Use: "gate", Short: "Protect an API, and refuse tokens as soon as they are revoked", Args: cli.ExactArgs(),
 		Long: `Protect an API, and refuse tokens as soon as they are revoked.
 
-A gate admits a request if its access token is valid for --resource, has every --scope, and would
-still be issued under the tenant's current rules. The tenant needs gated=true. The gate follows
-the cluster as a mirror does, so --wait-all confirms that it enforces a change.
+A gate admits a request if its access token is valid for --resource, has every --scope, and passes
+the tenant's current rules and revocations. The tenant needs gated=true. The gate follows the
+cluster as a mirror does, so --wait-all confirms that it enforces a change.
 
 With --to, the gate is a reverse proxy, and also closes the event streams and WebSockets of
 revoked tokens. Without it, the gate answers a proxy's subrequests at /check, or with --apis, at
 /check/NAME. The API receives the headers X-Auth-Subject, X-Auth-Type, X-Auth-Client,
 X-Auth-Scope and X-Auth-Email. It must be reachable only through the gate.
 
+Many MCP clients never reopen a stream, so give an MCP server --stream-grace 12h. Someone who has
+left your SSO can then call nothing once their token has expired, but receives notifications for
+that long, unless you run "cpctl session revoke".
+
 The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
 appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
 seconds for the cluster.
 
 The gate logs to stderr, and prints one line to stdout when it is ready. After Ctrl-C or SIGTERM,
-requests have ten seconds to finish. --wait-all then fails for ten minutes unless the gate
-returns. With --withdraw-on-stop, --wait-all does not wait for it, but its next start needs the
-cluster. A second signal stops the gate at once, without withdrawing.`,
+streams of notifications end, and other requests have ten seconds to finish. --wait-all then fails
+for ten minutes unless the gate returns. With --withdraw-on-stop, --wait-all does not wait for it,
+but its next start needs the cluster. A second signal stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml`,
@@ -89,12 +99,14 @@ cluster. A second signal stops the gate at once, without withdrawing.`,
 	fs.StringVar(&f.apisFile, "apis", "", "read the tenant, resource and scopes for each /check/NAME from the YAML `FILE`")
 	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` (default: answer subrequests)")
 	fs.BoolVar(&f.passToken, "pass-token", false, "forward the Authorization header to the API too")
+	fs.DurationVar(&f.streamGrace, "stream-grace", defaultStreamGrace, "let a response continue for `DURATION` after its token has expired; WebSockets and uploads get at most 5m")
+	fs.StringArrayVar(&f.corsOrigins, "cors-origin", nil, "let pages at `ORIGIN` send requests with credentials (repeatable)")
 	fs.StringVar(&f.listen, "listen", "", "accept requests on `HOST:PORT`")
 	fs.StringVar(&f.certFile, "tls-cert-file", "", "serve TLS with the certificate chain in the PEM `FILE`; it is reloaded when it changes")
 	fs.StringVar(&f.keyFile, "tls-key-file", "", "read the certificate's private key from the PEM `FILE`")
 	fs.DurationVar(&f.shutdownDelay, "shutdown-delay", 0, "after SIGTERM, fail /readyz but keep serving for `DURATION`, until a load balancer has noticed")
 
-	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "apis", "to", "pass-token")
+	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "apis", "to", "pass-token", "stream-grace", "cors-origin")
 	cli.AddFlagGroup(c, "Listener Flags", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay")
 	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "max-age", "withdraw-on-stop")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
@@ -102,8 +114,13 @@ cluster. A second signal stops the gate at once, without withdrawing.`,
 }
 
 // serverConfig validates the flags that a mirror does not have, and reads the files that they name.
-func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, err error) {
-	api := gate.Options{Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: gateserver.SplitScopes(f.scopes)}
+// It returns the warnings, because the log is not open yet.
+func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings []string, err error) {
+	scopes, blank := gateserver.SplitScopes(f.scopes)
+	api := gateserver.API{
+		Options:   gate.Options{Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: scopes, StreamGrace: f.streamGrace},
+		PassToken: f.passToken,
+	}
 	var missing cli.Missing
 	if f.listen == "" {
 		missing.Add("--listen is required", "pass the address for requests: --listen 127.0.0.1:8081")
@@ -115,44 +132,81 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, err error
 		missing.Add("--resource is required", "pass the URL under which clients reach the API, or for several APIs, --apis FILE")
 	}
 	if err := missing.Err(); err != nil {
-		return c, err
+		return c, nil, err
 	}
-	switch describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != ""; {
+	switch describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != "" || f.corsOrigins != nil; {
 	case f.apisFile != "" && describesOne:
-		return c, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope or --to").WithHint("a gate forwards to only one API; for several, let a proxy send subrequests")
+		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --to or --cors-origin").WithHint("a gate forwards to only one API; for several, let a proxy send subrequests")
 	case f.passToken && f.to == "":
-		return c, cli.Usagef("--pass-token requires --to").WithHint("with subrequests, the proxy decides which headers the API receives")
+		return c, nil, cli.Usagef("--pass-token requires --to").WithHint("with subrequests, the proxy decides which headers the API receives")
+	case f.streamGrace <= 0:
+		return c, nil, cli.Usagef("--stream-grace must be positive")
+	case f.streamGrace != defaultStreamGrace && f.to == "":
+		return c, nil, cli.Usagef("--stream-grace requires --to").WithHint("with subrequests, the gate does not see streams")
 	case (f.certFile == "") != (f.keyFile == ""):
-		return c, cli.Usagef("--tls-cert-file and --tls-key-file must be used together")
+		return c, nil, cli.Usagef("--tls-cert-file and --tls-key-file must be used together")
 	case f.maxAge != 0 && f.maxAge < minGateMaxAge:
-		return c, cli.Usagef("--max-age must be at least %s, so that an election does not stop the API", minGateMaxAge)
+		return c, nil, cli.Usagef("--max-age must be at least %s, so that an election does not stop the API", minGateMaxAge)
 	case f.shutdownDelay < 0:
-		return c, cli.Usagef("--shutdown-delay must not be negative")
+		return c, nil, cli.Usagef("--shutdown-delay must not be negative")
 	}
 
-	c.APIs, c.PassToken = map[string]gate.Options{"": api}, f.passToken
+	if api.CORSOrigins, err = gateserver.ParseCORSOrigins(f.corsOrigins); err != nil {
+		return c, nil, cli.Usagef("invalid --cors-origin: %v", err)
+	}
+	if f.to != "" {
+		if api.To, err = gateserver.ParseOrigin(f.to); err != nil {
+			return c, nil, cli.Usagef("invalid --to: %v", err)
+		}
+	}
+	c.APIs, warnings = map[string]gateserver.API{"": api}, f.variableWarnings()
+	if blank {
+		warnings = append(warnings, "--scope has a blank item, which requires nothing")
+	}
 	if f.apisFile != "" {
 		content, err := reload.ReadText(f.apisFile)
 		if err != nil {
-			return c, cli.Usagef("--apis: %v", err)
+			return c, nil, cli.Usagef("--apis: %v", err)
 		}
-		if c.APIs, err = gateserver.ParseAPIs(content); err != nil {
-			return c, cli.Usagef("--apis %s: %v", f.apisFile, err)
+		var withBlank []string
+		if c.APIs, withBlank, err = gateserver.ParseAPIs(content); err != nil {
+			return c, nil, cli.Usagef("--apis %s: %v", f.apisFile, err)
 		}
-	} else if _, err := gate.New(nil, api); err != nil {
-		return c, cli.Usagef("%v", err)
+		for _, name := range withBlank {
+			warnings = append(warnings, "a blank value in the scopes of the API "+name+" requires nothing; fill it in or remove it")
+		}
+	} else if _, err := gate.New(nil, api.Options); err != nil {
+		return c, nil, cli.Usagef("%v", err)
 	}
-	if f.to != "" {
-		if c.To, err = gateserver.ParseOrigin(f.to); err != nil {
-			return c, cli.Usagef("invalid --to: %v", err)
-		}
+	var files unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
+		return c, nil, fmt.Errorf("cannot read the limit of open files: %w", err)
 	}
+	c.MaxFiles = int(min(files.Cur, math.MaxInt32))
 	if f.certFile != "" {
 		if c.Certificate, err = reload.Certificate(f.certFile, f.keyFile); err != nil {
-			return c, cli.Usagef("--tls-cert-file and --tls-key-file: %v", err)
+			return c, nil, cli.Usagef("--tls-cert-file and --tls-key-file: %v", err)
 		}
 	}
-	return c, checkAddress("--listen", f.listen)
+	return c, warnings, checkAddress("--listen", f.listen)
+}
+
+// variableWarnings reports variables that look like a check, but have no effect.
+func (f *gateOptions) variableWarnings() (warnings []string) {
+	isBlank := func(name string) bool {
+		value, set := os.LookupEnv(name)
+		return set && value == ""
+	}
+	if isBlank("CPCTL_SCOPE") && f.scopes == nil && f.apisFile == "" {
+		warnings = append(warnings, "CPCTL_SCOPE is blank, so the gate requires no scope; fill it in or remove it")
+	}
+	if _, set := os.LookupEnv("CPCTL_SCOPES"); set {
+		warnings = append(warnings, "CPCTL_SCOPES is ignored; the variable for --scope is CPCTL_SCOPE")
+	}
+	if isBlank("CPCTL_MAX_AGE") && f.maxAge == 0 {
+		warnings = append(warnings, "CPCTL_MAX_AGE is blank, so the gate accepts a state of any age; fill it in or remove it")
+	}
+	return warnings
 }
 
 // runningGate is a gate's server and its mirror.
@@ -201,7 +255,7 @@ func (g *runningGate) awaitCluster(ctx context.Context) {
 // run runs a gate until ctx is done.
 func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
 	// 1. Open the listener, the mirror and the server.
-	serverConfig, err := f.serverConfig(env)
+	serverConfig, warnings, err := f.serverConfig(env)
 	if err != nil {
 		return err
 	}
@@ -212,6 +266,9 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	running, stopMirror := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopMirror()
 	manager := setUpProcess(running, config.Log)
+	for _, warning := range warnings {
+		config.Log.Warn(warning)
+	}
 	listener, err := net.Listen("tcp", f.listen)
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
@@ -232,7 +289,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 		return errors.Join(err, g.mirror.Close())
 	}
 	if f.http != "" {
-		defer monitor.ServeGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server.Figures).Close()
+		defer monitor.ServeGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server).Close()
 	}
 
 	// 2. Follow the cluster, and serve. Until then, connections wait in the listener's queue.

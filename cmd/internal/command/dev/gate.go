@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
@@ -22,10 +23,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// streamGrace lasts a working day, because many MCP clients never reopen a stream.
+const streamGrace = 12 * time.Hour
+
 // localGate is the gate of --gate. It decides with the files of the provider's mirror.
 type localGate struct {
-	api      gate.Options
-	to       *url.URL
+	api      gateserver.API
 	listener net.Listener
 	server   *gateserver.Server
 }
@@ -52,7 +55,11 @@ func (o *options) openGate(base string) (*localGate, error) {
 	}
 	issuers, _ := url.Parse(base)
 	resource := url.URL{Scheme: "http", Host: net.JoinHostPort(issuers.Hostname(), strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)), Path: target.Path}
-	return &localGate{api: gate.Options{Resource: resource.String()}, to: &url.URL{Scheme: target.Scheme, Host: target.Host}, listener: listener}, nil
+	api := gateserver.API{
+		Options: gate.Options{Resource: resource.String(), StreamGrace: streamGrace},
+		To:      &url.URL{Scheme: target.Scheme, Host: target.Host},
+	}
+	return &localGate{api: api, listener: listener}, nil
 }
 
 // join makes the only tenant, or that of --tenant, gated, and adds the gate to its resources.
@@ -92,7 +99,7 @@ func (g *localGate) serve(p *platform, dir string) error {
 	if err != nil {
 		return err
 	}
-	if g.server, err = gateserver.New(reader.NewCache(files), gateserver.Config{APIs: map[string]gate.Options{"": g.api}, To: g.to}); err != nil {
+	if g.server, err = gateserver.New(reader.NewCache(files), gateserver.Config{APIs: map[string]gateserver.API{"": g.api}}); err != nil {
 		return err
 	}
 	p.closers = append(p.closers, func() error { g.server.Shutdown(p.ctx); return nil }) // p.ctx is done by then

@@ -3,8 +3,10 @@ package monitor
 import (
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/VictoriaMetrics/metrics"
@@ -24,12 +26,20 @@ func ServeMirror(o Options, status func() mirror.Status) *web.Server {
 }
 
 // ServeGate starts a gate's monitoring server on o.Address. It also has the metrics of the gate's mirror.
-func ServeGate(o Options, status func() mirror.Status, figures func() gateserver.Figures) *web.Server {
+func ServeGate(o Options, status func() mirror.Status, server *gateserver.Server) *web.Server {
 	return serve(o, routes(
-		func(w http.ResponseWriter, _ *http.Request) { mirrorReady(w, "gate", status()) },
+		func(w http.ResponseWriter, _ *http.Request) {
+			s := status()
+			if s.NotReady == "" { // cpctl_mirror_ready ignores the API
+				if err := server.Reach(); err != nil {
+					s.NotReady = err.Error()
+				}
+			}
+			mirrorReady(w, "gate", s)
+		},
 		func(w io.Writer, _ *http.Request) {
 			writeMirrorMetrics(w, o, status())
-			writeGateMetrics(families{w}, figures())
+			writeGateMetrics(families{w}, server.Figures())
 		},
 	))
 }
@@ -41,6 +51,10 @@ func writeGateMetrics(g families, f gateserver.Figures) {
 	}
 	g.sample(g.begin("gate_api_errors_total", "counter", "Number of admitted requests to which the API did not respond."), float64(f.APIErrors), nil)
 	g.gauge("gate_open_requests", "Number of requests and streams that the gate is forwarding.")(float64(f.Open))
+	gated := g.gauge("gate_tenant_gated", "Whether a tenant of the gate's APIs has gated=true. If not, its new tokens are refused.")
+	for _, tenant := range slices.Sorted(maps.Keys(f.Gated)) {
+		gated(number(f.Gated[tenant]), "tenant", tenant)
+	}
 	if !f.CertificateEnd.IsZero() {
 		g.gauge("gate_certificate_expiry_timestamp_seconds", "When the certificate in --tls-cert-file expires.")(float64(f.CertificateEnd.Unix()))
 	}

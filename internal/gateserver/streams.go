@@ -1,0 +1,62 @@
+package gateserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+)
+
+// Streams that only wait for notifications never finish, so a restart would wait for them while nobody is served.
+// They end when the listener closes, and their clients open them again. The response to a tool call may be an
+// event stream too, but ending it would lose the result.
+
+const eventStream = "text/event-stream"
+
+var errStopping = errors.New("the gate is stopping")
+
+func isSubscription(r *http.Request) bool {
+	return r.Header.Get("Mcp-Method") == "subscriptions/listen"
+}
+
+// asksForNotifications recognizes a stream by its request, because some APIs send no header before the first event.
+func asksForNotifications(r *http.Request) bool {
+	return isSubscription(r) || (r.Method == http.MethodGet && r.Header.Get("Accept") == eventStream)
+}
+
+// cancelOnStop returns a request that is canceled with errStopping when the listener closes.
+func (s *Server) cancelOnStop(r *http.Request) (_ *http.Request, finished func()) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	forget := context.AfterFunc(s.stopping, func() { cancel(errStopping) })
+	return r.WithContext(ctx), func() { forget(); cancel(nil) }
+}
+
+// endOnStop makes a stream of notifications end when the listener closes.
+func (s *Server) endOnStop(response *http.Response) {
+	mediaType, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+	isStream := response.StatusCode == http.StatusOK && strings.EqualFold(strings.TrimSpace(mediaType), eventStream)
+	if r, body := response.Request, response.Body; isStream && (r.Method == http.MethodGet || isSubscription(r)) {
+		response.Body = &stoppableBody{body, s.stopping, context.AfterFunc(s.stopping, func() { body.Close() })}
+	}
+}
+
+// stoppableBody ends without an error, because clients give up on a stream that has failed a few times.
+type stoppableBody struct {
+	io.ReadCloser
+	stopping context.Context
+	forget   func() bool
+}
+
+func (b *stoppableBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && b.stopping.Err() != nil {
+		err = io.EOF
+	}
+	return n, err
+}
+
+func (b *stoppableBody) Close() error {
+	b.forget()
+	return b.ReadCloser.Close()
+}

@@ -289,6 +289,8 @@ tests:
       - {series: 'cpctl_gate_requests_total{instance="stale",result="undecided"}', values: "0+5x70"}
       - {series: 'cpctl_gate_requests_total{instance="healthy",result="unauthorized"}', values: "0+5x70"}
       - {series: 'cpctl_gate_requests_total{instance="healthy",result="undecided"}', values: "0x62 3x8"}
+      - {series: 'cpctl_gate_tenant_gated{instance="healthy",tenant="acme"}', values: "1x70"}
+      - {series: 'cpctl_gate_tenant_gated{instance="reverted",tenant="acme"}', values: "1x62 0x8"}
       - {series: 'cpctl_gate_certificate_expiry_timestamp_seconds{instance="healthy"}', values: "9000000x70"}
       - {series: 'cpctl_gate_certificate_expiry_timestamp_seconds{instance="expiring"}', values: "90000x70"}
     promql_expr_test:
@@ -296,4 +298,5 @@ tests:
         eval_time: 65m
         exp_samples:
           - {labels: '{alertname="CpctlGateCannotDecide",instance="stale"}', value: 1}
+          - {labels: '{alertname="CpctlGateTenantNotGated",instance="reverted"}', value: 1}
           - {labels: '{alertname="CpctlGateCertificateExpires",instance="expiring"}', value: 1}

@@ -141,7 +141,7 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.instance }} is hung, stopped or unreachable."
           description: "Its servers may be reading stale data. Restart the mirror."
-      # The next two alerts need the metrics of the gates themselves (cpctl gate --http).
+      # The next three alerts need the metrics of the gates themselves (cpctl gate --http).
       - alert: CpctlGateCannotDecide
         expr: rate(cpctl_gate_requests_total{result="undecided"}[2m]) > 0
         for: 5m
@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: "Gate {{ $labels.instance }} responds with 503 because it cannot check tokens."
           description: "Its token may be revoked or lack the tenant, or its state may be out of date. Its log has the reason."
+      - alert: CpctlGateTenantNotGated
+        expr: cpctl_gate_tenant_gated == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Gate {{ $labels.instance }} refuses the new tokens of tenant {{ $labels.tenant }}, which is not gated."
+          description: "Add gated: true to the tenant's manifest, or run: cpctl tenant update {{ $labels.tenant }} --set gated=true"
       - alert: CpctlGateCertificateExpires
         expr: cpctl_gate_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         for: 1h

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -44,6 +45,9 @@ type outcome struct {
 	// next is the address to try first, without a delay.
 	next string
 
+	// untried is set if next has not just responded, and so may hang.
+	untried bool
+
 	// fatal is an error that retrying cannot fix.
 	fatal error
 }
@@ -55,7 +59,7 @@ func (m *Mirror) connectLoop(ctx context.Context) error {
 	backoff := minBackoff
 	var last outcome
 	for ctx.Err() == nil {
-		last = m.round(ctx, last.next)
+		last = m.round(ctx, last)
 		switch {
 		case last.fatal != nil:
 			return last.fatal
@@ -83,20 +87,32 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// round tries the members in random order, starting with first if it is not empty. It returns when
-// the stream of one of them has ended, or when all have failed.
-func (m *Mirror) round(ctx context.Context, first string) outcome {
+// round tries the members, starting with the one that the last round has chosen. It returns when the stream
+// of one of them has ended, or when all have failed.
+func (m *Mirror) round(ctx context.Context, last outcome) outcome {
 	if err := m.rereadToken(); err != nil {
 		m.logProblem("", "cannot connect to the cluster", err)
 		return outcome{}
 	}
 
-	addresses := m.candidates(first)
-	if first != "" {
-		addresses = slices.Insert(addresses, 0, first)
+	addresses := m.candidates(last.next)
+	if last.next != "" {
+		addresses = slices.Insert(addresses, 0, last.next)
 	}
-	for _, address := range addresses {
-		result, err := m.attempt(ctx, address)
+	for len(addresses) > 0 {
+		competing := addresses
+		if addresses[0] == last.next && !last.untried {
+			competing = addresses[:1] // a member that is faster but stale must not overtake it
+		}
+		a, failed := m.connect(ctx, competing)
+		address, result, err := a.address, outcome{}, a.err
+		addresses = slices.DeleteFunc(addresses, func(s string) bool { return s == address || slices.Contains(failed, s) })
+		if err == nil {
+			result, err = m.followOrMove(ctx, a.stream, address)
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+			m.silent = address
+		}
 		if reasonOf(err) == protocol.Revoked && m.recordRevocation(address) {
 			return outcome{next: address}
 		}
@@ -119,6 +135,26 @@ func (m *Mirror) round(ctx context.Context, first string) outcome {
 		m.logProblem(address, "cannot follow a member", err)
 	}
 	return outcome{}
+}
+
+// connect returns the first attempt that opens a stream or finds that the token is unusable, or else the
+// last one. It also returns the addresses that have failed before.
+func (m *Mirror) connect(ctx context.Context, addresses []string) (a attempt, failed []string) {
+	q := m.newRequest()
+	for a = range q.stagger(ctx, addresses, (*request).open) {
+		_, wrongRole := errors.AsType[roleError](a.err)
+		isLast := len(failed) == len(addresses)-1
+		if a.err == nil || reasonOf(a.err) == protocol.Revoked || wrongRole || isLast || ctx.Err() != nil {
+			break
+		}
+		m.logProblem(a.address, "cannot follow a member", a.err)
+		failed = append(failed, a.address)
+	}
+	if first := addresses[0]; first != a.address && !slices.Contains(failed, first) {
+		m.silent = first
+	}
+	m.admission, m.grantID = a.admission, a.admission.grantID
+	return a, failed
 }
 
 // rereadToken updates m.token. It keeps the previous token if the file cannot be read.
@@ -165,7 +201,8 @@ func (m *Mirror) watchToken(ctx context.Context, address, current string, replac
 	}
 }
 
-// candidates returns the configured and learned addresses in random order, without except.
+// candidates returns the configured and learned addresses, without except. Their order is random, but
+// m.silent is last.
 func (m *Mirror) candidates(except string) []string {
 	m.mu.Lock()
 	members := m.dir.record.Members
@@ -176,7 +213,11 @@ func (m *Mirror) candidates(except string) []string {
 
 	all := slices.Concat(members, m.cfg.Servers)
 	slices.Sort(all)
-	return shuffle(slices.DeleteFunc(slices.Compact(all), func(address string) bool { return address == except }))
+	all = shuffle(slices.DeleteFunc(slices.Compact(all), func(address string) bool { return address == except }))
+	if i := slices.Index(all, m.silent); i >= 0 {
+		all = append(slices.Delete(all, i, i+1), m.silent)
+	}
+	return all
 }
 
 func shuffle(s []string) []string {
@@ -184,21 +225,18 @@ func shuffle(s []string) []string {
 	return s
 }
 
-// attempt connects to a member and follows it until the stream ends.
-func (m *Mirror) attempt(ctx context.Context, address string) (outcome, error) {
-	request := m.newRequest()
-	stream, err := request.open(ctx, address)
-	m.admission, m.grantID = request.admission, request.admission.grantID
-	if err != nil {
-		return outcome{}, err
-	}
+// followOrMove follows a stream until it ends, and closes it.
+func (m *Mirror) followOrMove(ctx context.Context, stream *protocol.Stream, address string) (outcome, error) {
 	defer stream.Close()
+	m.mu.Lock()
+	isNew := m.dir.record.ClusterID == "" || m.floor().Index == 0
+	m.mu.Unlock()
 
 	// New mirrors are often all configured with the same member, so choose again among all of them.
-	if w := stream.Welcome; request.hello.Index == 0 && m.learned == nil && len(w.Members) > 0 {
+	if w := stream.Welcome; isNew && m.learned == nil && len(w.Members) > 0 {
 		m.learned = addressesOf(w.Members)
-		if chosen := w.Members[rand.N(len(w.Members))]; chosen.Name != w.Node {
-			return outcome{next: chosen.Address}, nil
+		if chosen := w.Members[rand.N(len(w.Members))]; chosen.Name != w.Node && chosen.Address != m.silent {
+			return outcome{next: chosen.Address, untried: true}, nil
 		}
 	}
 	return m.follow(ctx, stream, address)
@@ -211,6 +249,7 @@ type request struct {
 	bundle    []byte // CAs to trust instead of the one that the token pins
 	admission admission
 	hello     protocol.Hello
+	started   time.Time // of the process
 
 	// servedTrust is the ID of the trust with which the mirror received the state that it serves. It
 	// is empty unless that trust had the configured name.
@@ -222,10 +261,9 @@ func (m *Mirror) newRequest() *request {
 	defer m.mu.Unlock()
 
 	r := &m.dir.record
-	q := &request{cfg: &m.cfg, token: m.token, admission: m.admission, hello: protocol.Hello{
+	q := &request{cfg: &m.cfg, token: m.token, admission: m.admission, started: m.started, hello: protocol.Hello{
 		Instance:    r.Instance,
 		Runs:        m.runs,
-		UptimeMS:    time.Since(m.started).Milliseconds(),
 		Host:        m.cfg.Host,
 		Version:     m.cfg.Version,
 		ClusterID:   r.ClusterID,
@@ -248,6 +286,7 @@ func (m *Mirror) newRequest() *request {
 
 // open opens a stream. It reuses the certificate if it can, and otherwise gets a new one.
 func (q *request) open(ctx context.Context, address string) (*protocol.Stream, error) {
+	q.hello.UptimeMS = time.Since(q.started).Milliseconds()
 	tokenReplaced := q.cfg.Trust == nil && q.admission.grantID != q.token.ID
 	if q.admission.grantID != "" && !tokenReplaced {
 		stream, err := protocol.Dial(ctx, q.dial, address, q.admission.credentials, q.hello)

@@ -245,9 +245,10 @@ func (m *Mirror) startSearch(ctx context.Context, current string) chan string {
 
 	found := make(chan string, 1)
 	go func() {
-		for _, address := range addresses {
-			if q.isBetter(ctx, address) {
-				found <- address
+		// A mirror must not miss its revocation by staying with a member that is cut off.
+		for a := range q.stagger(ctx, addresses, (*request).probe) {
+			if a.err == nil || reasonOf(a.err) == protocol.Revoked {
+				found <- a.address
 				return
 			}
 		}
@@ -256,22 +257,23 @@ func (m *Mirror) startSearch(ctx context.Context, current string) chan string {
 	return found
 }
 
-// isBetter reports whether a member is current, or knows that the token is revoked. A mirror must
-// not miss its revocation by staying with a member that is cut off.
-func (q *request) isBetter(ctx context.Context, address string) bool {
+// probe returns an error unless a member is current. It returns no stream.
+func (q *request) probe(ctx context.Context, address string) (*protocol.Stream, error) {
 	stream, err := q.open(ctx, address)
 	if err != nil {
-		return reasonOf(err) == protocol.Revoked
+		return nil, err
 	}
 	defer stream.Close()
 	defer context.AfterFunc(ctx, func() { stream.Close() })()
 	for {
 		message, err := stream.Next()
-		if err != nil {
-			return reasonOf(err) == protocol.Revoked
-		}
-		if heartbeat, ok := message.(*protocol.Heartbeat); ok {
-			return isCurrent(heartbeat)
+		switch heartbeat, ok := message.(*protocol.Heartbeat); {
+		case err != nil:
+			return nil, err
+		case ok && isCurrent(heartbeat):
+			return nil, nil
+		case ok:
+			return nil, errors.New("the member has no leader or is behind")
 		}
 	}
 }

@@ -101,6 +101,7 @@ type Mirror struct {
 	grantID   string    // ID of the token, or of the trust at the last login
 	admission admission
 	learned   []string          // members' addresses, until the first state is stored
+	silent    string            // address of the member that has last failed to respond in time
 	problems  map[string]string // the last error that was logged, by address
 
 	usesForwarded time.Time

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -361,7 +364,7 @@ func TestRevokedTokenIsNotOfferedToALaggingMember(t *testing.T) {
 	defer restarted.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the member never responds, so the call needs a timeout
 	defer cancel()
-	restarted.round(ctx, "")
+	restarted.round(ctx, outcome{})
 	if n.admissions.Load() != 1 || len(n.streams) != 0 {
 		t.Errorf("%d admissions and %d new streams after the revocation", n.admissions.Load(), len(n.streams))
 	}
@@ -511,4 +514,58 @@ func TestEnforceMustSucceedBeforeAnAcknowledgment(t *testing.T) {
 	acknowledgeLate(s, 6)
 	s.conn.Close()
 	acknowledgeLate(member.accept(), 6)
+}
+
+// hangingAddress returns an address at which connections are established but never answered.
+func hangingAddress(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+	return listener.Addr().String()
+}
+
+func TestHangingMemberIsOvertakenAndThenTriedLast(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	member, hanging := c.addMember(), hangingAddress(t)
+	m, err := Open(Config{Servers: []string{hanging, member.Address}, DataDir: t.TempDir(), Token: func() (pki.Token, error) { return c.token, nil }})
+	check(t, err)
+	defer m.Close()
+
+	go func() { (<-member.streams).welcome() }()
+	a, failed := m.connect(t.Context(), m.cfg.Servers)
+	check(t, a.err)
+	a.stream.Close()
+	if a.address != member.Address || len(failed) > 0 {
+		t.Fatalf("connected to %s after waiting for the failure of %q", a.address, failed)
+	}
+	for range 20 {
+		if order := m.candidates(""); order[1] != hanging {
+			t.Fatalf("the next order is %q, although %s hangs", order, hanging)
+		}
+	}
+}
+
+func TestStaggerKeepsSlowAttemptsAndCancelsAbandonedOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		takes := map[string]time.Duration{"hangs": time.Hour, "fails": 0, "slow": 3 * staggerDelay, "slower": 4 * staggerDelay}
+		var canceled atomic.Int32
+		try := func(_ *request, ctx context.Context, address string) (*protocol.Stream, error) {
+			if sleep(ctx, takes[address]); ctx.Err() != nil {
+				canceled.Add(1)
+			}
+			return nil, nil
+		}
+		var got []string
+		for a := range new(request).stagger(t.Context(), []string{"hangs", "fails", "slow", "slower"}, try) {
+			if got = append(got, fmt.Sprint(a.address, " ", time.Since(start))); a.address == "slow" {
+				break
+			}
+		}
+		synctest.Wait()
+		if want := []string{"fails 1s", "slow 4s"}; !slices.Equal(got, want) || canceled.Load() != 2 {
+			t.Errorf("got %q and %d canceled attempts, want %q and 2", got, canceled.Load(), want)
+		}
+	})
 }

@@ -153,7 +153,7 @@ func (m *Mirror) connect(ctx context.Context, addresses []string) (a attempt, fa
 	if first := addresses[0]; first != a.address && !slices.Contains(failed, first) {
 		m.silent = first
 	}
-	m.admission, m.grantID = a.admission, a.admission.grantID
+	m.admission, m.grantID = q.admission, q.admission.grantID
 	return a, failed
 }
 
@@ -229,7 +229,7 @@ func shuffle(s []string) []string {
 func (m *Mirror) followOrMove(ctx context.Context, stream *protocol.Stream, address string) (outcome, error) {
 	defer stream.Close()
 	m.mu.Lock()
-	isNew := m.dir.record.ClusterID == "" || m.floor().Index == 0
+	isNew := m.floor().Index == 0
 	m.mu.Unlock()
 
 	// New mirrors are often all configured with the same member, so choose again among all of them.
@@ -264,6 +264,7 @@ func (m *Mirror) newRequest() *request {
 	q := &request{cfg: &m.cfg, token: m.token, admission: m.admission, started: m.started, hello: protocol.Hello{
 		Instance:    r.Instance,
 		Runs:        m.runs,
+		MaxAgeMS:    m.cfg.MaxAge.Milliseconds(),
 		Host:        m.cfg.Host,
 		Version:     m.cfg.Version,
 		ClusterID:   r.ClusterID,

@@ -72,6 +72,9 @@ type member struct {
 	streams    chan *stream
 	admissions atomic.Int32
 	refusal    atomic.Pointer[protocol.Goodbye]
+
+	goodbyes atomic.Int32 // hellos with a goodbye that it has confirmed
+	earlier  atomic.Bool  // it ignores the goodbye in a hello, as version 0.7.0 does
 }
 
 func (c *fakeCluster) addMember() *member {
@@ -123,11 +126,19 @@ func (m *member) serve(conn *tls.Conn) {
 	if err != nil {
 		return
 	}
+	if hello.Goodbye != "" && !m.earlier.Load() {
+		m.goodbyes.Add(1)
+		conn.Write(protocol.AppendGoodbye(nil, &protocol.Goodbye{Reason: hello.Goodbye}))
+		return
+	}
 	s := &stream{member: m, conn: conn, hello: hello, closed: make(chan struct{})}
 	defer close(s.closed)
 	m.streams <- s
-	for ack, err := in.Ack(); err == nil; ack, err = in.Ack() {
-		s.acked.Store(ack.Index)
+	for s.err == nil {
+		var ack protocol.Ack
+		if ack, s.err = in.Ack(); s.err == nil {
+			s.acked.Store(ack.Index)
+		}
 	}
 }
 
@@ -155,6 +166,7 @@ type stream struct {
 	hello  *protocol.Hello
 	acked  atomic.Uint64
 	closed chan struct{}
+	err    error // why the stream was closed
 }
 
 func await[T any](t *testing.T, what string, c <-chan T) (v T) {
@@ -179,7 +191,7 @@ func (s *stream) welcome() {
 	c := s.member.cluster
 	s.conn.Write(protocol.AppendWelcome(nil, &protocol.Welcome{
 		Cluster: protocol.Cluster{ClusterID: clusterID, Generation: 1, Members: c.members, CA: string(c.ca.CertPEM())},
-		Node:    s.member.Name, Tenants: c.tenants, SigningKeys: s.hello.SigningKeys,
+		Node:    s.member.Name, Tenants: c.tenants, SigningKeys: s.hello.SigningKeys, ReadsGoodbye: true,
 	}))
 }
 

@@ -50,6 +50,10 @@ type Config struct {
 	// The cluster then stops counting the mirror at once.
 	WithdrawOnStop bool
 
+	// MaxAge, if not 0, promises that a gate serves nothing once its files are older. The cluster stops
+	// counting the gate when it has been disconnected for that long.
+	MaxAge time.Duration
+
 	// Host and Version describe the mirror to the cluster.
 	Host    string
 	Version string

@@ -569,3 +569,26 @@ func TestStaggerKeepsSlowAttemptsAndCancelsAbandonedOnes(t *testing.T) {
 		}
 	})
 }
+
+// The member that the mirror follows closes the stream without saving anything, as it does when it stops too.
+func TestGoodbyeReachesEveryMemberThatResponds(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	own := c.addMember()
+	m := c.start(Config{WithdrawOnStop: true})
+	s := own.accept()
+	other, earlier := c.addMember(), c.addMember()
+	earlier.earlier.Store(true)
+	members := append(slices.Clone(c.members), protocol.Member{Name: "hanging", Address: hangingAddress(t)})
+	s.update(1)
+	s.conn.Write(protocol.AppendCluster(nil, &protocol.Cluster{ClusterID: clusterID, Generation: 1, Members: members, CA: string(c.ca.CertPEM())}))
+	s.confirm(2)
+
+	go m.stop()
+	s = earlier.accept()
+	await(t, "the end of the stream", s.closed)
+	m.stop()
+	if own.goodbyes.Load() != 1 || other.goodbyes.Load() != 1 || !errors.Is(s.err, protocol.ErrLeft) {
+		t.Errorf("the members have %d and %d goodbyes, and the earlier one has read %q", own.goodbyes.Load(), other.goodbyes.Load(), s.err)
+	}
+}

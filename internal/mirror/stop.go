@@ -5,22 +5,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 )
 
-// A mirror that stops says goodbye to a member. Without the goodbye, the cluster must assume that the
-// mirror is cut off and still serves its files, and --wait-all fails until the mirror is dismissed.
+// A mirror that stops says goodbye. Otherwise the cluster must assume that the mirror is cut off and still
+// serves its files, and --wait-all fails until the mirror is dismissed. One member that has saved the goodbye
+// is enough, but the mirror tells all of them, because any may be stopping too.
 
-// leaveTimeout limits how long a mirror that is stopping waits for a member.
-const leaveTimeout = 2 * time.Second
+const (
+	// leaveTimeout limits how long a mirror that is stopping waits for the end of its stream.
+	leaveTimeout = 2 * time.Second
+
+	// goodbyeTimeout limits how long it then waits for the members to confirm its goodbye.
+	goodbyeTimeout = 4 * time.Second
+)
 
 // stopping is the progress of a mirror's shutdown.
 type stopping struct {
-	reason    protocol.Reason // for the goodbye; empty until stopPublishing has run
-	err       error           // why the files could not be withdrawn
-	delivered bool            // a member has received the goodbye
+	reason protocol.Reason // for the goodbye; empty until stopPublishing has run
+	err    error           // why the files could not be withdrawn
 }
 
 // stopPublishing ends the maintenance of the files, and withdraws them if [Config.WithdrawOnStop] is
@@ -62,9 +69,9 @@ func (m *Mirror) stopPublishing() protocol.Reason {
 }
 
 // leave sends the pending reports of use and a goodbye. It then waits for the member to close the
-// connection, because closing a socket with unread data could discard what was sent. next reads
-// from the stream.
-func (m *Mirror) leave(stream *protocol.Stream, next func() error) {
+// connection, because closing a socket with unread data could discard what was sent. next reads from the
+// stream. A member that is stopping also closes its connections, so closed does not prove a delivery.
+func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool) {
 	reason := m.stopPublishing()
 	defer time.AfterFunc(leaveTimeout, func() { stream.Close() }).Stop()
 	m.forwarding.Wait()
@@ -76,43 +83,61 @@ func (m *Mirror) leave(stream *protocol.Stream, next func() error) {
 	for err == nil {
 		err = next()
 	}
-	if m.stop.delivered = errors.Is(err, io.EOF); !m.stop.delivered {
+	if closed = errors.Is(err, io.EOF); !closed {
 		m.reportUses(uses)
 	}
+	return closed
 }
 
-// finish completes the shutdown. A mirror that has no member connects to one for its goodbye, because
-// nodes and mirrors are often restarted at the same time.
+// finish completes the shutdown.
 func (m *Mirror) finish(ctx context.Context) error {
-	m.stopPublishing()
+	reason := m.stopPublishing()
 	neverAdmitted := m.dir.record.ClusterID == "" && m.admission.grantID == ""
-	if m.stop.delivered || neverAdmitted {
-		return m.stop.err
-	}
-
-	var addresses []string
-	if m.rereadToken() == nil {
-		addresses = m.candidates("")
-	}
-	q := m.newRequest()
-	q.hello.SigningKeys = false
-	for _, address := range addresses {
-		dialing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*leaveTimeout/time.Duration(len(addresses)))
-		stream, err := q.open(dialing, address)
-		cancel()
-		if err != nil {
-			continue
-		}
-		m.leave(stream, func() error {
-			_, err := stream.Next()
-			return err
-		})
-		stream.Close()
-		break
-	}
-	if !m.stop.delivered {
+	if !neverAdmitted && !m.notifyMembers(context.WithoutCancel(ctx), reason) {
 		m.log.Warn("could not notify the cluster of the shutdown, so --wait-all may fail until this process returns or is dismissed",
 			"hint", "see: cpctl cluster dismiss --help")
 	}
 	return m.stop.err
+}
+
+// notifyMembers says goodbye to all members at once, and reports whether any has confirmed it. From then
+// on, the others have only staggerDelay, so that a member that hangs does not hold up a restart.
+func (m *Mirror) notifyMembers(ctx context.Context, reason protocol.Reason) bool {
+	if m.rereadToken() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, goodbyeTimeout)
+	defer cancel()
+	q := m.newRequest()
+	q.hello.SigningKeys = false
+	if !m.hasUses() { // they need a stream
+		q.hello.Goodbye = reason
+	}
+
+	var confirmed atomic.Bool
+	var calls sync.WaitGroup
+	for _, address := range m.candidates("") {
+		own := *q
+		calls.Go(func() {
+			if m.sayGoodbye(ctx, &own, address) && !confirmed.Swap(true) {
+				time.AfterFunc(staggerDelay, cancel)
+			}
+		})
+	}
+	calls.Wait()
+	return confirmed.Load()
+}
+
+// sayGoodbye reports whether a member has confirmed the goodbye in q's hello, or else one on a new stream.
+func (m *Mirror) sayGoodbye(ctx context.Context, q *request, address string) bool {
+	stream, err := q.open(ctx, address)
+	if err != nil {
+		return protocol.EndsProcess(string(reasonOf(err)))
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Close() })()
+	return m.leave(stream, func() error {
+		_, err := stream.Next()
+		return err
+	})
 }

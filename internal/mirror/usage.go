@@ -25,6 +25,8 @@ func (m *Mirror) reportUses(uses []cluster.Use) int {
 	return m.uses.Report(img, uses, store.TimeOf(time.Now()))
 }
 
+func (m *Mirror) hasUses() bool { return len(m.uses.Page(cluster.UsageCursor{}, nil).Uses) > 0 }
+
 // forwardUses sends the collected reports to the member, at most once per [usage.Interval]. It does
 // not wait for the network, and keeps the reports if they cannot be sent.
 func (m *Mirror) forwardUses(stream *protocol.Stream) {
@@ -46,7 +48,7 @@ func (m *Mirror) forwardUses(stream *protocol.Stream) {
 // saveUses stores the reports that a mirror could not send before it stopped.
 func (m *Mirror) saveUses() {
 	m.forwarding.Wait()
-	if len(m.uses.Page(cluster.UsageCursor{}, nil).Uses) == 0 {
+	if !m.hasUses() {
 		return
 	}
 	if _, err := m.uses.Save(filepath.Join(m.cfg.DataDir, usage.FileName)); err != nil {

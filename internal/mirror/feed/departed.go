@@ -15,7 +15,7 @@ import (
 
 // A mirror keeps serving after it has lost its connection, so a node must remember it, even across
 // a crash. The node saves a mirror in a file before it sends the first update, and keeps it there
-// until [Feed.Forget] or [Feed.Dismiss] is called.
+// until [Feed.Forget], [Feed.Dismiss] or [Feed.Expire] removes it.
 
 const (
 	// FileName is the file in a node's data directory that lists its mirrors.
@@ -23,6 +23,11 @@ const (
 
 	// StoppedMemory is how long a mirror counts after a clean stop that has left its files in place.
 	StoppedMemory = 10 * time.Minute
+
+	// staleMargin is added to a gate's age limit, for the gate to abort its streams. One part in staleDrift
+	// is added too, because the gate's clock may run slower.
+	staleMargin = 5 * time.Second
+	staleDrift  = 1000
 
 	// maxDeparted limits the number of disconnected mirrors that are listed individually.
 	maxDeparted = 2 * MaxMirrors
@@ -41,8 +46,15 @@ func (m *Mirror) key() departureKey {
 	return key
 }
 
-// directoryKey is the same for all processes of a mirror.
-func (m *Mirror) directoryKey() departureKey { return departureKey{m.TokenID, m.Instance, m.Host, ""} }
+// directoryKey is the same for all processes of a mirror whose entries count for equally long.
+type directoryKey struct {
+	tokenID, instance, host string
+	maxAgeMS                int64
+}
+
+func (m *Mirror) directoryKey() directoryKey {
+	return directoryKey{m.TokenID, m.Instance, m.Host, m.MaxAgeMS}
+}
 
 // add lists a mirror. If the list is full, one entry stands for all further mirrors of the token.
 func (d departures) add(m Mirror) {
@@ -60,6 +72,9 @@ func (d departures) add(m Mirror) {
 		}
 		m = Mirror{Host: "overflow-" + m.TokenID, TokenID: m.TokenID, TokenName: m.TokenName, AllTenants: m.AllTenants, Tenants: m.Tenants,
 			Gate: m.Gate, DisconnectedAt: m.DisconnectedAt, Reason: ReasonOverflow}
+	}
+	if maxAge := time.Duration(m.MaxAgeMS) * time.Millisecond; maxAge > 0 {
+		m.staleAt = time.Now().Add(maxAge + maxAge/staleDrift + staleMargin)
 	}
 	d[m.key()] = m
 }
@@ -83,6 +98,22 @@ func (f *Feed) Forget(mirrors []Mirror) error {
 	}
 	f.mu.Unlock()
 	return f.save()
+}
+
+// Expire removes the lost gates that are past their age limit. Only a heartbeat makes a gate's files newer,
+// so any member that has sent one since has an entry of its own.
+func (f *Feed) Expire() {
+	var expired []Mirror
+	departed, _ := f.Departed()
+	for _, m := range departed {
+		if m.stale() && !protocol.EndsProcess(m.Reason) { // other members may still need a goodbye
+			f.Log.Info("no longer waiting for a gate that has been disconnected for longer than its --max-age", "token", m.TokenName, "host", m.Host)
+			expired = append(expired, m)
+		}
+	}
+	if len(expired) > 0 {
+		_ = f.Forget(expired) // the error is logged, and after a restart the gates only expire again
+	}
 }
 
 // Dismiss stops counting the disconnected mirrors that match, until they connect again.
@@ -114,7 +145,7 @@ type mirrorFile struct {
 	err     error  // of that attempt
 
 	// listed holds the directory keys of the mirrors that would count if the node restarted now.
-	listed map[departureKey]bool
+	listed map[directoryKey]bool
 }
 
 // fileFormat is the version of [fileContent].
@@ -169,9 +200,9 @@ func (f *Feed) Keep(path string, write func(path string, content []byte) error) 
 	}
 }
 
-// countedIn returns the directory keys of the mirrors that count until they are dismissed.
-func countedIn(mirrors []Mirror) map[departureKey]bool {
-	keys := map[departureKey]bool{}
+// countedIn returns the directory keys of the mirrors that have not said goodbye.
+func countedIn(mirrors []Mirror) map[directoryKey]bool {
+	keys := map[directoryKey]bool{}
 	for i := range mirrors {
 		if m := &mirrors[i]; !protocol.EndsProcess(m.Reason) {
 			keys[m.directoryKey()] = true

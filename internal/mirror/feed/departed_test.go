@@ -3,6 +3,7 @@ package feed
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -14,12 +15,14 @@ import (
 	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
-// afterCrash returns the mirrors that a node would list if it started now.
-func (w *world) afterCrash(path string) []Mirror {
+// restart returns the feed that a node would have if it started now.
+func (w *world) restart(path string) *Feed {
 	f := &Feed{Options: Options{Node: fakeNode{w}, Log: slog.New(slog.DiscardHandler)}, departed: departures{}}
 	f.Keep(path, saveOn(disk.Real{}))
-	return f.Mirrors()
+	return f
 }
+
+func (w *world) afterCrash(path string) []Mirror { return w.restart(path).Mirrors() }
 
 func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
 	run(t, func(w *world) {
@@ -106,6 +109,77 @@ func TestOnlyAGoodbyeRetiresAMirror(t *testing.T) {
 		w.wantEqual("before ten minutes", counted(9*time.Minute), "[none stopped]")
 		w.wantEqual("after ten minutes", counted(2*time.Minute), "[none]")
 		w.wantEqual("after a month", counted(30*24*time.Hour), "[none]")
+	})
+}
+
+func TestGoodbyeInAHelloIsConfirmedOnlyOnceItIsSaved(t *testing.T) {
+	run(t, func(w *world) {
+		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
+		w.Cleanup(w.feed.Keep(path, saveOn(d)))
+		m := w.newMirror(w.token("acme"))
+		m.hello.Goodbye = protocol.Left
+		d.Set(func(string, string) error { return syscall.ENOSPC })
+		w.wantGoodbye(m.dial(), protocol.Unavailable)
+		d.Set(func(string, string) error { return nil })
+		w.wantGoodbye(m.dial(), protocol.Left)
+		saved := w.afterCrash(path)
+		w.wantEqual("one retired mirror is saved", len(saved) == 1 && saved[0].Retired(), true)
+	})
+}
+
+func TestLostGateCountsUntilItIsPastItsAgeLimit(t *testing.T) {
+	run(t, func(w *world) {
+		path := filepath.Join(w.TempDir(), FileName)
+		w.Cleanup(w.feed.Keep(path, saveOn(disk.Real{})))
+		gate, mirror := w.gateToken("acme"), w.token("acme")
+		lose := func(host string, t *token, maxAgeMS int64, goodbye protocol.Reason) {
+			m := w.newMirror(t)
+			m.hello.Host, m.hello.MaxAgeMS, m.hello.Goodbye = host, maxAgeMS, goodbye
+			w.wantEqual("a stream is open", m.dial() == nil, goodbye == "")
+			m.conn.Close()
+		}
+		lose("limited", gate, 60_000, "")
+		lose("stopped", gate, 60_000, protocol.Stopped)
+		lose("unlimited", gate, 0, "")
+		lose("negative", gate, -1, "")
+		lose("huge", gate, math.MaxInt64, "")
+		lose("mirror", mirror, 60_000, "")
+		counted := func(f *Feed, after time.Duration) (hosts []string) {
+			time.Sleep(after)
+			f.Expire()
+			for _, m := range f.Mirrors() {
+				if !m.Retired() {
+					hosts = append(hosts, m.Host)
+				}
+			}
+			return hosts
+		}
+		const all, remaining = "[huge limited mirror negative stopped unlimited]", "[huge mirror negative unlimited]"
+		w.wantEqual("within the margin", counted(w.feed, 64*time.Second), all)
+
+		restarted := w.restart(path)
+		w.wantEqual("after the margin", counted(w.feed, 2*time.Second), remaining)
+		w.wantEqual("saved, with the goodbye", len(w.afterCrash(path)), 5)
+		w.wantEqual("within the margin since the restart", counted(restarted, 62*time.Second), all)
+		w.wantEqual("after the margin since the restart", counted(restarted, 2*time.Second), remaining)
+	})
+}
+
+// After a crash, the saved entry would expire while the gate still admits requests.
+func TestNodeWithAFullDiskRejectsAGateThatHasLostItsAgeLimit(t *testing.T) {
+	run(t, func(w *world) {
+		d := new(faultdisk.Disk)
+		w.Cleanup(w.feed.Keep(filepath.Join(w.TempDir(), FileName), saveOn(d)))
+		m := w.newMirror(w.gateToken("acme"))
+		m.hello.MaxAgeMS = 60_000
+		w.must(m.dial())
+		d.Set(func(string, string) error { return syscall.ENOSPC })
+		m.conn.Close()
+		synctest.Wait()
+		m.hello.Runs = []string{"restarted"}
+		w.must(m.dial())
+		m.hello.Runs, m.hello.MaxAgeMS = []string{"unlimited"}, 0
+		w.wantGoodbye(m.dial(), protocol.Unavailable)
 	})
 }
 

@@ -39,6 +39,13 @@ type Mirror struct {
 	SigningKeys bool     `json:"signing_keys,omitempty"`
 	Gate        bool     `json:"gate,omitempty"`
 
+	// MaxAgeMS is a gate's age limit, or 0. See [protocol.Hello.MaxAgeMS].
+	MaxAgeMS int64 `json:"max_age_ms,omitempty"`
+
+	// staleAt is when a disconnected gate is past that limit. It is not stored, because only the monotonic
+	// clock can be trusted to measure it.
+	staleAt time.Time
+
 	// Index and Revision identify the last state that the mirror has confirmed on this connection.
 	// They do not advance with changes to other tenants. Index is not stored, because a recovery
 	// may reuse it.
@@ -67,8 +74,12 @@ type Mirror struct {
 // the entries that other members have for it.
 func (m *Mirror) Retired() bool {
 	expired := m.Reason == string(protocol.Stopped) && time.Since(m.DisconnectedAt) > StoppedMemory
-	return expired || m.Dismissed || m.Reason == string(protocol.Left)
+	stale := protocol.EndsProcess(m.Reason) && m.stale()
+	return expired || stale || m.Dismissed || m.Reason == string(protocol.Left)
 }
+
+// stale reports whether a disconnected gate can no longer use what this node has sent it.
+func (m *Mirror) stale() bool { return !m.staleAt.IsZero() && time.Now().After(m.staleAt) }
 
 // covers reports whether the mirror's token names any of the tenants. Empty tenants means any.
 func (m *Mirror) covers(tenants []string) bool {

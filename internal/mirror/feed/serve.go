@@ -21,8 +21,9 @@ import (
 // goodbyeTimeout is how long a mirror has to read a goodbye before its connection is closed.
 const goodbyeTimeout = 500 * time.Millisecond
 
-// maxUptime limits what a mirror can claim, so that its start time can be stored as JSON.
-const maxUptime = 20 * 365 * 24 * time.Hour
+// maxDuration limits the durations that a mirror can report, so that times that are derived from them can be
+// stored as JSON.
+const maxDuration = 20 * 365 * 24 * time.Hour
 
 // connectRate limits the streams that one token can open. Each writes a line to the audit log, so a
 // stolen token could otherwise push all other lines out of it within minutes.
@@ -51,15 +52,18 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	s := &session{conn: conn, decoder: protocol.NewDecoder(conn), identity: id, certificateEnd: cert.NotAfter,
 		acceptedAt: time.Now(), wake: make(chan struct{}, 1)}
 	hello, goodbye := f.readHello(ctx, s, cert)
-	if goodbye == nil {
-		goodbye = f.join(s, hello)
+	switch {
+	case goodbye != nil:
+		return reject(conn, goodbye)
+	case protocol.EndsProcess(string(hello.Goodbye)):
+		return f.receiveGoodbye(s, hello)
 	}
-	if goodbye != nil {
+	if goodbye := f.join(s, hello); goodbye != nil {
 		return reject(conn, goodbye)
 	}
 	if err := f.remember(s.report()); err != nil {
 		f.leave(s, false)
-		return reject(conn, goodbyef(protocol.Unavailable, "node %s cannot save its list of mirrors: %v", f.Node.Name(), err))
+		return reject(conn, f.cannotSave(err))
 	}
 	defer func() {
 		f.leave(s, true)
@@ -82,6 +86,25 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	f.send(ctx, s)
 	<-reading
 	return nil
+}
+
+// receiveGoodbye saves and confirms a [protocol.Hello.Goodbye].
+func (f *Feed) receiveGoodbye(s *session, hello *protocol.Hello) error {
+	m := s.describe(hello)
+	m.DisconnectedAt, m.Reason = time.Now(), string(hello.Goodbye)
+	f.mu.Lock()
+	f.departed.add(m)
+	f.version++
+	f.mu.Unlock()
+	if err := f.save(); err != nil {
+		return reject(s.conn, f.cannotSave(err))
+	}
+	_ = reject(s.conn, goodbyef(hello.Goodbye, "node %s has saved the goodbye", f.Node.Name()))
+	return nil
+}
+
+func (f *Feed) cannotSave(err error) *protocol.Goodbye {
+	return goodbyef(protocol.Unavailable, "node %s cannot save its list of mirrors: %v", f.Node.Name(), err)
 }
 
 // shares counts the calls of [Feed.Serve] in progress, by token ID.
@@ -139,7 +162,7 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	if ok, _ := f.connects.Take(token.ID, 1, time.Now()); !ok {
 		return nil, goodbyef(protocol.Busy, "the mirrors of token %s reconnect too often", token.ID)
 	}
-	s.issuer = findIssuer(img, cert)
+	s.token, s.issuer = token, findIssuer(img, cert)
 
 	s.conn.SetReadDeadline(time.Now().Add(protocol.MirrorTimeout))
 	hello, err := s.decoder.Hello(func(slug string) bool {
@@ -151,12 +174,29 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	} else if err != nil {
 		return nil, goodbyef(protocol.Slow, "cannot read the mirror's hello: %v", err)
 	}
-	f.prepareJoin(img, token)
 	return hello, nil
+}
+
+// describe returns the status of a session that has just been accepted.
+func (s *session) describe(hello *protocol.Hello) Mirror {
+	token := s.token
+	uptime := time.Duration(min(max(hello.UptimeMS, 0), maxDuration.Milliseconds())) * time.Millisecond
+	m := Mirror{
+		Instance: hello.Instance, Runs: hello.Runs, Host: hello.Host, Version: hello.Version, Address: s.conn.RemoteAddr().String(),
+		TokenID: token.ID, TokenName: token.Name, AllTenants: token.AllTenants, Tenants: token.Tenants,
+		SigningKeys: token.SigningKeys && hello.SigningKeys, Gate: token.Gate,
+		StartedAt: s.acceptedAt.Add(-uptime), HeardAt: s.acceptedAt, ConnectedAt: time.Now(),
+	}
+	// A mirror cannot promise an age limit, because other programs read its files.
+	if token.Gate && hello.MaxAgeMS > 0 && hello.MaxAgeMS <= maxDuration.Milliseconds() {
+		m.MaxAgeMS = hello.MaxAgeMS
+	}
+	return m
 }
 
 // join registers a session and queues its welcome, its first update and a heartbeat.
 func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
+	f.prepareJoin(f.inbox.latest(), s.token)
 	beat := f.heartbeat()
 	f.prepareRound()
 	f.mu.Lock()
@@ -186,13 +226,7 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 
 	s.token = token
 	s.lastBeat = time.Now()
-	s.status = Mirror{
-		Instance: hello.Instance, Runs: hello.Runs, Host: hello.Host, Version: hello.Version, Address: s.conn.RemoteAddr().String(),
-		TokenID: token.ID, TokenName: token.Name, AllTenants: token.AllTenants, Tenants: token.Tenants,
-		SigningKeys: token.SigningKeys && hello.SigningKeys, Gate: token.Gate, ConnectedAt: time.Now(),
-	}
-	s.status.StartedAt = s.acceptedAt.Add(-min(max(time.Duration(hello.UptimeMS)*time.Millisecond, 0), maxUptime))
-	s.status.HeardAt, s.lastAck = s.acceptedAt, s.acceptedAt
+	s.status, s.lastAck = s.describe(hello), s.acceptedAt
 	s.signingKeys = s.status.SigningKeys
 
 	tenants := f.tenantsOf(token)

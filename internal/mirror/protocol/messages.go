@@ -41,6 +41,14 @@ type Hello struct {
 	// UptimeMS is the age of the process. Versions before 0.7.0 do not send it.
 	UptimeMS int64 `json:"uptime_ms,omitempty"`
 
+	// MaxAgeMS is the age of its files at which a gate refuses all requests, and aborts those in progress.
+	// It is 0 if there is no such limit, and before version 0.8.0.
+	MaxAgeMS int64 `json:"max_age_ms,omitempty"`
+
+	// Goodbye is set if the mirror connects only to report its shutdown. The node saves that, and responds
+	// with a goodbye for the same reason. Nodes before 0.8.0 open a stream as usual.
+	Goodbye Reason `json:"goodbye,omitempty"`
+
 	// ClusterID, Generation and Index identify the mirror's state. They are zero if it has none. A
 	// node with an older state responds with [Behind].
 	ClusterID  string `json:"cluster_id"`

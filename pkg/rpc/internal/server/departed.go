@@ -12,9 +12,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A member lists a disconnected mirror until an operator dismisses it, or until a member has a later
-// entry for it. So every mirror is always listed by at least one member, without any Raft write, and
-// --wait-all needs a response from each. A goodbye stays until the entries that it ends are gone.
+// A member lists a disconnected mirror until an operator dismisses it, a member has a later entry for
+// it, or it is a gate that is past its age limit. So every mirror that may be serving is always listed by
+// at least one member, without any Raft write, and --wait-all needs a response from each. A goodbye stays
+// until the entries that it ends are gone.
 
 const (
 	// The delay between checks for obsolete entries doubles while this node's mirrors do not change.
@@ -39,6 +40,8 @@ func (s *Server) pruneMirrors() {
 	var checked uint64
 	var due time.Time
 	for delay := minPruneDelay; sleep(s.ctx, minPruneDelay); {
+		s.mirrors.Expire()
+
 		// The entries must be older than the reports that they are compared with. Otherwise two members
 		// could each leave a mirror to the other.
 		departed, version := s.mirrors.Departed()

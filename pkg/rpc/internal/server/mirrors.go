@@ -110,6 +110,8 @@ func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 		return m.final()
 	case m.Confirmed != other.Confirmed:
 		return m.Confirmed
+	case m.final() && m.Revision != other.Revision: // every member has the goodbye, but only one had the stream
+		return m.Revision > other.Revision
 	case m.connected() != other.connected():
 		return m.connected()
 	}

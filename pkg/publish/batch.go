@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -173,7 +174,7 @@ func (t *tree) updateTenant(img, old *store.Image, paths []string) error {
 
 // mayGrantRevokedAccess reports whether a file that cannot be replaced must be removed. That is true
 // of every outdated client. Removing a tenant or its keys stops all of the tenant's logins, so those
-// files stay unless the tenant is suspended or they list a revoked key.
+// files stay unless the tenant may have locked someone out, or they list a revoked key.
 func (t *tree) mayGrantRevokedAccess(img *store.Image, name string) bool {
 	if problem, _ := t.check(img, name, nil); problem != ProblemChanged {
 		return false // the file is missing, or an earlier attempt wrote it
@@ -181,8 +182,8 @@ func (t *tree) mayGrantRevokedAccess(img *store.Image, name string) bool {
 
 	switch slug := slugOf(name); name {
 	case store.TenantPath(slug):
-		tenant, err := store.Stored[store.Tenant](img.Get(name))
-		return err == nil && tenant.State == store.TenantSuspended
+		outdated, _ := t.read(name) // a file that cannot be read is compared as an empty tenant
+		return mayLockOut(outdated, img.Get(name).Bytes)
 	case store.JWKSPath(slug), store.KeysetPath(slug):
 		keyset := img.Get(store.KeysetPath(slug))
 		if keyset == nil {
@@ -199,6 +200,24 @@ func (t *tree) mayGrantRevokedAccess(img *store.Image, name string) bool {
 	default:
 		return strings.HasPrefix(name, "tenants/"+slug+"/clients/")
 	}
+}
+
+// mayLockOut reports whether the current document of a tenant may refuse someone whom the outdated one
+// admits. Any change of the login counts, because this version may not know all of its fields.
+func mayLockOut(outdated, current []byte) bool {
+	var before, after struct {
+		State       string
+		Login       json.RawMessage
+		Revocations []struct{ ID string } `json:"session_revocations"`
+	}
+	_ = json.Unmarshal(outdated, &before)
+	_ = json.Unmarshal(current, &after)
+	for _, revocation := range after.Revocations {
+		if !slices.Contains(before.Revocations, revocation) {
+			return true
+		}
+	}
+	return after.State == store.TenantSuspended || !bytes.Equal(before.Login, after.Login)
 }
 
 // keyStates returns the state of each key in a keyset, by key ID. In a JWKS, the states are empty.

@@ -247,10 +247,24 @@ func TestFailedWriteRemovesOnlyUnsafeStaleFiles(t *testing.T) {
 			}
 			// The retiring key expires below, which is not a revocation.
 			setKeys("edited", `{"kid":"a"},{"kid":"old"}`, `{"kid":"a","state":"active"},{"kid":"old","state":"retiring"}`)
+			const login, revoked = `"login":{"upstream":"corp"}`, `"session_revocations":[{"id":"a"}]`
+			logins := map[string][2]string{ // fields before and after
+				"denied":  {login, `"login":{"upstream":"corp","deny":[{"sub":"ana"}]}`},
+				"revoked": {revoked, `"session_revocations":[{"id":"b"}]`},
+				"expired": {login + "," + revoked, login},
+				"labeled": {login + "," + revoked, login + "," + revoked + `,"labels":{"a":"b"}`},
+			}
+			setLogins := func(version int) {
+				for slug, fields := range logins {
+					w.load(store.TenantPath(slug), fmt.Appendf(nil, `{"uid":%q,"slug":%[1]q,%s}`, slug, fields[version]))
+				}
+			}
+			setLogins(0)
 			p := started(t, dir, w, via(f))
 			before := files(t, dir)
 
 			f.set(fail)
+			setLogins(1)
 			w.set(store.ScopePath("edited", "read:All"), 2) // the first write of the batch
 			w.set(store.ClientPath("edited", "changed"), 2)
 			if err := w.tx.Clients("edited").Delete("deleted"); err != nil {
@@ -266,7 +280,7 @@ func TestFailedWriteRemovesOnlyUnsafeStaleFiles(t *testing.T) {
 			last := filepath.Join(dir, dataName, store.TenantPath("suspended"))
 			poll.Until(t, patience, "the end of the batch is reached", func() bool { _, err := os.Stat(last); return err != nil })
 			removed := []string{store.ClientPath("edited", "changed"), store.ClientPath("edited", "deleted"),
-				store.JWKSPath("leaked"), store.KeysetPath("leaked"), store.TenantPath("suspended")}
+				store.JWKSPath("leaked"), store.KeysetPath("leaked"), store.TenantPath("suspended"), store.TenantPath("denied"), store.TenantPath("revoked")}
 			after := files(t, dir)
 			for name := range before {
 				if _, kept := after[name]; kept == slices.Contains(removed, name) {

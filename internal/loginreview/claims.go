@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -40,8 +41,8 @@ func Mismatch(login *store.Login, rule loginrules.Rule) string {
 	return ""
 }
 
-// CheckRevocation returns an error if the claims of a new session revocation cannot match. Only an email
-// address has a known syntax, so [Compare] merely warns about other claims.
+// CheckRevocation returns an error if a new session revocation has a pattern or a pasted email address. An
+// SSO may send any other text, even as an email address, so [Compare] merely warns about it.
 func CheckRevocation(slug string, claims loginrules.Rule) error {
 	if IsPattern(claims) {
 		return store.Errorf(store.CodeInvalid, "%s would match only that exact text, because claims have no wildcards", Rules(claims)).
@@ -50,7 +51,8 @@ func CheckRevocation(slug string, claims loginrules.Rule) error {
 	names := slices.Sorted(maps.Keys(claims))
 	for _, name := range names {
 		reason := claimError(name, claims[name])
-		if reason == "" || !strings.EqualFold(visible(name), "email") {
+		plausible := reason == "" || (name == "email" && !isPasted(claims[name]))
+		if plausible || !strings.EqualFold(visible(name), "email") {
 			continue
 		}
 		var commands []string
@@ -69,6 +71,21 @@ func CheckRevocation(slug string, claims loginrules.Rule) error {
 	return nil
 }
 
+// taggedUser matches a user name with a tag, such as ci[bot]@. Its brackets do not enclose an address.
+var taggedUser = regexp.MustCompile(`^([^@\[\]()]+)[\[(](\w+)[\])]([^@\[\]()]*@)`)
+
+// isPasted reports whether an email claim has spaces, quotes or separators, or text around an address.
+func isPasted(value string) bool {
+	value = taggedUser.ReplaceAllString(value, "$1$2$3")
+	addresses := addressesIn(value)
+	surrounded := len(addresses) > 0 && addresses[0] != value
+	decorated := strings.ContainsAny(value, quotes+",;`") || strings.HasPrefix(value, "'") || strings.HasPrefix(value, "mailto:")
+	return surrounded || decorated || visible(value) != value || strings.ContainsFunc(value, unicode.IsSpace)
+}
+
+// quotes are the characters that mail programs and word processors put around a value.
+const quotes = `"<>“”„‘’«»`
+
 // claimError returns why an SSO probably does not send a claim in this form, or "".
 func claimError(name, value string) string {
 	lower := strings.ToLower(name)
@@ -80,7 +97,7 @@ func claimError(name, value string) string {
 		return "the claim's name is " + lower + ", in lowercase"
 	case name == "email" && !slices.Equal(addressesIn(value), []string{value}):
 		return "the value is not one plain email address"
-	case strings.ContainsAny(value, `"<>“”„‘’«»`) || strings.HasPrefix(value, "mailto:") || isList:
+	case strings.ContainsAny(value, quotes) || strings.HasPrefix(value, "mailto:") || isList:
 		return "quotes, brackets, separators and mailto: count as part of the value"
 	}
 	return ""

@@ -13,6 +13,7 @@ var pastedAddresses = []string{
 	"Ana Lopez <ana@acme.example>", `"Lopez, Ana" <ana@acme.example>`, "ana@acme.example (Ana)", "ana@acme.example,", "ana@acme.example;",
 	"ana@acme.example.", "mailto:ana@acme.example?subject=Hi", "[ana@acme.example](mailto:ana@acme.example)", "`ana@acme.example`", "'ana@acme.example'",
 	"“ana@acme.example”", "‘ana@acme.example’", "\ufeffana@acme.example", "ana\u200b@acme.example", "ana@acme.example\u00a0",
+	"[ana@acme.example]", "Ana[ana@acme.example]", "(Ana)ana@acme.example", "ana@acme.example(Ana)", "SMTP:ana@acme.example",
 }
 
 func TestCheckRevocationShowsTheCorrectedCommand(t *testing.T) {
@@ -30,7 +31,9 @@ func TestCheckRevocationShowsTheCorrectedCommand(t *testing.T) {
 	check(loginrules.Rule{"Email": "ana@acme.example", "groups": "eng"}, command+"ana@acme.example --claim groups=eng")
 	check(loginrules.Rule{"\ufeffemail": "ana@acme.example"}, command+"ana@acme.example")
 	check(loginrules.Rule{"email": "ana@acme.example,ben@acme.example"}, command+"ana@acme.example\n"+command+"ben@acme.example")
-	check(loginrules.Rule{"email": "Ana Lopez"}, "pass one address, such as email=ana@acme.example, or use the claim sub")
+	for _, value := range []string{"Ana Lopez", "jdoe,", "'jdoe'", "<jdoe>", "jdoe\u200b", "ci[bot]@acme.example.", "<ci[bot]@acme.example>"} {
+		check(loginrules.Rule{"email": value}, "pass one address, such as email=ana@acme.example, or use the claim sub")
+	}
 }
 
 func TestCheckRevocationAcceptsAddressesAndFreeText(t *testing.T) {
@@ -40,6 +43,7 @@ func TestCheckRevocationAcceptsAddressesAndFreeText(t *testing.T) {
 	}{
 		{"email", "Ana.O'Neil+x@acme.example", false}, {"email", "josé@bücher.example", false}, {"email", "ana_x.example#EXT#@acme.example", false},
 		{"groups", "cn=eng,dc=acme", false}, {"name", "Ana Lopez", false},
+		{"email", "jdoe", true}, {"email", `ACME\jdoe`, true}, {"email", "ci[bot]@acme.example", true}, {"email", "41+ci[bot]@acme.example", true},
 		{"groups", "eng,sre", true}, {"Groups", "eng", true}, {"sub", "ana\u200b", true}, {"upn", "Ana <ana@acme.example>", true},
 	} {
 		claims := loginrules.Rule{c.name: c.value}

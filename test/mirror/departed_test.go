@@ -56,7 +56,9 @@ func TestVanishedMirrorCountsAfterACrashUntilItIsDismissed(t *testing.T) {
 	m.Start()
 	w.mirrorIs("m", cluster.MirrorCurrent)
 	m.Kill()
-	w.revoke(m.TokenFile)
+	if r := w.run("token revoke --yes", tokenID(t, m.TokenFile)); !strings.Contains(r.Stderr, "cpctl cluster dismiss") {
+		t.Errorf("the revocation does not mention the dismissal:\n%s", r.Stderr)
+	}
 	w.unconfirmed("0 of 1 mirror")
 	wantOutput(t, w.run("cluster dismiss --all"), 0, "^mirror/login/m dismissed\n$")
 }
@@ -104,6 +106,34 @@ func TestGoodbyeReachesAMemberThatWasDown(t *testing.T) {
 			b, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // a node that never had a mirror has no file
 			return !strings.Contains(string(b), `"host"`)
 		})
+	}
+}
+
+func TestGoodbyeOutlivesTheMirrorsMember(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 3))
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"), "--withdraw-on-stop")
+	own, _ := memberOf(w, m)
+	own.Pause()
+	m.Stop()
+	own.Kill()
+	own.Start()
+	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "3 of 3 nodes\n$")
+}
+
+func TestRemovingAnUnreachableMemberWarnsAboutItsMirrors(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 4))
+	w.MirrorToken("login", "-t", "acme")
+	for i, lost := range []bool{true, false} {
+		n := w.Nodes[3-i]
+		if lost {
+			n.Kill()
+		}
+		r := w.try("cluster remove --yes", n.Name, "-s", w.Nodes[0].Server())
+		if warns := strings.Contains(r.Stderr, "--wait-all forgets the mirrors and gates"); r.Exit != 0 || warns != lost {
+			t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
+		}
 	}
 }
 

@@ -182,7 +182,9 @@ func TestGateWithdrawsWhenItsTokenOrTrustEnds(t *testing.T) {
 	wantNoSecrets(t, filepath.Join(withTrust.DataDir, "data"))
 
 	w.revoke(tokenFile)
-	w.run("trust delete pods --yes")
+	if r := w.run("trust delete pods --yes"); !strings.Contains(r.Stderr, "cpctl cluster dismiss") {
+		t.Errorf("the deletion does not mention the dismissal:\n%s", r.Stderr)
+	}
 	for _, dir := range []string{withToken.DataDir, withTrust.DataDir} {
 		until(t, "the gate withdraws", func() bool { return errors.Is(lookup(filepath.Join(dir, "data"), "acme", "web"), reader.ErrWithdrawn) })
 	}

@@ -25,8 +25,8 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 			"changed after the command started.\n\n" +
 			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +
 			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.\n\n" +
-			"The cluster forgets the mirrors that were last connected to the member, so --wait-all does not\n" +
-			"wait for them until they connect to another one.",
+			"The cluster forgets the mirrors and gates that were last connected to the member, so --wait-all\n" +
+			"does not wait for them until they connect to another one.",
 		Example: "  cpctl cluster remove n3",
 		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}
@@ -73,10 +73,11 @@ func hasMember(members []cluster.Member, name string) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == name || m.ID == name })
 }
 
-// localArchives describes the archives that the cluster would lose by removing a member.
+// localArchives describes the archives and records that the cluster would lose by removing a member.
 type localArchives struct {
 	backupNodes []string       // IDs of the members with scheduled backups
 	deletions   map[string]int // number of archives of deleted tenants, by member name
+	listMirrors []string       // IDs of the members that list disconnected mirrors or gates, or may do so
 }
 
 // findLocalArchives finds out which members hold archives. It is called before a member is removed.
@@ -91,6 +92,9 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 	for _, n := range status.Nodes {
 		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only LastBackup
 			found.backupNodes = append(found.backupNodes, n.ID)
+		}
+		if mayListMirrors(status.Mirrors, n.Mirrors) || mayListMirrors(status.Gates, n.Gates) {
+			found.listMirrors = append(found.listMirrors, n.ID)
 		}
 		if n.Name == leaving || n.ID == leaving {
 			reachable = n.State != "lost"
@@ -120,6 +124,12 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 	return found
 }
 
+// mayListMirrors reports whether a member may be the only one that knows of a mirror. The summary of the
+// cluster is nil if it never had any, and that of the member also if it did not respond.
+func mayListMirrors(all, member *cluster.MirrorSummary) bool {
+	return all != nil && (member == nil || member.Disconnected > 0)
+}
+
 // showRemoved prints the result of a removal.
 func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives localArchives) error {
 	name := "node/" + r.Removed.Name
@@ -143,6 +153,9 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives loca
 	}
 	if n := archives.deletions[r.Removed.Name]; n > 0 {
 		e.Note("warning: node %q has the only copy of %s saved before tenant deletions; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
+	}
+	if slices.Contains(archives.listMirrors, r.Removed.ID) {
+		e.Note("warning: --wait-all forgets the mirrors and gates that were last connected to node %q, even if they still serve old data; compare your servers with: cpctl cluster mirrors", r.Removed.Name)
 	}
 	return nil
 }

@@ -424,7 +424,11 @@ func revokeToken(ctx context.Context, e *cli.Env, c cli.Cluster, id string) erro
 	}
 
 	doc := writing.Document("token", r.Token, output.Field{"index", r.Index})
-	return e.Show(doc, "token/"+id, func() error { return e.Line("token/" + id + " " + r.State) })
+	err = e.Show(doc, "token/"+id, func() error { return e.Line("token/" + id + " " + r.State) })
+	if r.Mirror != nil {
+		noteDismiss(e, r.Role)
+	}
+	return err
 }
 
 // completeTokens completes the ids of tokens that can be revoked.

@@ -186,7 +186,11 @@ func runTrustDelete(ctx context.Context, e *cli.Env, names []string, yes bool) (
 				return err
 			}
 			doc := writing.Document("trust", t, output.Field{"index", deleted.Index})
-			return e.Show(doc, "trust/"+t.Name, func() error { return e.Line("trust/" + t.Name + " deleted") })
+			err = e.Show(doc, "trust/"+t.Name, func() error { return e.Line("trust/" + t.Name + " deleted") })
+			if t.Mirror != nil {
+				noteDismiss(e, t.Role)
+			}
+			return err
 		})
 	})
 }

@@ -18,8 +18,8 @@ import (
 // NewTrust returns the command "cpctl trust".
 func NewTrust(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "trust", Aliases: []string{"trusts"}, Short: "Let CI jobs, mirrors and people log in with a JWT",
-		Long: "Let CI jobs, mirrors and people log in with a JWT.\n\n" +
+		Use: "trust", Aliases: []string{"trusts"}, Short: "Let CI jobs, mirrors, gates and people log in with a JWT",
+		Long: "Let CI jobs, mirrors, gates and people log in with a JWT.\n\n" +
 			"A trust exchanges a JWT from an OIDC issuer, such as GitHub Actions, Kubernetes or your SSO,\n" +
 			"for a short-lived certificate that cannot be renewed. The caller needs no stored secret.\n\n" +
 			"To change a trust, delete it and create it again.",

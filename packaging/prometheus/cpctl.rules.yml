@@ -264,7 +264,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Most rechecks at the upstream {{ $labels.upstream }} fail, so people who were removed there keep their access."
-          description: "Each session stops getting tokens an hour after its first failure. Run cpctl-provider --check, and read its log."
+          description: "Each session stops getting tokens at most an hour after its first failure. Run cpctl-provider --check, and read its log."
       - alert: CpctlProviderRefreshesFail
         expr: >-
           sum by (job) (increase(cpctl_provider_requests_total{grant_type="refresh_token",result="temporarily_unavailable"}[15m])) >= 3

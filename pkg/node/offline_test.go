@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
@@ -131,7 +132,7 @@ func TestOfflineRestoreChecksKeyAndDirectory(t *testing.T) {
 		{"in a directory that is not empty", &ring, []string{"notes.txt"}, store.CodeRefused, []string{"notes.txt"}},
 		{"in a node's directory", &ring, []string{"node.json", "raft"}, store.CodeRefused, []string{"node.json, raft", "without --offline"}},
 		{"beside a cluster key", &ring, []string{"cluster.key"}, store.CodeRefused, []string{"cluster.key", "--cluster-key-file"}},
-		{"over files beside those of an interrupted restore", &ring, []string{home.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains notes.txt"}},
+		{"over files beside those of an interrupted restore", &ring, []string{home.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains cluster.key, notes.txt"}},
 		{"in a freshly formatted file system", &ring, []string{"lost+found", "lock"}, "", nil},
 	} {
 		dir := t.TempDir()
@@ -172,8 +173,63 @@ func TestOfflineRestoreChecksKeyAndDirectory(t *testing.T) {
 	}
 }
 
+// packagedDataDir creates a data directory as the systemd unit does, and returns the path of a backup in it.
+func packagedDataDir(t *testing.T, dir string) (backup string) {
+	t.Helper()
+	backup = filepath.Join(dir, "backup", "hourly.tgz")
+	err := errors.Join(os.MkdirAll(filepath.Dir(backup), 0o700), os.WriteFile(backup, nil, 0o600),
+		os.Chmod(dir, 0o710), os.Chmod(filepath.Dir(backup), 0o710))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return backup
+}
+
+// checkForeignFilesAreRefused adds files under the unused names of a node's files, one at a time.
+func checkForeignFilesAreRefused(t *testing.T, o *Offline) {
+	t.Helper()
+	for _, name := range []string{"cluster.key", "tls", "raft", "node.json"} {
+		path := filepath.Join(o.Dir, name)
+		if _, err := os.Lstat(path); err == nil {
+			continue
+		}
+		if err := os.WriteFile(path, []byte("the only copy"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := o.Found()
+		if kept, _ := os.ReadFile(path); !errors.Is(err, store.ErrRefused) || string(kept) != "the only copy" {
+			t.Fatalf("with a foreign %s, Found returns %v and leaves %q", name, err, kept)
+		}
+		os.Remove(path)
+	}
+}
+
+// Version 0.7.0 wrote the files in place. Its interrupted restore can be repeated too.
+func TestOfflineRestoreKeepsBackupsWhenItReplacesAnEarlierAttempt(t *testing.T) {
+	t.Parallel()
+	archive, ring := archived(t)
+	d := &home.Dir{Path: t.TempDir(), Disk: disk.Real{}}
+	backup := packagedDataDir(t, d.Path)
+	err := errors.Join(d.SaveRecord(home.OfflineFile, map[string]string{"archive_sha256": archive.SHA256}),
+		os.Mkdir(d.File("tls"), 0o700), os.WriteFile(d.File("cluster.key"), nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	o := Offline{Dir: d.Path, Name: "m1", Keys: &ring, Archive: archive, Now: time.Now()}
+	if _, err := o.Found(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := startsFounded(d.Path, archive.Image); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(backup); err != nil {
+		t.Error(err)
+	}
+}
+
 // After a kill at any disk write, the restore can be repeated, and no node starts on a
-// partial result.
+// partial result. No attempt deletes a file that it did not create.
 func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -182,6 +238,7 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 	refused := 0
 	for n, killed := 0, true; killed; n++ {
 		dir := filepath.Join(base, fmt.Sprint(n))
+		backup := packagedDataDir(t, dir)
 		var f faultdisk.Disk
 		was := f.KillAfter(n)
 		keys := ring
@@ -204,6 +261,15 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 			os.RemoveAll(start)
 		}
 		again := Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
+		if killed {
+			checkForeignFilesAreRefused(t, &again)
+			var second faultdisk.Disk
+			second.KillAfter(n % 16) // while it removes the files of the first attempt
+			if _, err := recovery.FoundOn(&second, &again); err == nil {
+				t.Fatalf("the second attempt needs fewer than %d steps", n%16)
+			}
+			checkForeignFilesAreRefused(t, &again)
+		}
 		switch _, err := again.Found(); {
 		case !killed || errors.Is(err, store.ErrRefused): // the first attempt had finished
 		case err != nil:
@@ -214,6 +280,9 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 		}
 		if names, _ := filepath.Glob(filepath.Join(dir, "*.*")); slices.Contains(names, filepath.Join(dir, home.OfflineFile)) {
 			t.Errorf("after %d steps there is %v", n, names)
+		}
+		if _, err := os.Stat(backup); err != nil {
+			t.Fatalf("killed after %d steps: %v", n, err)
 		}
 		os.RemoveAll(dir)
 	}

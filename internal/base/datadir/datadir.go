@@ -7,4 +7,5 @@ const (
 	LockFile   = "lock"
 	AuditDir   = "audit"
 	HistoryDir = "history"
+	BackupDir  = "backup" // optional; holds the operator's archives, which are not part of the node's state
 )

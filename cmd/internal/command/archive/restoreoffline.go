@@ -21,8 +21,8 @@ ID, CA and membership, so users and nodes need new certificates (cpctl token cre
 For --offline, pass a copy of the archive's cluster.key with --cluster-key-file to decrypt the
 signing keys. Keys and secrets that were revoked after the archive was saved are valid again
 in the new cluster. If the command is interrupted, run it again. It exits with 8 if the
-directory is not empty, and with 11 if the cluster key is wrong. With --unlock-file, the keys in
-the new directory are encrypted.`
+directory contains anything but backup/, which it keeps, and with 11 if the cluster key is wrong.
+With --unlock-file, the keys in the new directory are encrypted.`
 	offlineExample = "  cpctl restore backup.tgz --offline --data-dir /srv/n1 --cluster-key-file cluster.key --require-authentic --name n1"
 )
 

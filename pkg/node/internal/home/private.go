@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -49,9 +50,9 @@ func makePrivate(path string, want os.FileMode) (warning string, err error) {
 const OfflineFile = "offline.json"
 
 // IsSpare reports whether a directory that contains name still counts as empty. This applies to
-// the lock file, lost+found and a partially written [OfflineFile].
+// the lock file, lost+found, the backups and a partially written [OfflineFile].
 func IsSpare(name string) bool {
-	return name == "lock" || name == "lost+found" || strings.HasPrefix(name, disk.Unsaved+OfflineFile)
+	return name == datadir.LockFile || name == "lost+found" || name == datadir.BackupDir || strings.HasPrefix(name, disk.Unsaved+OfflineFile)
 }
 
 // isEmptyDir reports whether a directory is empty, ignoring the names that [IsSpare] accepts.

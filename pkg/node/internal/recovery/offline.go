@@ -28,6 +28,10 @@ import (
 // Offline creates a new cluster from an archive, in an unused directory. The cluster gets the
 // archive's tenants and keys, but has its own ID, CA and tokens. Revisions continue from the
 // archive's revision.
+//
+// The directory may hold the operator's last backups, and between two attempts they may add other
+// files, such as their only cluster.key. So the new files are written in [stagingDir] and then moved
+// into place, and only stagingDir is ever deleted.
 type Offline struct {
 	Dir     string
 	Name    string       // node name; defaults to the host name
@@ -35,6 +39,20 @@ type Offline struct {
 	Unlock  *unlock.Keys // encrypts the private keys in Dir; nil for none
 	Archive *snapshot.Contents
 	Now     time.Time
+}
+
+// stagingDir is the subdirectory in which [Offline.Found] writes offlineOutputs.
+const stagingDir = "offline.tmp"
+
+var offlineOutputs = []string{home.ClusterKeyFile, "tls", "raft", "node.json"}
+
+// offlineMark is the content of [home.OfflineFile].
+type offlineMark struct {
+	Archive string `json:"archive_sha256"`
+
+	// Writing is set until all outputs are complete. From then on, each of them is either in
+	// stagingDir or in its final place. Versions before 0.8.0 wrote them in place, and never set it.
+	Writing bool `json:"writing,omitempty"`
 }
 
 // FoundedFrom describes a cluster created from an archive.
@@ -106,7 +124,7 @@ func (o *Offline) checkEmpty() error {
 	if len(names) > 5 {
 		more = fmt.Sprintf(" and %d more", len(names)-5)
 	}
-	hint := "choose another directory with --data-dir; nothing was changed"
+	hint := "move these files aside, or choose another directory with --data-dir; nothing was changed"
 	if slices.Contains(names, "node.json") {
 		hint = "this directory belongs to a node; to restore into its cluster, run: cpctl restore FILE (without --offline);\n" + hint
 	} else if slices.Contains(names, "cluster.key") {
@@ -124,19 +142,33 @@ func (o *Offline) entries() (names []string, err error) {
 	}
 
 	_, missing := os.Lstat(filepath.Join(o.Dir, home.OfflineFile))
+	leftovers := append(movedOutputs(o.Dir), home.OfflineFile, stagingDir)
 	for _, e := range entries {
-		if !home.IsSpare(e.Name()) && (missing != nil || !isOfflineOutput(e.Name())) {
-			names = append(names, e.Name())
+		name := e.Name()
+		isLeftover := missing == nil && (slices.Contains(leftovers, name) || strings.HasPrefix(name, disk.Unsaved))
+		if !home.IsSpare(name) && !isLeftover {
+			names = append(names, name)
 		}
 	}
 
 	return names, err
 }
 
-// isOfflineOutput reports whether Found creates a file or directory with this name.
-func isOfflineOutput(name string) bool {
-	made := []string{home.OfflineFile, "cluster.key", "tls", "raft", "node.json"}
-	return slices.Contains(made, name) || strings.HasPrefix(name, disk.Unsaved)
+// movedOutputs returns the outputs that an interrupted attempt has already moved into dir.
+func movedOutputs(dir string) (names []string) {
+	d := &home.Dir{Path: dir}
+	var mark offlineMark
+	if _, err := d.LoadRecord(home.OfflineFile, &mark); err != nil || mark.Writing {
+		return nil
+	}
+	for _, name := range offlineOutputs {
+		_, inPlace := os.Lstat(d.File(name))
+		_, staged := os.Lstat(d.File(stagingDir, name))
+		if inPlace == nil && errors.Is(staged, os.ErrNotExist) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Found creates the cluster. If it is interrupted, it can be run again.
@@ -150,12 +182,16 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 		return nil, err
 	}
 
-	d, err := home.Open(fs, o.Dir, false)
+	info, missing := os.Stat(o.Dir)
+	shared := missing == nil && info.Mode().Perm() == 0o710 // as the systemd unit creates it
+	d, err := home.Open(fs, o.Dir, shared)
+	if missing != nil && errors.Is(err, os.ErrPermission) {
+		return nil, fmt.Errorf("%w; create the directory first: sudo install -d -m 700 -o %d %s", err, os.Geteuid(), store.ShellWord(o.Dir))
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer d.Close()
-	d.Unlock = o.Unlock
 	names, err := o.entries()
 	if err != nil {
 		return nil, err
@@ -163,24 +199,33 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 	if len(names) > 0 {
 		return nil, store.Errorf(store.CodeRefused, "%s is no longer empty: it contains %s", o.Dir, names[0])
 	}
+	if shared { // a node without --files-group would refuse the directory
+		if err := os.Chmod(o.Dir, 0o700); err != nil {
+			return nil, err
+		}
+	}
 
 	// 2. Write the files. OfflineFile keeps a node from starting until they are complete.
-	mark := struct {
-		Archive string `json:"archive_sha256"`
-	}{o.Archive.SHA256}
-	if err := d.SaveRecord(home.OfflineFile, mark); err != nil {
+	if err := o.resetStaging(d); err != nil {
 		return nil, err
 	}
-	if err := removeLeftovers(d); err != nil {
-		return nil, err
-	}
-
-	id, err := o.fill(d)
+	id, err := o.fill(&home.Dir{Path: d.File(stagingDir), Disk: d.Disk, Unlock: o.Unlock})
 	if err != nil {
 		return nil, err
 	}
 
-	// 3. Mark the directory as complete.
+	// 3. Move them into place, and mark the directory as complete.
+	if err := d.SaveRecord(home.OfflineFile, offlineMark{Archive: o.Archive.SHA256}); err != nil {
+		return nil, err
+	}
+	for _, name := range offlineOutputs {
+		if err := disk.Move(d.Disk, d.File(stagingDir, name), d.File(name)); err != nil {
+			return nil, err
+		}
+	}
+	if err := disk.Remove(d.Disk, d.File(stagingDir)); err != nil {
+		return nil, err
+	}
 	if err := disk.Remove(d.Disk, d.File(home.OfflineFile)); err != nil {
 		return nil, err
 	}
@@ -194,23 +239,20 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 	return f, nil
 }
 
-// removeLeftovers deletes the files of an interrupted attempt.
-func removeLeftovers(d *home.Dir) error {
-	entries, err := os.ReadDir(d.Path)
-	if err != nil {
-		return err
-	}
-
-	for _, e := range entries {
-		if name := e.Name(); name == home.OfflineFile || name == "lock" || name == "lost+found" {
-			continue
+// resetStaging deletes the files of an interrupted attempt, and marks the start of a new one.
+func (o *Offline) resetStaging(d *home.Dir) error {
+	for _, name := range movedOutputs(d.Path) {
+		if err := disk.MakeAll(d.Disk, d.File(stagingDir)); err != nil {
+			return err
 		}
-		if err := disk.Remove(d.Disk, d.File(e.Name())); err != nil {
+		if err := disk.Move(d.Disk, d.File(name), d.File(stagingDir, name)); err != nil {
 			return err
 		}
 	}
-
-	return disk.SyncDir(d.Disk, d.Path)
+	if err := d.SaveRecord(home.OfflineFile, offlineMark{Archive: o.Archive.SHA256, Writing: true}); err != nil {
+		return err
+	}
+	return disk.Remove(d.Disk, d.File(stagingDir))
 }
 
 // fill writes all files of a node's data directory.

@@ -34,8 +34,8 @@ the leader changes. Run the command again to see which members it is waiting for
 The second step fails while anyone's newest certificate was issued by the old CA. --force
 retires the CA anyway and lists the people who must log in again with a new token.
 
-A mirror token pins the CA that was active when it was created. --retire also fails while a
-valid mirror token pins the old CA: give its mirrors a new token, then revoke the old one.
+A mirror or gate token pins the CA that was active when it was created. --retire also fails
+while a valid one pins the old CA: replace it with a new token, then revoke the old one.
 
 Callers that log in with a trust pin the CA with --ca-fingerprint. Both steps name the trusts
 whose callers need the new fingerprint, and --retire asks for confirmation if there are any.`,
@@ -46,7 +46,7 @@ whose callers need the new fingerprint, and --retire asks for confirmation if th
 	var wait, yes bool
 	fs := cmd.Flags()
 	fs.BoolVar(&args.Retire, "retire", false, "stop trusting the previous CA")
-	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates or mirror tokens are still in use")
+	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates, mirror tokens or gate tokens are still in use")
 	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts issuing certificates")
 	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --retire")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRotateCA(cmd.Context(), env, args, wait, yes) }

@@ -70,7 +70,7 @@ func CheckMirrorScope(req cluster.TokenRequest) error {
 	case scope.SigningKeys && access.Role(req.Role) == access.Gate:
 		return store.Errorf(store.CodeInvalid, "a gate cannot receive signing keys").WithHint("omit --signing-keys; a gate needs only the public keys")
 	case len(scope.Tenants) > maxMirrorTenants:
-		return store.Errorf(store.CodeInvalid, "a mirror token can list at most %d tenants", maxMirrorTenants).WithHint("use --all-tenants")
+		return store.Errorf(store.CodeInvalid, "a %s token can list at most %d tenants", req.Role, maxMirrorTenants).WithHint("use --all-tenants")
 	case req.TTL < 0 || req.TTL > store.Duration(maxRegistrarLife*100):
 		return store.Errorf(store.CodeInvalid, "--ttl must be between 0 and 100 years, not %s", time.Duration(req.TTL))
 	}
@@ -118,16 +118,16 @@ func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, err
 
 // mirrorTokensOfOldCA describes the valid mirror tokens that pin a CA other than the active one. A
 // new mirror could not authenticate the cluster with such a token once that CA is retired.
-func (i *Issuer) mirrorTokensOfOldCA(f mutation.Found) (tokens []string) {
+func (i *Issuer) mirrorTokensOfOldCA(f mutation.Found) map[string][]string {
+	tokens := map[string][]string{}
 	img := i.Node.Image()
 	active := pki.AuthorityID([]byte(f.CA))
 	now := i.Now()
 	for doc := range img.Scan(applier.MirrorsPrefix) {
 		var t mutation.MirrorRecord
 		if img.System(doc.Path, &t) && !t.OfTrust() && t.Authority != active && t.State(now) == mutation.TokenOpen {
-			tokens = append(tokens, t.Name+" ("+t.ID+")")
+			tokens[t.Role()] = append(tokens[t.Role()], t.Name+" ("+t.ID+")")
 		}
 	}
-	slices.Sort(tokens)
 	return tokens
 }

@@ -3,6 +3,7 @@ package certs
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -187,7 +188,7 @@ func (i *Issuer) membersLackingCA(f mutation.Found) []string {
 }
 
 // retire stops trusting the previous CA. Without force, it fails if any of that CA's certificates
-// is still in use, or if a mirror token pins it.
+// is still in use, or if a mirror or gate token pins it.
 func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by access.Actor) error {
 	switch {
 	case f.NextCA != "":
@@ -206,9 +207,9 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
 }
 
-// retirementError reports all certificate holders and mirror tokens that still need the previous
-// CA. It returns nil if there are none.
-func retirementError(holders, tokens []string) error {
+// retirementError reports all certificate holders and tokens that still need the previous CA. It
+// returns nil if there are none. tokens is indexed by role.
+func retirementError(holders []string, tokens map[string][]string) error {
 	var blockers, hints []string
 	if len(holders) > 0 {
 		blockers = append(blockers, "certificates from the previous CA are still in use: "+joinSome(holders))
@@ -219,9 +220,13 @@ func retirementError(holders, tokens []string) error {
 			hints = append(hints, "running nodes renew their certificates by themselves; try again in a few seconds")
 		}
 	}
+	for _, role := range slices.Sorted(maps.Keys(tokens)) {
+		slices.Sort(tokens[role])
+		blockers = append(blockers, role+" tokens still pin the previous CA: "+joinSome(tokens[role]))
+		hints = append(hints, "give the "+role+"s a new token (cpctl token create --role "+store.ShellWord(role)+"), then revoke the old one (cpctl token revoke ID);")
+	}
 	if len(tokens) > 0 {
-		blockers = append(blockers, "mirror tokens still pin the previous CA: "+joinSome(tokens))
-		hints = append(hints, "give the mirrors a new token (cpctl token create --role mirror), then revoke the old one (cpctl token revoke ID);\nor pass --force, after which only mirrors that have already received the new CA can connect")
+		hints = append(hints, "or pass --force, after which they can connect only if they have already received the new CA")
 	}
 	if len(blockers) == 0 {
 		return nil

@@ -30,7 +30,7 @@ var withoutWait = slices.Concat(
 		"export", "import", "diff", "lint", "history", "watch", "request get", "audit",
 		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "cluster export-key", "token list", "cert list",
 		"trust list", "trust get", "trust test",
-		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list",
+		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list", "snapshot copy",
 		"login", "logout", "whoami", "context list", "context use", "context set", "context show", "context delete", "context export",
 		"explain", "schema", "version", "completion", "docs",
 	},

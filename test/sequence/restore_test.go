@@ -19,6 +19,7 @@ type archive struct {
 
 var restoreSteps = []step{
 	{"snapshot save", weights{secrets: 4, keys: 4, undo: 1, access: 3, registration: 3, mirrors: 3, logins: 3}, (*world).save},
+	{"snapshot copy", weights{secrets: 1, keys: 1}, (*world).copyArchive},
 	{"restore", weights{secrets: 3, keys: 4, undo: 1, access: 3, registration: 2, mirrors: 3, logins: 2}, func(w *world) bool {
 		return w.restoreAll("")
 	}},
@@ -111,6 +112,21 @@ func (w *world) save() bool {
 		return false
 	}
 	w.archives = append(w.archives, archive{file, w.now})
+	return true
+}
+
+// copyArchive copies an archive, so that later steps may restore the copy.
+func (w *world) copyArchive() bool {
+	a, ok := w.pickArchive()
+	if !ok {
+		return false
+	}
+	file := w.newFile("archive") + ".tgz"
+	if r := w.read("snapshot copy %s %s", a.file, file); !r.ok() {
+		w.violate(savedState, "%s", r)
+		return false
+	}
+	w.archives = append(w.archives, archive{file, a.state})
 	return true
 }
 

@@ -38,6 +38,21 @@ func (o *PrivateOut) BeginFile() (err error) {
 	return err
 }
 
+// CheckPrivateStdout returns an error if a private key on stdout would be lost, displayed, or stored
+// in a file that other users can access.
+func CheckPrivateStdout(e *Env) error {
+	const hint = "redirect stdout to a pipe, or pass --out FILE; with ssh or kubectl exec, omit -t"
+	if e.OutTerminal {
+		return store.Errorf(store.CodeRefused, "stdout is a terminal; refusing to display a private key").WithHint(hint)
+	}
+	if f, ok := e.PlainStdout().(*os.File); ok {
+		if st, err := f.Stat(); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o077 != 0 {
+			return store.Errorf(store.CodeRefused, "stdout is a file with mode %04o, which other users can access", st.Mode().Perm()).WithHint(hint)
+		}
+	}
+	return e.CheckStdout()
+}
+
 // ShareFile makes a file readable only by its owner and the given group. Group 0 means owner only.
 func ShareFile(path string, group int) error {
 	if group == 0 {

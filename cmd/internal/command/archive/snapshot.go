@@ -31,7 +31,7 @@ func NewSnapshot(env *cli.Env) *cobra.Command {
 		Use: "snapshot", Aliases: []string{"snapshots"}, Short: "Save and check archives of the whole state",
 		Long: "Save and check archives of the whole state. An archive is a .tgz file in the same format as\n" +
 			"the cluster's Raft snapshots. inspect and verify work without a server.",
-	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotVerify(env), newSnapshotInspect(env), newSnapshotDiff(env), restore)
+	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotCopy(env), newSnapshotVerify(env), newSnapshotInspect(env), newSnapshotDiff(env), restore)
 }
 
 func newSnapshotSave(env *cli.Env) *cobra.Command {

@@ -15,15 +15,20 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 	var to cli.PrivateOut
 	cmd := &cobra.Command{
 		Use: "export-key", Short: "Export the cluster key for safekeeping",
-		Long: "Write the cluster key in plaintext to a file that only you can read (--out) or to an open file\n" +
-			"descriptor (--fd). The result works with --cluster-key-file, and needs no unlock file. Anyone\n" +
-			"who has it can decrypt the private keys in archives and data directories.\n\n" +
+		Long: "Write the cluster key in plaintext to a file that only you can read (--out), to a pipe (--out -)\n" +
+			"or to an open file descriptor (--fd). The result works with --cluster-key-file, and needs no\n" +
+			"unlock file. Anyone who has it can decrypt the private keys in archives and data directories.\n" +
+			"Never use --out - in a container's or service's own command, whose output goes to a log.\n\n" +
 			"The command works only through a node's socket, and the node records the export in its audit\n" +
 			"log. It needs no leader. During a rekey, the result contains the old and the new key.",
-		Example: "  cpctl cluster export-key --out /safe/cluster.key",
+		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >cluster.key.gpg",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := to.BeginFile(); err != nil { // do not export a key that cannot be written
+			begin := to.BeginFile
+			if to.Path == "-" {
+				begin = func() error { return cli.CheckPrivateStdout(env) }
+			}
+			if err := begin(); err != nil { // do not export a key that cannot be written
 				return err
 			}
 			defer to.Discard()
@@ -32,7 +37,7 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed")
+	cmd.Flags().StringVar(&to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed; - for stdout")
 	cmd.Flags().StringVar(&to.FD, "fd", "", "write the key to the open file descriptor `N` (3 or higher)")
 	cmd.MarkFlagsMutuallyExclusive("out", "fd")
 	return cmd
@@ -55,8 +60,17 @@ func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli
 	if err != nil {
 		return err
 	}
-	if err := to.Write(r.Key); err != nil {
+	if to.Path == "-" {
+		_, err = e.Out.Write(r.Key)
+	} else {
+		err = to.Write(r.Key)
+	}
+	if err != nil {
 		return fmt.Errorf("the export was logged, but the key could not be written: %w", err)
+	}
+	if to.Path == "-" { // stdout has only the key, in every output format
+		e.Note("cluster key %s exported to stdout", ring.IDs())
+		return nil
 	}
 
 	result := clusterKeyExport{Out: to.Name()}

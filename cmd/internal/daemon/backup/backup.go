@@ -12,12 +12,14 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -43,6 +45,10 @@ type Options struct {
 	Node  Node
 	Now   func() time.Time
 	Log   *slog.Logger
+
+	// DataDir is the node's --data-dir. A missing Dir is created only if it is backup/ in DataDir,
+	// because any other may be on a disk that is not mounted.
+	DataDir string
 
 	// EncryptedKey returns the encrypted cluster key to save next to an archive of img, or nil if the
 	// node has no unlock file. EncryptedKey itself may be nil.
@@ -104,6 +110,9 @@ func (k *Keeper) Fault() string {
 
 // Run saves a backup whenever one is due, until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
+	if filepath.Clean(k.Dir) == filepath.Join(k.DataDir, datadir.BackupDir) {
+		_ = os.Mkdir(k.Dir, 0o700) // Save reports it if the directory is still missing
+	}
 	k.findLast()
 	pause := minRetry
 	for {
@@ -143,6 +152,7 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 		if cause := recover(); cause != nil { // a failed backup must not crash the node
 			err = fmt.Errorf("this is a bug in cpctl: %v\n%s", cause, debug.Stack())
 		}
+		err = explainSandbox(err)
 	}()
 
 	// 1. Check that the node's state is recent.
@@ -196,6 +206,19 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 		k.Log.Warn("cannot delete old backups", "dir", k.Dir, "error", err)
 	}
 	return path, nil
+}
+
+// explainSandbox adds the remedy to an error that the systemd unit's sandbox may have caused. It
+// looks at the text, because the error may be the output of the copy command.
+func explainSandbox(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := strings.ToLower(err.Error())
+	if !strings.Contains(text, "read-only file system") && !strings.Contains(text, "permission denied") {
+		return err
+	}
+	return fmt.Errorf("%w; with systemd, the destination must be outside /home, writable by the node's user, and listed in ReadWritePaths= (systemctl edit cpctl)", err)
 }
 
 // copy runs the copy command for each of the files of the backup at path. If the command fails, the

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -253,4 +254,27 @@ func TestEachBackupIncludesTheEncryptedClusterKey(t *testing.T) {
 	k.Exec = "true"
 	archive := save(t, k, &clock)
 	expectFiles(t, "repaired", dir, kept[2], kept[3], archive, keyFile(archive))
+}
+
+func TestMissingDirectoryIsCreatedOnlyInTheDataDirectory(t *testing.T) {
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	data, elsewhere := t.TempDir(), t.TempDir()
+	for _, dir := range []string{data + "/backup/", data + "/raft", elsewhere + "/backup"} {
+		k := newKeeper(dir, new(node), new(time.Time))
+		k.DataDir = data
+		k.Run(stopped)
+	}
+	expectFiles(t, "in the data directory", data, "backup")
+	expectFiles(t, "elsewhere", elsewhere)
+}
+
+func TestFailureInTheSandboxNamesReadWritePaths(t *testing.T) {
+	for output, want := range map[string]bool{"cp: /mnt/x: Read-only file system": true, "cp: /home/x: Permission denied": true, "connection refused": false} {
+		k := newKeeper(t.TempDir(), new(node), new(time.Time))
+		k.Exec = "echo " + output + "; false"
+		if _, err := k.Save(t.Context()); err == nil || strings.Contains(err.Error(), "ReadWritePaths") != want {
+			t.Errorf("after %q: %v", output, err)
+		}
+	}
 }

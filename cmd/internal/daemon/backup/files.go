@@ -21,8 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// errNoDirectory means that the backup directory is missing. The node does not create it, because
-// it may be on a disk that is not mounted.
+// errNoDirectory means that the backup directory is missing.
 var errNoDirectory = errors.New("the directory does not exist: create it, or mount its disk")
 
 // Suffixes of files that do not count as backups.

@@ -19,6 +19,7 @@ contents:
   - {src: packaging/systemd/cpctl-mirror.service, dst: /usr/lib/systemd/system/cpctl-mirror.service}
   - {src: packaging/systemd/cpctl-gate.service, dst: /usr/lib/systemd/system/cpctl-gate.service}
   - {src: packaging/systemd/cpctl-provider.service, dst: /usr/lib/systemd/system/cpctl-provider.service}
+  - {src: packaging/systemd/cpctl.preset, dst: /usr/lib/systemd/system-preset/50-cpctl.preset}
   - {src: "${BUILD}/man/", dst: /usr/share/man/man1/, type: tree, expand: true}
   - {src: completions/cpctl.bash, dst: /usr/share/bash-completion/completions/cpctl}
   - {src: completions/_cpctl, dst: /usr/share/zsh/vendor-completions/_cpctl}
@@ -30,6 +31,7 @@ contents:
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
   - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
+  # Never change these four files: where an operator has edited one, dpkg would stop the upgrade with a prompt.
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
   - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}
   - {src: packaging/systemd/gate.env, dst: /etc/cpctl/gate.env, type: config|noreplace}

@@ -2,8 +2,8 @@
 # no join token.
 #
 #   docker compose up --wait
-#   docker compose exec n1 /cpctl cluster health --wait
-#   docker compose exec n1 /cpctl cluster status
+#   docker compose exec n1 /cpctl cluster health --wait --can-lose 1
+#   cp compose.joined.yaml compose.override.yaml && docker compose up --wait
 #
 # The provider and its mirror need a token, so they do not start with the nodes;
 # see docs/reference/install.md#docker-compose.

@@ -53,6 +53,7 @@ spec:
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: CPCTL_BACKUP_DIR, value: /data/backup} # lost with the volume, so fetch archives regularly
           ports:
             - {name: node, containerPort: 7700}
             - {name: http, containerPort: 7780}

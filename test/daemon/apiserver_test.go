@@ -49,13 +49,18 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 		}
 	}
 
-	// An upgrade applies the kustomization again, which must keep the added nodes and their settings.
+	// An upgrade or a rebuild applies the kustomization again, which must keep the added nodes and their settings.
+	const waitForNode = "wait statefulset/cpctl --for=jsonpath={.spec.template.spec.containers[0]"
 	for _, command := range []string{
 		"apply --warnings-as-errors -k ../../packaging/kubernetes",
 		"patch statefulset cpctl --warnings-as-errors --patch-file ../../packaging/kubernetes/three-nodes.yaml",
+		"patch statefulset cpctl --warnings-as-errors --patch-file ../../packaging/kubernetes/offline.yaml",
+		waitForNode + ".args[0]}=cluster",
 		"apply -k ../../packaging/kubernetes",
 		"wait statefulset/cpctl --for=jsonpath={.spec.replicas}=3",
-		"wait statefulset/cpctl --for=jsonpath={.spec.template.spec.containers[0].env[2].value}=/tokens/$(POD)",
+		waitForNode + `.env[?(@.name=="CPCTL_TOKEN_FILE")].value}=/tokens/$(POD)`,
+		waitForNode + ".args[0]}=node",
+		waitForNode + ".readinessProbe.httpGet.path}=/readyz",
 	} {
 		if err := kubectl("", strings.Fields(command+" --namespace=trial")...); err != nil {
 			t.Fatal(err)

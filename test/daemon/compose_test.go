@@ -33,7 +33,8 @@ type container struct {
 
 // The commands in compose.yaml form a cluster, and it recovers after "down" and "up".
 // On the second start, n2 and n3 wait for n1's health check, while n1 needs them for a
-// quorum. No container engine is involved.
+// quorum. With the override file, n1 joins them after it has lost its volume.
+// No container engine is involved.
 func TestComposeNodesFormACluster(t *testing.T) {
 	t.Parallel()
 	volumes, err := os.MkdirTemp("", "c") // a short path, because it holds Unix sockets
@@ -46,9 +47,25 @@ func TestComposeNodesFormACluster(t *testing.T) {
 		defer c.kill(t)
 	}
 
-	for _, when := range []string{"up", "down and up"} {
+	for _, when := range []string{"up", "down and up", "n1 has a new volume"} {
+		switch when {
+		case "down and up":
+			all[0].environ = append(all[0].environ, composeOverride(t, volumes)...)
+		case "n1 has a new volume":
+			if err := os.RemoveAll(filepath.Join(volumes, "n1")); err != nil {
+				t.Fatal(err)
+			}
+			all[1].start(t)
+			all[2].start(t)
+			r, err := live.Run(volumes, nil, "cluster", "remove", "n1", "--yes", "--timeout", "2m", "--data-dir", filepath.Join(volumes, "n2"))
+			if err != nil || r.Exit != 0 {
+				t.Fatalf("%v: %s", err, r.Stderr)
+			}
+		}
 		for _, c := range all {
-			c.start(t)
+			if c.process == nil || c.process.ProcessState != nil {
+				c.start(t)
+			}
 			poll.Until(t, live.Patience, when+": "+c.name+" is healthy", func() bool {
 				check := exec.Command(live.Self(), c.health...)
 				check.Env = c.environ
@@ -74,6 +91,23 @@ func TestComposeNodesFormACluster(t *testing.T) {
 			}
 		}
 	}
+}
+
+// composeOverride returns the variables that compose.joined.yaml gives n1.
+func composeOverride(t *testing.T, volumes string) []string {
+	t.Helper()
+	var file struct{ Services map[string]composeService }
+	if err := yaml.Unmarshal([]byte(read(t, "../../packaging/container/compose.joined.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	n1 := file.Services["n1"]
+	for _, volume := range n1.Volumes {
+		name, path, _ := strings.Cut(volume, ":")
+		for i, variable := range n1.Environment {
+			n1.Environment[i] = strings.ReplaceAll(variable, "unix:"+path+"/", "unix:"+filepath.Join(volumes, name)+"/")
+		}
+	}
+	return n1.Environment
 }
 
 // containers reads compose.yaml and the Dockerfile.

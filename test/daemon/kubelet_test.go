@@ -164,6 +164,14 @@ func (k *kubelet) ip(commands ...string) {
 	}
 }
 
+// create creates a Secret or ConfigMap.
+func (k *kubelet) create(name string, data map[string]string) {
+	if k.objects[name] != nil {
+		k.t.Fatalf("%s already exists", name)
+	}
+	k.objects[name] = data
+}
+
 // allocate gives pods new addresses, and publishes them in a hosts file that stands in for DNS.
 func (k *kubelet) allocate(pods ...string) {
 	for _, name := range pods {
@@ -378,9 +386,14 @@ func (p *pod) inNetwork(f func() error) error {
 // exec runs a command in the pod's first container, as "kubectl exec" does, and returns its stdout.
 func (p *pod) exec(argv ...string) string {
 	p.k.t.Helper()
+	return p.execWithStdin("", argv...)
+}
+
+func (p *pod) execWithStdin(stdin string, argv ...string) string {
+	p.k.t.Helper()
 	var stdout, stderr strings.Builder
 	c := p.containers[0].command(argv...)
-	c.Stdout, c.Stderr = &stdout, &stderr
+	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(stdin), &stdout, &stderr
 	if err := p.inNetwork(c.Run); err != nil {
 		p.k.t.Fatalf("%q in %s: %v\n%s", argv, p.name, err, &stderr)
 	}
@@ -438,7 +451,8 @@ func deletePods(pods ...*pod) {
 	}
 	for _, p := range pods {
 		for _, c := range p.containers {
-			if <-c.exited; !c.process.ProcessState.Success() {
+			isServer := !slices.Contains(c.Args, "health") // see offline.yaml
+			if <-c.exited; isServer && !c.process.ProcessState.Success() {
 				p.k.t.Errorf("%s in %s after SIGTERM: %v", c.Name, p.name, c.process.ProcessState)
 			}
 		}

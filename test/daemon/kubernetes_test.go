@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,8 +33,8 @@ import (
 // imageVariable passes the image to a copy of the test that runs in namespaces of its own.
 const imageVariable = "CPCTL_TEST_IMAGE"
 
-// TestKubernetesDeployment builds the image, and follows the manual from one node to a token from the
-// provider. [kubelet] stands in for Kubernetes.
+// TestKubernetesDeployment builds the image, and follows the manual from one node through a rebuild
+// to a token from the provider. [kubelet] stands in for Kubernetes.
 func TestKubernetesDeployment(t *testing.T) {
 	long.Test(t)
 	encoded, isolated := os.LookupEnv(imageVariable)
@@ -76,54 +77,77 @@ var namespaces = []string{"--net", "--mount", "--pid", "--fork", "--kill-child",
 
 func followKubernetesManual(t *testing.T, k *kubelet) {
 	// 1. Start one node.
-	set := readManifest(t, "cpctl.yaml", "StatefulSet")
-	names := []string{"cpctl-0", "cpctl-1", "cpctl-2"}
-	k.allocate(names...)
-	nodes := []*pod{k.startPod(names[0], set)}
-	awaitReady(nodes...)
-	if _, err := os.Stat(filepath.Join(nodes[0].volumes["data"], "node.json")); err != nil && !k.localPath {
+	set := &statefulSet{k: k, manifest: readManifest(t, "cpctl.yaml", "StatefulSet"), files: map[string]string{}}
+	set.scale(1)
+	awaitReady(set.pods...)
+	if _, err := os.Stat(filepath.Join(set.pods[0].volumes["data"], "node.json")); err != nil && !k.localPath {
 		t.Errorf("the node does not use the root of the volume, where 0.4.0 keeps its data: %v", err)
 	}
 
-	// 2. Create the Secret, and apply the patch.
-	page := strings.ReplaceAll(read(t, "../../docs/guide/4-production.md"), "\\\n", "")
+	// 2. Add two nodes, the tenant and the trust.
+	page := providertest.ManualSection(t, "guide/4-production.md", "Kubernetes")
+	addNodes(t, set, page)
+	set.execFromManual(page, "tenant create")
+	createTrust(t, set, page)
+
+	// 3. Restart all nodes. They get new addresses, and their join tokens are used up.
+	set.scale(0)
+	backups := filepath.Join(k.dir, "data-cpctl-0", "backup")
+	k.must(os.RemoveAll(backups)) // so that the next backup is due at once
+	set.scale(3)
+	awaitReady(set.pods...)
+	set.pods[2].exec(allVote...)
+
+	// 4. Fetch the key and a scheduled backup.
+	poll.Until(t, live.Patience, "cpctl-0 has a backup", func() bool {
+		found, _ := filepath.Glob(backups + "/*-r*.tgz")
+		return len(found) > 0
+	})
+	fetch := providertest.ManualBlocks(t, "guide/6-back-up-and-upgrade.md", "Schedule backups", "sh")[0]
+	set.follow(fetch)
+
+	// 5. Rebuild the cluster, from an archive that is fetched while no node runs.
+	rebuild := providertest.ManualBlocks(t, "reference/recovery.md", "Rebuild from an archive", "sh")
+	rebuild = slices.DeleteFunc(rebuild, func(block string) bool { return !strings.HasPrefix(block, "kubectl ") })
+	set.follow(rebuild[0])
+	delete(set.files, "backup.tgz")
+	set.follow(findInManual(t, fetch, `(.* snapshot copy .*)`))
+	set.follow(rebuild[1])
+	addNodes(t, set, page)
+	createTrust(t, set, page)
+
+	requestProviderToken(t, set, page)
+}
+
+var allVote = []string{"/cpctl", "cluster", "health", "--wait", "--can-lose", "1", "--timeout", "2m"}
+
+// addNodes creates the Secret with the join tokens, and applies the patch.
+func addNodes(t *testing.T, set *statefulSet, page string) {
 	create := findInManual(t, page, `token\(\) \{ kubectl exec cpctl-0 -- (.*) "\$1"; \}`)
 	secret := findInManual(t, page, `kubectl create secret generic (\S+) --from-file=cpctl-1=<\(token cpctl-1\) --from-file=cpctl-2=<\(token cpctl-2\)`)
-	k.objects[secret] = map[string]string{}
-	for _, name := range names[1:] {
-		k.objects[secret][name] = nodes[0].exec(append(strings.Fields(create), name)...)
+	tokens := map[string]string{}
+	for _, name := range []string{"cpctl-1", "cpctl-2"} {
+		tokens[name] = set.pods[0].exec(append(strings.Fields(create), name)...)
 	}
-	patch := readManifest(t, findInManual(t, page, `kubectl patch statefulset cpctl --patch-file kubernetes/(\S+)`), "")
-	env := &set.Spec.Template.Spec.Containers[0].Env
-	*env = append(*env, patch.Spec.Template.Spec.Containers[0].Env...)
-	for _, name := range names[1:patch.Spec.Replicas] {
-		nodes = append(nodes, k.startPod(name, set))
-	}
-	awaitReady(nodes...)
-	allVote := []string{"/cpctl", "cluster", "health", "--wait", "--can-lose", "1", "--timeout", "2m"}
-	nodes[0].exec(allVote...)
+	set.k.create(secret, tokens)
+	set.follow(findInManual(t, page, `(kubectl patch statefulset .*)`))
+	awaitReady(set.pods...)
+	set.pods[0].exec(allVote...)
+}
 
-	// 3. Create the tenant and the trust.
-	fromManual := func(command string) string {
-		return nodes[0].exec(strings.Fields(findInManual(t, page, `kubectl exec cpctl-0 -- (/cpctl `+command+` [^>\n]*).*`))...)
-	}
-	fromManual("tenant create")
-	fingerprint := regexp.MustCompile(`sha256:[0-9a-f]+`).FindString(fromManual("trust create"))
-	k.objects[findInManual(t, page, `kubectl create configmap (\S+) --from-literal=ca-fingerprint=.*`)] = map[string]string{"ca-fingerprint": fingerprint}
+// createTrust creates the mirror's trust and ConfigMap.
+func createTrust(t *testing.T, set *statefulSet, page string) {
+	fingerprint := regexp.MustCompile(`sha256:[0-9a-f]+`).FindString(set.execFromManual(page, "trust create"))
+	set.k.create(findInManual(t, page, `kubectl create configmap (\S+) --from-literal=ca-fingerprint=.*`), map[string]string{"ca-fingerprint": fingerprint})
+}
 
-	// 4. Restart all nodes. They get new addresses, and their join tokens are used up.
-	deletePods(nodes...)
-	k.allocate(append(names, "cpctl-provider")...)
-	for i, name := range names {
-		nodes[i] = k.startPod(name, set)
-	}
-	awaitReady(nodes...)
-	nodes[2].exec(allVote...)
-
-	// 5. Start the provider, and request a token through its Service.
+// requestProviderToken starts the provider, and requests a token through its Service.
+func requestProviderToken(t *testing.T, set *statefulSet, page string) {
+	k := set.k
+	k.allocate("cpctl-provider")
 	provider := k.startPod("cpctl-provider", readManifest(t, "mirror.yaml", "Deployment"))
 	awaitReady(provider)
-	password := strings.TrimSpace(fromManual("client create"))
+	password := strings.TrimSpace(set.execFromManual(page, "client create"))
 	port := readManifest(t, "mirror.yaml", "Service").Spec.Ports[0].Target
 	req, err := http.NewRequest("POST", provider.containers[1].url(port, "/oauth/token"), strings.NewReader("grant_type=client_credentials"))
 	k.must(err)

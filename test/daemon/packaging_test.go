@@ -3,6 +3,7 @@ package daemon
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"os"
@@ -79,6 +80,52 @@ func TestSystemdUnitsAreValidAndSandboxed(t *testing.T) {
 	for _, name := range units {
 		run(t, dir, analyze, "verify", "--man=no", "./"+name)
 		run(t, dir, analyze, "security", "--offline=yes", "--threshold=20", "--no-pager", "./"+name)
+	}
+}
+
+// If an operator has edited a configuration file and the packaged one changes, dpkg stops the upgrade
+// with a prompt. These are the SHA-256 sums in 0.7.0.
+func TestPackagedEnvFilesNeverChange(t *testing.T) {
+	for name, want := range map[string]string{
+		"gate.env":     "ef7bcf4d77ee3a08a50b08013a845b8979be9f811d7466e4b247cf84dfad7414",
+		"mirror.env":   "a68f2531223d57c00c7edbba0c065147dfd92efdb9daa641a02dc61421947f02",
+		"node.env":     "34f1c28886b5ba47ecf4238dbda95718202e246e277673d0b9ba5e4b547a022d",
+		"provider.env": "769c450290326e548bd897c6768944c041101cce1049ca486b10943830ece268",
+	} {
+		if got := fmt.Sprintf("%x", sha256.Sum256([]byte(read(t, "../../packaging/systemd/"+name)))); got != want {
+			t.Errorf("%s has changed; describe new settings in the unit or the manual instead", name)
+		}
+	}
+}
+
+// systemd applies the presets at the first boot of a machine image.
+func TestSystemdPresetEnablesNoUnit(t *testing.T) {
+	systemctl := need(t, "systemctl")
+	root := t.TempDir()
+	installPackageFiles(t, root)
+	enabled := func() []string {
+		run(t, root, systemctl, "--root="+root, "--preset-mode=enable-only", "preset-all")
+		links, _ := filepath.Glob(root + "/etc/systemd/system/*.wants/*")
+		return links
+	}
+	if links := enabled(); len(links) > 0 {
+		t.Errorf("the first boot enables %q", links)
+	}
+
+	if err := os.RemoveAll(root + "/usr/lib/systemd/system-preset"); err != nil {
+		t.Fatal(err)
+	}
+	if len(enabled()) == 0 {
+		t.Error("no unit is enabled without the preset either")
+	}
+}
+
+// installPackageFiles copies the package's units, preset and configuration files to their paths below root.
+func installPackageFiles(t *testing.T, root string) {
+	t.Helper()
+	entry := regexp.MustCompile(`\{src: (packaging/systemd/\S+), dst: ([^,}]+)`)
+	for _, m := range entry.FindAllStringSubmatch(read(t, "../../packaging/nfpm.yaml"), -1) {
+		run(t, "../..", "install", "-D", "-m", "644", m[1], root+m[2])
 	}
 }
 
@@ -207,6 +254,21 @@ func TestStatefulSetStartsPodsInParallel(t *testing.T) {
 		if !strings.Contains(set, want) {
 			t.Errorf("the StatefulSet lacks %q", want)
 		}
+	}
+}
+
+// Kubernetes rejects a change of these fields, so the manifest could not be applied over an earlier one.
+func TestStatefulSetKeepsItsImmutableFields(t *testing.T) {
+	_, set, _ := strings.Cut(read(t, "../../packaging/kubernetes/cpctl.yaml"), "kind: StatefulSet\n")
+	const claims = `
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 10Gi}}
+`
+	if !strings.HasSuffix(set, claims) || !strings.Contains(set, "\n  serviceName: cpctl\n") || !strings.Contains(set, "\n  selector: {matchLabels: {app: cpctl}}\n") {
+		t.Errorf("the claims, the service name or the selector differ from those of 0.7.0:\n%s", set)
 	}
 }
 

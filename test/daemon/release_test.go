@@ -89,6 +89,7 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 		"usr/lib/systemd/system/cpctl-mirror.service",
 		"usr/lib/systemd/system/cpctl-provider.service",
 		"usr/lib/systemd/system/cpctl-gate.service",
+		"usr/lib/systemd/system-preset/50-cpctl.preset",
 		"etc/cpctl/gate.env",
 		"etc/cpctl/mirror.env",
 		"etc/cpctl/provider.env",

@@ -176,8 +176,10 @@ func TestRecoveryPageExamplesWork(t *testing.T) {
 		t.Parallel()
 		w := open(t)
 		w.serve()
-		w.must("cpctl tenant create acme", "cpctl snapshot save backup.tgz", "cpctl cluster export-key --out safe.key")
-		w.script("the restore", strings.ReplaceAll(blocks(t, page, "sh")[0].text(), "/var/lib/cpctl", "n1"))
+		w.must("cpctl tenant create acme", "cpctl snapshot save backup.tgz", "cpctl cluster export-key --out prod.key")
+		// Package test/daemon runs the whole procedure, which needs root.
+		_, restore, _ := strings.Cut(blocks(t, page, "sh")[0].text(), "runuser --user=cpctl -- ")
+		w.script("the restore", strings.NewReplacer("/var/lib/cpctl-backup/rebuild.tgz", "backup.tgz", "/var/lib/cpctl", "n1").Replace(restore))
 		w.must("cpctl node --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &", "cpctl -s unix:n1/cpctl.sock tenant get acme")
 	})
 }

@@ -1,0 +1,132 @@
+package daemon
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
+)
+
+// rebuildScript has the steps between the manual's commands, which replace the words in braces.
+const rebuildScript = `
+gate_responds() { test "$(curl -s -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $token" http://10.0.0.20:8081/check)" = $1; }
+check_token_and_revocation() {
+	await 'test $(cpctl cluster mirrors | grep -c " current ") = 2'
+	cpctl client enable probe -t acme --wait-all
+	token=$({request a token} | jq -er .access_token)
+	gate_responds 200
+	cpctl client disable probe -t acme --wait-all >confirmed
+	grep 'in effect on 3 of 3 nodes, 1 of 1 mirror and 1 of 1 gate' confirmed
+	gate_responds 401
+}
+
+# 1. Follow the guide, and add a gate.
+for n in 1 2 3 10 20; do new_machine 10.0.0.$n; done
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
+	-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
+{start the nodes}
+{log in}
+{create the tenant}
+{start the provider}
+cpctl tenant update acme --set gated=true
+cpctl client update probe -t acme --add audience=https://ledger.acme.example/mcp
+cpctl token create --role gate --name ledger -t acme --quiet | ssh root@10.0.0.20 install -m 600 -o cpctl-gate /dev/stdin /etc/cpctl/gate.token
+ssh root@10.0.0.20 'cat >>/etc/cpctl/gate.env && systemctl enable --now cpctl-gate' <<END
+CPCTL_SERVER=10.0.0.1:7700,10.0.0.2:7700,10.0.0.3:7700
+CPCTL_LISTEN=10.0.0.20:8081
+CPCTL_TENANT=acme
+CPCTL_RESOURCE=https://ledger.acme.example/mcp
+END
+
+# 2. Fetch the key, and a scheduled backup from the directory that earlier guides used. The unit
+# permits only its own directories.
+{export the key}
+ssh root@10.0.0.2 'install -d -o cpctl /srv/backup && echo CPCTL_BACKUP_DIR=/srv/backup >>/etc/cpctl/node.env && systemctl restart cpctl'
+ssh root@10.0.0.3 'echo CPCTL_BACKUP_DIR=/var/lib/cpctl/backup >>/etc/cpctl/node.env && systemctl restart cpctl'
+await 'ssh root@10.0.0.1 "ls /var/lib/cpctl-backup/*-r*.tgz" && ssh root@10.0.0.3 "ls /var/lib/cpctl/backup/*-r*.tgz"'
+await 'ssh root@10.0.0.2 grep ReadWritePaths /run/cpctl.log'
+ssh root@10.0.0.3 cpctl snapshot copy /var/lib/cpctl/backup - >backup.tgz
+
+# 3. Lose all nodes. A restore keeps the backups in a data directory.
+for n in 1 2; do new_machine 10.0.0.$n; done
+ssh root@10.0.0.3 'systemctl kill cpctl && cd /var/lib/cpctl && ls -A | grep -vx backup | xargs rm -r'
+{restore on n3}
+ssh root@10.0.0.3 cpctl snapshot copy /var/lib/cpctl/backup - | cmp - backup.tgz
+ssh root@10.0.0.3 mv /var/lib/cpctl /var/lib/cpctl.old
+
+# 4. Rebuild the cluster on a new machine.
+{restore}
+{start the nodes}
+{log in} --replace
+{move mirrors and gates}
+check_token_and_revocation
+
+# 5. The first node creates no cluster on a new disk. Replace it.
+ssh root@10.0.0.1 'systemctl kill cpctl && rm -r /var/lib/cpctl'
+if ssh root@10.0.0.1 systemctl start cpctl 2>refusal; then exit 1; fi
+grep 'node.token' refusal
+new_machine 10.0.0.1
+{replace n1}
+check_token_and_revocation
+`
+
+// TestRebuildAndFirstNodeReplacementFollowTheManual uses the package's paths, users and units. It needs no
+// systemd; see testdata/chroots.
+func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	for _, program := range []string{"unshare", "ip", "setpriv", "runuser", "useradd", "openssl", "curl", "jq"} {
+		need(t, program)
+	}
+	dir := t.TempDir()
+	probe := "mount -t tmpfs tmpfs /run && cd /run && mkdir a b c && mount -t overlay overlay -o lowerdir=/,upperdir=a,workdir=b c"
+	if out, err := exec.Command("unshare", slices.Concat(namespaces, []string{"sh", "-c", probe})...).CombinedOutput(); err != nil {
+		t.Skipf("cannot create namespaces and an overlay, which needs root: %v: %s", err, out)
+	}
+
+	pkg := filepath.Join(dir, "package")
+	installPackageFiles(t, pkg)
+	run(t, "", "install", "-D", "testdata/systemctl", pkg+"/usr/bin/systemctl")
+	run(t, "", "install", "testdata/chroots", "../../packaging/scripts/installed", pkg)
+	installSelf(t, pkg+"/usr/bin/cpctl")
+	run(t, pkg+"/usr/bin", "ln", "cpctl", "cpctl-provider")
+
+	// block returns the first block in a section of the manual that contains text.
+	block := func(page, heading, text string) string {
+		for _, b := range providertest.ManualBlocks(t, page, heading, "sh") {
+			if strings.Contains(b, text) {
+				return strings.TrimSpace(b)
+			}
+		}
+		t.Fatalf("%s has no block with %q under %q", page, text, heading)
+		return ""
+	}
+	guide := func(text string) string { return block("guide/4-production.md", "systemd", text) }
+	rebuild := func(text string) string { return block("reference/recovery.md", "Rebuild from an archive", text) }
+	replace := block("guide/7-troubleshooting.md", "Replace a node", "cluster remove")
+	script := strings.NewReplacer(
+		"{start the nodes}", guide("CPCTL_NAME")+"\n"+guide("--role node"),
+		"{log in}", guide("cpctl login"),
+		"{create the tenant}", guide("tenant create"),
+		"{start the provider}", guide("--role mirror")+"\n"+guide("CPCTL_PROVIDER_LISTEN"),
+		"{request a token}", guide("curl"),
+		"{export the key}", block("guide/6-back-up-and-upgrade.md", "Save a backup", "export-key"),
+		"{restore}", rebuild("--offline"),
+		"{restore on n3}", strings.ReplaceAll(rebuild("--offline"), "10.0.0.1", "10.0.0.3"),
+		"{move mirrors and gates}", rebuild("--role gate"),
+		"{replace n1}", strings.NewReplacer("10.0.0.3", "10.0.0.1", "n3", "n1").Replace(replace),
+	).Replace(rebuildScript)
+
+	bash := exec.Command("unshare", slices.Concat(namespaces, []string{"bash", "-exo", "pipefail", "-c", ". package/chroots" + script})...)
+	bash.Dir = dir
+	bash.Env = live.Environ(dir, "PATH="+pkg+"/usr/bin:"+os.Getenv("PATH"), "CURL_CA_BUNDLE=tls.crt", "CPCTL_HEARTBEAT_TIMEOUT=2s", "CPCTL_TIMEOUT=2m")
+	if out, err := bash.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}

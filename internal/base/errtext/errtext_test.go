@@ -20,6 +20,7 @@ func TestErrorStringsMatchedByOtherVersionsNeverChange(t *testing.T) {
 		{LeftCluster, "left the cluster, as "},
 		{NodeLeft, "its node left the cluster, as "},
 		{TenantNotFound, "tenant %q not found"},
+		{NoTenantAtURL, "no tenant is served at this URL"},
 		{UnknownField, "unknown field"},
 		{DidYouMean, "did you mean"},
 		{EmptyOwner, `"" cannot be an owner`},

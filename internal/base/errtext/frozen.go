@@ -50,6 +50,10 @@ const (
 	// TenantNotFound is the format of the whole error for a missing tenant.
 	TenantNotFound = "tenant %q not found"
 
+	// NoTenantAtURL is the description of the 404 with which a node's public endpoints reject an unknown
+	// tenant. The provider then tries another node.
+	NoTenantAtURL = "no tenant is served at this URL"
+
 	// UnknownField begins the message for a field that a document cannot have. DidYouMean appears
 	// in it if it already has a suggestion.
 	UnknownField = "unknown field"

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/caller"
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -107,7 +108,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	issuer, answer := route(strings.TrimSuffix(r.URL.EscapedPath(), "/"))
 	tenant := tenantAt(img, h.host(w, r, img), issuer)
 	if answer == nil || tenant == nil {
-		refuse(w, notFound("no tenant is served at this URL"))
+		refuse(w, notFound(errtext.NoTenantAtURL))
 		return
 	}
 

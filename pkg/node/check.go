@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -56,6 +57,47 @@ func (n *Node) takeSnapshot() error {
 		return n.divergence.RewriteSnapshot()
 	}
 	return err
+}
+
+// snapshotGapPause is the least time between two attempts to replace deleted snapshots.
+const snapshotGapPause = 5 * time.Second
+
+// wantSnapshot wakes [Node.replaceDeletedSnapshots].
+func (n *Node) wantSnapshot() {
+	select {
+	case n.snapshotWanted <- struct{}{}:
+	default:
+	}
+}
+
+// replaceDeletedSnapshots takes a snapshot whenever a follower needs one that this leader no longer
+// has, until ctx is done. Raft itself would wait for enough new entries, which may need that follower.
+func (n *Node) replaceDeletedSnapshots(ctx context.Context) {
+	for {
+		select {
+		case <-n.snapshotWanted:
+		case <-ctx.Done():
+			return
+		}
+
+		if n.raft().State() != raft.Leader {
+			continue
+		}
+		if index, _ := n.stores().SnapshotGap(); index == 0 { // Raft logs the errors of its stores
+			continue
+		}
+		if err := n.takeSnapshot(); err != nil {
+			n.cfg.Log.Error("a follower needs a Raft snapshot that was deleted, and taking a new one failed", "error", err)
+		} else {
+			n.cfg.Log.Warn("took a new Raft snapshot, because a follower needs one that was deleted")
+		}
+
+		select {
+		case <-time.After(snapshotGapPause):
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // PublishedKeySet reads a tenant's public keys from this node's published files.

@@ -226,6 +226,8 @@ type Node struct {
 	divergence *check.Watcher
 	readBack   *raftsnap.ReadBack
 	pauses     chan raftPause // functions for the watch goroutine to run while Raft is stopped
+
+	snapshotWanted chan struct{} // signals that Raft is looking for a snapshot
 }
 
 // Image returns this node's latest state. The image is immutable.

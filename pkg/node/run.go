@@ -138,7 +138,7 @@ func (n *Node) startRaft() error {
 	if n.cfg.between != nil {
 		machine = n.cfg.between(machine)
 	}
-	kept := &raftsnap.Limited{SnapshotStore: stores.Snapshots(snaps), HasRoom: n.disk.HasRoom, MayOpen: func() error {
+	kept := &raftsnap.Limited{SnapshotStore: stores.Snapshots(snaps), HasRoom: n.disk.HasRoom, Wanted: n.wantSnapshot, MayOpen: func() error {
 		// A leader whose state has diverged must not send snapshots. Ask Raft whether this node is the
 		// leader, because n.lead is updated only later.
 		if r := n.running.Load(); r != nil && r.raft.State() == raft.Leader {

@@ -72,6 +72,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		look:    make(chan struct{}, 1),
 		pauses:  make(chan raftPause),
 		peers:   members.NewTable(cfg.behind),
+
+		snapshotWanted: make(chan struct{}, 1),
 	}
 	cfg.Record = n.withTenantUID(cfg.Record)
 	n.cfg.Record = cfg.Record
@@ -184,6 +186,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	})
 	host{n}.Go(n.watchDisk)
 	host{n}.Go(n.keepFresh)
+	host{n}.Go(n.replaceDeletedSnapshots)
 	host{n}.Go(n.handover.WatchTransfers)
 	host{n}.Go(leadership.Reporter{Self: n.self.NodeID, Leader: n.Leader, NameOf: n.NameOf, Term: host{n}.Term, Log: cfg.Log}.Run)
 	n.done.Go(func() { n.holder.CloseRevoked(n.alive) })

@@ -23,9 +23,9 @@ are compared between members.
 Exits with 0 if everything is intact, 11 if there are problems, and 10 if no problem was found
 but a member did not respond.
 
-With --repair, each member rewrites published files from its state and replaces damaged
-snapshots and marker files. If a member's state differs from the majority's, the member serves
-no requests until --repair copies the correct state from another member. A damaged
+With --repair, each member rewrites published files from its state and replaces damaged or
+deleted snapshots and marker files. If a member's state differs from the majority's, the member
+serves no requests until --repair copies the correct state from another member. A damaged
 log, key or certificate cannot be repaired: the error explains how to restore that member.
 
 In JSON output, each node has a "drift" field. It is null, or contains the log index at which

@@ -3,6 +3,7 @@ package check
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -95,6 +96,10 @@ func (c *check) checkSnapshots() {
 	}
 
 	damaged, err := snapshots.Verify(c.ClusterID)
+	if len(damaged) == 0 && err == nil {
+		c.checkSnapshotGap()
+		return
+	}
 	if len(damaged) > 0 && c.repair {
 		err = c.TakeSnapshot()
 	}
@@ -111,6 +116,49 @@ func (c *check) checkSnapshots() {
 	if err != nil {
 		c.result.Add(snapshotsPath, false, "%v", err)
 	}
+}
+
+// checkSnapshotGap reports deleted snapshots that the node needs for its next start. A repair takes a
+// new one.
+func (c *check) checkSnapshotGap() {
+	index, err := c.Stores.SnapshotGap()
+	if err != nil && !errors.Is(err, raftlog.ErrClosed) {
+		c.result.Add(snapshotsPath, false, "%v", err)
+	}
+	if index == 0 {
+		return
+	}
+
+	problem := fmt.Sprintf("no snapshot reaches the start of the log at index %d, so the node cannot restart", index+1)
+	if c.repair {
+		if err = c.TakeSnapshot(); err != nil {
+			problem += fmt.Sprintf("; cannot take a new one: %v", err)
+		}
+	}
+	c.result.Add(snapshotsPath, c.repair && err == nil, "%s", problem)
+}
+
+// SnapshotGap returns the index of the last entry that the log has dropped, if no snapshot includes
+// that entry. Otherwise it returns 0.
+func (s Stores) SnapshotGap() (uint64, error) {
+	// A snapshot is finished before the state or the log depends on it, so read the snapshots last.
+	dropped := s.State.Image().Index // the log is empty right after a snapshot from the leader
+	first, _, err := s.Log.Bounds()
+	if first > 0 {
+		dropped = first - 1
+	}
+	if err != nil || dropped == 0 {
+		return 0, err
+	}
+
+	snapshots, err := s.Snapshots()
+	if err != nil {
+		return 0, err
+	}
+	if reaches, err := snapshots.Reaches(dropped); reaches || err != nil {
+		return 0, err
+	}
+	return dropped, nil
 }
 
 // checkModes reports private files that other users can read or change, which would prevent the

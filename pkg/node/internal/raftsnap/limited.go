@@ -15,6 +15,7 @@ type Limited struct {
 	raft.SnapshotStore
 	HasRoom func() bool  // reports whether snapshots may use more of the disk
 	MayOpen func() error // returns an error if no snapshot may be read now; may be nil
+	Wanted  func()       // called when Raft looks for a snapshot; must not block; may be nil
 }
 
 var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
@@ -29,6 +30,15 @@ func (s *Limited) Create(version raft.SnapshotVersion, index, term uint64, confi
 		return nil, err
 	}
 	return &limitedSink{SnapshotSink: sink, hasRoom: s.HasRoom}, nil
+}
+
+// List implements raft.SnapshotStore. Raft calls it when it starts, and when a follower needs a
+// snapshot.
+func (s *Limited) List() ([]*raft.SnapshotMeta, error) {
+	if s.Wanted != nil {
+		s.Wanted()
+	}
+	return s.SnapshotStore.List()
 }
 
 // Open implements raft.SnapshotStore. Raft calls it to send a snapshot to a follower, and

@@ -141,6 +141,17 @@ func (s *Store) Verify(clusterID string) (faults []Damaged, err error) {
 	return faults, nil
 }
 
+// Reaches reports whether the newest snapshot includes the log entry at index. It does not verify the
+// snapshot's content.
+func (s *Store) Reaches(index uint64) (bool, error) {
+	good, _, err := s.Scan()
+	if err != nil || len(good) == 0 {
+		return false, err
+	}
+	_, err = os.Lstat(filepath.Join(s.path, good[0].ID, stateFile))
+	return err == nil && good[0].Index >= index, nil
+}
+
 // KeepOnly deletes all snapshots except id, including damaged ones.
 func (s *Store) KeepOnly(id string) error {
 	good, bad, err := s.Scan()

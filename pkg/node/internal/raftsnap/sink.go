@@ -62,6 +62,9 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, members
 func (k *snapshotSink) begin() (err error) {
 	s := k.store
 	k.parent, err = disk.Open(s.path)
+	if errors.Is(err, unix.ENOENT) && disk.MakeAll(s.disk, s.path) == nil { // deleted to free disk space
+		k.parent, err = disk.Open(s.path)
+	}
 	if err != nil {
 		return err
 	}

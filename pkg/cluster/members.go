@@ -103,6 +103,9 @@ type LeaveRequest struct {
 	RequestID string `json:"request_id"`
 	AgeUS     int64  `json:"age_us,omitempty"`
 	NoTime    bool   `json:"no_time,omitempty"`
+
+	// Node, if set, makes a node with any other name refuse. Versions before 0.8.0 ignore it.
+	Node string `json:"node,omitempty"`
 }
 
 // Roster is the leader's current list of members. Index is the log index of the Raft configuration,

@@ -206,3 +206,13 @@ func TestSetAutoremoveSendsThePreviousValue(t *testing.T) {
 		t.Errorf("it has seen %+v, %v; want %+v", f.seenSet, err, is)
 	}
 }
+
+// The user has confirmed one node, but the server's name now leads to another.
+func TestLeaveIsRefusedByAnotherNode(t *testing.T) {
+	t.Parallel()
+	c, _ := serveFake(t, &fake{leads: true})
+	_, err := c.Leave(soon(t), cluster.LeaveRequest{Node: "n3"})
+	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), `reached node "n1" instead of "n3"`) {
+		t.Error(err)
+	}
+}

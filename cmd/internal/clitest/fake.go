@@ -255,7 +255,7 @@ func (f *Fake) Wait(_ context.Context, req cluster.WaitRequest) (*cluster.WaitAn
 }
 
 func (f *Fake) Health(context.Context, bool) (*cluster.HealthAnswer, error) {
-	return f.HealthAnswer, f.Fail
+	return cmp.Or(f.HealthAnswer, new(cluster.HealthAnswer)), f.Fail
 }
 
 func (f *Fake) Transfer(_ context.Context, a cluster.TransferRequest) (*cluster.Transferred, error) {

@@ -1,13 +1,19 @@
 package members
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"net"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func newClusterLeave(env *cli.Env) *cobra.Command {
@@ -16,6 +22,8 @@ func newClusterLeave(env *cli.Env) *cobra.Command {
 		Long: "Remove the local node, or the node given by --server, as \"cluster remove\" does. The node then\n" +
 			"exits with 0, so that a service manager does not restart it. A leader transfers leadership\n" +
 			"first.\n\n" +
+			"If the server comes from a context, and another node runs on this machine, the command exits\n" +
+			"with 8. In that case, select the node with --server.\n\n" +
 			"Starting a node in the same data directory afterward fails, with instructions for rejoining.\n\n" +
 			"Exits with 8 if the remaining members would not have a quorum.",
 		Example: "  cpctl cluster leave --yes\n  cpctl cluster leave --server 10.0.0.3:7700",
@@ -37,15 +45,95 @@ func runClusterLeave(ctx context.Context, env *cli.Env, yes bool) error {
 		return cli.Usagef("leave requires exactly one server, but %d are configured", len(o.Servers)).WithHint("select the node with --server")
 	}
 
+	// Find out which node would leave, unless there is nothing to ask or compare.
+	var target nodeIdentity
+	var targetErr error
+	socket := bypassedSocket(env)
+	if !yes || socket != "" {
+		targetErr = env.WithCluster(ctx, target.load)
+	}
+	if socket != "" && targetErr == nil {
+		if err := checkIsLocalNode(ctx, env, socket, target, o.Servers[0]); err != nil {
+			return err
+		}
+	}
+
 	action := "remove the node at " + o.Servers[0] + " from the cluster"
+	if target.name != "" {
+		action = fmt.Sprintf("remove node %q at %s from the cluster", target.name, o.Servers[0])
+	}
+	if err := cmp.Or(env.CanConfirm(yes, action), targetErr); err != nil {
+		return err
+	}
 	if err := env.Confirm(ctx, yes, action, "the node will stop and its certificate will be revoked; it cannot rejoin with its current data", ""); err != nil {
 		return err
 	}
-	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return leaveCluster(ctx, env, c) })
+	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return leaveCluster(ctx, env, c, target.name) })
 }
 
-func leaveCluster(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	var args cluster.LeaveRequest
+// nodeIdentity identifies a node. Names are unique only within a cluster.
+type nodeIdentity struct{ clusterID, name string }
+
+// load asks the node that c is connected to. It needs no leader.
+func (n *nodeIdentity) load(ctx context.Context, c cli.Cluster) error {
+	health, err := c.Health(ctx, false)
+	if err != nil {
+		return err
+	}
+	status, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	*n = nodeIdentity{clusterID: status.ClusterID, name: health.Node}
+	return nil
+}
+
+// bypassedSocket returns unix:PATH for the node that runs on this machine, if a context takes
+// precedence over that node. Otherwise it returns "".
+func bypassedSocket(e *cli.Env) string {
+	if s, err := e.ServerSetting(); err != nil || s.Source != cli.FromContext {
+		return ""
+	}
+	dir, err := e.DataDir()
+	if err != nil {
+		return ""
+	}
+	path := filepath.Join(dir, "cpctl.sock")
+	conn, err := net.Dial("unix", path)
+	if err != nil {
+		return ""
+	}
+	conn.Close()
+	return "unix:" + path
+}
+
+// checkIsLocalNode returns an error unless target, the node at server, is the one at socket.
+func checkIsLocalNode(ctx context.Context, e *cli.Env, socket string, target nodeIdentity, server string) error {
+	ctx, cancel := e.WithTimeout(ctx)
+	defer cancel()
+	c := e.Dial(rpc.Options{Servers: []string{socket}})
+	defer c.Close()
+
+	var local nodeIdentity
+	var found string
+	switch err := local.load(ctx, c); {
+	case err != nil:
+		found = fmt.Sprintf("a node that cannot be identified (%v)", err)
+	case local.clusterID != target.clusterID:
+		found = fmt.Sprintf("node %q of another cluster", local.name)
+	case local.name != target.name:
+		found = fmt.Sprintf("node %q", local.name)
+	default:
+		return nil
+	}
+	return store.Errorf(store.CodeRefused, "the context selects node %q, but this machine runs %s; nothing was changed", target.name, found).
+		WithHint("to remove the local node: cpctl cluster leave --server %s\nto remove the context's node: cpctl cluster leave --server %s",
+			store.ShellWord(socket), store.ShellWord(server))
+}
+
+// leaveCluster makes the contacted node leave. If name is not empty, the node must have that name.
+func leaveCluster(ctx context.Context, e *cli.Env, c cli.Cluster, name string) error {
+	args := cluster.LeaveRequest{Node: name}
 	if err := writing.RequestID(&args.RequestID); err != nil {
 		return err
 	}

@@ -175,6 +175,11 @@ const leaveRetryInterval = 50 * time.Millisecond
 
 // leave removes this node from the cluster and stops it.
 func (s *Server) leave(ctx context.Context, by Caller, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
+	if args.Node != "" && args.Node != s.node.Name() { // a host name may resolve to several nodes
+		return nil, store.Errorf(store.CodeRefused, "the request to leave reached node %q instead of %q; nothing was changed", s.node.Name(), args.Node).
+			WithHint("remove it by name: cpctl cluster remove %s", store.ShellWord(args.Node))
+	}
+
 	done := s.node.Departing()
 	r, err := s.leaveCluster(ctx, by, args)
 	if err != nil {

@@ -46,3 +46,13 @@ type ArchiveList struct {
 	// Unlisted maps the name of each node whose archives are missing from Items to the reason.
 	Unlisted map[string]string `json:"unlisted,omitempty"`
 }
+
+// StaleArchive describes an archive of one node's own state.
+type StaleArchive struct {
+	Manifest *snapshot.Manifest
+	Node     string
+
+	// AgeMS is how long ago the node last knew that its state was current. It is -1 if the node has
+	// not known that since it started.
+	AgeMS int64
+}

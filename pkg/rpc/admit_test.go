@@ -77,6 +77,7 @@ func TestUnauthorizedStreamIsDeniedWithAReason(t *testing.T) {
 		"state": func(ctx context.Context, c *Client) error {
 			return err2(c.stream(ctx, wire.StreamRequest{Op: "state"}, func(net.Conn) error { return nil }))
 		},
+		wire.StreamStaleSnapshot:      func(ctx context.Context, c *Client) error { return err2(c.StaleSnapshot(ctx, io.Discard)) },
 		wire.StreamRestore:            restore(false),
 		wire.StreamRestoreWithoutKeys: restore(true),
 		wire.StreamApply: func(ctx context.Context, c *Client) error {

@@ -18,19 +18,41 @@ import (
 
 // Snapshot writes the state of the cluster as an archive to w.
 func (c *Client) Snapshot(ctx context.Context, w io.Writer) (*snapshot.Manifest, error) {
+	reply, err := c.download(ctx, "snapshot", w)
+	if err != nil {
+		return nil, err
+	}
+	return reply.Manifest, nil
+}
+
+// StaleSnapshot writes a node's own state as an archive to w. It needs no leader, but works only
+// through the node's socket.
+func (c *Client) StaleSnapshot(ctx context.Context, w io.Writer) (*cluster.StaleArchive, error) {
+	reply, err := c.download(ctx, wire.StreamStaleSnapshot, w)
+	if err != nil {
+		return nil, err
+	}
+	return &cluster.StaleArchive{Manifest: reply.Manifest, Node: reply.Read.Node, AgeMS: reply.Read.AgeMS}, nil
+}
+
+// download writes the archive of the stream op to w.
+func (c *Client) download(ctx context.Context, op string, w io.Writer) (*wire.StreamReply, error) {
 	sent := int64(0)
 	to := &errorWriter{w: w}
-	reply, err := c.readStream(ctx, wire.StreamRequest{Op: "snapshot"}, func(conn net.Conn) (err error) {
-		sent, err = io.Copy(to, wire.NewChunkReader(wire.DeadlineConn{Conn: conn}, nil))
+	reply, err := c.readStream(ctx, wire.StreamRequest{Op: op}, func(conn net.Conn) (err error) {
+		from := wire.DeadlineConn{Conn: conn}
+		if op == wire.StreamStaleSnapshot {
+			if err := wire.AwaitReady(from, "save a stale archive"); err != nil {
+				return err
+			}
+		}
+		sent, err = io.Copy(to, wire.NewChunkReader(from, nil))
 		return err
 	}, func() bool { return to.err == nil && (sent == 0 || rewind(w)) })
 	if to.err != nil {
 		return nil, to.err
 	}
-	if err != nil {
-		return nil, err
-	}
-	return reply.Manifest, nil
+	return reply, err
 }
 
 // readStream runs a read-only stream. It retries after temporary errors as long as canRetry returns

@@ -111,6 +111,12 @@ func (w *world) save() bool {
 		w.violate(savedState, "%s", r)
 		return false
 	}
+	if w.node == 1 { // the node has just caught up, so the same rules hold for a stale archive
+		if r := w.read("snapshot save %s --stale", file); !r.ok() {
+			w.violate(savedState, "%s", r)
+			return false
+		}
+	}
 	w.archives = append(w.archives, archive{file, w.now})
 	return true
 }

@@ -35,13 +35,16 @@ func NewSnapshot(env *cli.Env) *cobra.Command {
 }
 
 func newSnapshotSave(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var stale bool
+	cmd := &cobra.Command{
 		Use: "save [FILE]", SuggestFor: []string{"backup", "backups"}, Short: "Save an archive of the state",
 		Long: "Save an archive of the whole state to FILE (mode 0600), replacing any existing file. FILE\n" +
 			"defaults to cpctl-<index>.tgz; use - for stdout. The file appears only after the archive has\n" +
 			"been verified.\n\n" +
 			"The signing keys in the archive are encrypted with cluster.key. That file is in every node's\n" +
 			"data directory but never in an archive, so keep a copy of it in a separate place.\n\n" +
+			"With --stale, a node saves its own state, even without a leader, and reports how old it may be\n" +
+			"(\"age_ms\" in JSON output; -1 if unknown). This works only through the node's own socket.\n\n" +
 			"The command runs with a niceness of 10, so that it does not slow down a node on this machine.",
 		Example: "  cpctl snapshot save backup.tgz && cpctl snapshot inspect backup.tgz",
 		Args:    cli.AtMostArgs(1),
@@ -52,18 +55,20 @@ func newSnapshotSave(env *cli.Env) *cobra.Command {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				switch {
 				case len(args) == 1 && args[0] == "-":
-					return streamSnapshot(ctx, env, c)
+					return streamSnapshot(ctx, env, c, stale)
 				case len(args) == 1:
-					return saveSnapshot(ctx, env, c, args[0])
+					return saveSnapshot(ctx, env, c, stale, args[0])
 				}
-				return saveSnapshot(ctx, env, c, "")
+				return saveSnapshot(ctx, env, c, stale, "")
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&stale, "stale", false, "save the local node's state, which may be out of date; works without a leader")
+	return cmd
 }
 
 // streamSnapshot writes the archive to stdout and its description to stderr.
-func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
+func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, stale bool) error {
 	if e.OutTerminal {
 		return cli.Usagef("cannot write an archive to a terminal; pass a FILE or redirect stdout")
 	}
@@ -71,7 +76,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		return err
 	}
 
-	m, err := c.Snapshot(ctx, e.Out)
+	m, old, err := download(ctx, e, c, stale, e.Out)
 	if writeErr := e.StdoutError(); writeErr != nil {
 		return fmt.Errorf("the archive was not written completely: %w", writeErr)
 	}
@@ -80,6 +85,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	}
 
 	e.Note("snapshot saved: index %d, revision %d", m.Index, m.Revision)
+	noteStale(e, old)
 	noteMissingHMAC(e, m)
 	noteClusterKey(e, m.Counts)
 	return nil
@@ -87,7 +93,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 
 // saveSnapshot writes the archive to path, or to cpctl-<index>.tgz if path is empty. The file
 // appears only after it is complete and verified.
-func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) error {
+func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, stale bool, path string) error {
 	at := cmp.Or(path, "cpctl-.tgz") // in the current directory; the index is not known yet
 	f, err := cli.BeginFile(at)
 	if err != nil {
@@ -103,7 +109,7 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	}
 
 	p := e.Progress(func() string { return "saving, " + output.Size(to.N.Load()) })
-	m, err := c.Snapshot(ctx, to)
+	m, old, err := download(ctx, e, c, stale, to)
 	var contents *snapshot.Contents
 	var verifyErr error
 	if err == nil && growing != nil {
@@ -125,9 +131,12 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 		f.Path = fmt.Sprintf("cpctl-%d.tgz", m.Index)
 	}
 
-	info := &snapshot.Info{File: f.Path, Index: m.Index}
+	info := savedArchive{Info: &snapshot.Info{File: f.Path, Index: m.Index}}
 	if contents != nil {
-		info = contents.Info(f.Path)
+		info.Info = contents.Info(f.Path)
+	}
+	if old != nil {
+		info.AgeMS = &old.AgeMS
 	}
 	if err := f.Commit(); err != nil {
 		return err
@@ -136,6 +145,7 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	err = e.Show(info, f.Path, func() error {
 		return e.Line(fmt.Sprintf("%s saved: index %d, %s", f.Path, m.Index, output.Size(to.N.Load())))
 	})
+	noteStale(e, old)
 	noteMissingHMAC(e, m)
 	noteClusterKey(e, m.Counts)
 	return err

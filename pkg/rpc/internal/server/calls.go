@@ -133,6 +133,7 @@ const noTrusts = "does not support trusts"
 // and documents streams too. An apply needs only read permission, because it may be a diff.
 var Streams = map[string]Stream{
 	"snapshot":                    {may(access.Save), (*Server).sendSnapshot, snapshotEvent, serverSends},
+	wire.StreamStaleSnapshot:      {may(access.Save), (*Server).sendStaleSnapshot, snapshotEvent, serverAccepts},
 	"state":                       {mayFetchState, (*Server).sendState, stateEvent, serverReplies},
 	wire.StreamRestore:            {mayNow(access.Restore), (*Server).receiveRestore, restoreEvent, clientSends},
 	wire.StreamRestoreWithoutKeys: {mayNow(access.Restore), (*Server).receiveRestoreWithoutKeys, restoreEvent, serverAccepts},

@@ -192,8 +192,12 @@ func transferEvent(a *cluster.TransferRequest) audit.Event {
 	return e
 }
 
-func snapshotEvent(*wire.StreamRequest) audit.Event {
-	return audit.Event{Type: "snapshot.save", Target: "cluster"}
+func snapshotEvent(r *wire.StreamRequest) audit.Event {
+	e := audit.Event{Type: "snapshot.save", Target: "cluster"}
+	if r.Op == wire.StreamStaleSnapshot {
+		e.Message = "stale"
+	}
+	return e
 }
 
 func stateEvent(*wire.StreamRequest) audit.Event {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -115,11 +116,38 @@ func (s *Server) serveStream(raw net.Conn, caller *wire.Caller) {
 
 // sendSnapshot streams the current state as an archive, without blocking writes.
 func (s *Server) sendSnapshot(ctx context.Context, c *streamCall) error {
-	conn := c.conn
-	img, err := runStream(ctx, s, c, imageOutcome, func(ctx context.Context) (*store.Image, error) {
+	return s.sendArchive(ctx, c, nil, func(ctx context.Context) (*store.Image, error) {
 		img, _, err := s.image(ctx, c.by.Actor, cluster.ReadOptions{})
 		return img, err
 	})
+}
+
+// sendStaleSnapshot streams this node's own state as an archive. A node that is cut off may not know
+// that a certificate was revoked, so it serves only its socket. It checks the connection and not the
+// actor, who may have used the socket of a forwarding node.
+func (s *Server) sendStaleSnapshot(ctx context.Context, c *streamCall) error {
+	read := &cluster.ReadInfo{Node: s.node.Name(), AgeMS: -1}
+	return s.sendArchive(ctx, c, read, func(ctx context.Context) (*store.Image, error) {
+		if c.by.Conn.By.Source != access.Unix {
+			return nil, store.Errorf(store.CodeDenied, "a stale archive can be saved only through the node's own Unix socket").
+				WithHint("run the command on the node's machine, as root or as the node's user, with --data-dir")
+		}
+
+		// The last contact with a leader is no limit: a node may lag, or wrongly believe that it leads.
+		if node, ok := s.node.(feed.Node); ok {
+			if age, known := node.Age(); known {
+				read.AgeMS = age.Milliseconds()
+			}
+		}
+		img, _, err := s.image(ctx, c.by.Actor, cluster.ReadOptions{Stale: true})
+		return img, err
+	})
+}
+
+// sendArchive streams the state that image returns. It adds read, which may be nil, to the reply.
+func (s *Server) sendArchive(ctx context.Context, c *streamCall, read *cluster.ReadInfo, image func(context.Context) (*store.Image, error)) error {
+	conn := c.conn
+	img, err := runStream(ctx, s, c, imageOutcome, image)
 	if err != nil {
 		return refuseDownload(conn, err)
 	}
@@ -132,7 +160,7 @@ func (s *Server) sendSnapshot(ctx context.Context, c *streamCall) error {
 	if err := w.Finish(conn); err != nil {
 		return err
 	}
-	return wire.WriteJSON(conn, wire.StreamReply{Manifest: &m})
+	return wire.WriteJSON(conn, wire.StreamReply{Manifest: &m, Read: read})
 }
 
 // refuseDownload ends a stream with an empty payload and an error.

@@ -75,6 +75,9 @@ func ApplyStream(args *cluster.ApplyRequest) StreamRequest {
 	return StreamRequest{Op: StreamApply, Apply: args}
 }
 
+// StreamStaleSnapshot returns an archive of the node's own state, without a leader.
+const StreamStaleSnapshot = "stale-snapshot"
+
 // StreamDocuments returns the documents of several tenants at one revision, as JSON Lines.
 const StreamDocuments = "documents"
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/byhand"
 	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -61,6 +62,9 @@ type change struct {
 	// revokes or removes. They are used at cluster level 4 and above.
 	revoked        []revocation.Entry
 	removedTenants []*store.Tenant
+
+	// byHand collects the current mutation's writes by hand, at cluster level 8 and above.
+	byHand []byhand.Write
 }
 
 // Apply applies one command from the log entry at index.
@@ -90,6 +94,7 @@ func apply(ch *change, index uint64) Result {
 	for i := range c.Mutations {
 		err := ch.apply(&c.Mutations[i])
 		if err == nil {
+			ch.recordByHand(c.Mutations[i].Kind)
 			err = ch.recordRevocations()
 		}
 		if err == nil {

@@ -23,7 +23,7 @@ var everyKind = []mutation.Kind{
 	mutation.SysRekey, mutation.SysRewrap, mutation.SysCA, mutation.SysRecover,
 	mutation.SysLeave, mutation.SysVote, mutation.SysAutoremove,
 	mutation.SysChange, mutation.SysSettings, mutation.SysTime, mutation.SysTokenMirror,
-	mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire,
+	mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire, mutation.SysSettle,
 }
 
 // The golden entries of package mutation include every kind, so they serve as the
@@ -74,6 +74,7 @@ func FuzzApply(f *testing.F) {
 		w.system(mutation.SysTokenMirror, mirrorToken("m1", "acme")),
 		w.system(mutation.SysTrust, mutation.Trust{ID: "0b", Name: "pods", Role: "mirror", Mirror: &mutation.TrustedMirrors{Tenants: []string{"acme"}}}),
 		w.system(mutation.SysTrustDelete, mutation.TrustDelete{ID: "0a"}), w.system(mutation.SysLoginExpire, mutation.LoginExpiry{}),
+		w.system(mutation.SysSettle, mutation.Settle{Paths: []string{ClusterPath}, Revision: 9}),
 		w.system(mutation.SysLogin, mutation.Login{Trust: "0a", Hash: strings.Repeat("ab", 32), ExpiresAt: w.now + hour}),
 		w.system(mutation.SysLeave, mutation.Leave{NodeID: "n7", Name: "n7", Why: mutation.Removal("unix/0")}), w.system(mutation.SysVote, mutation.Vote{NodeID: "n7"}),
 		w.system(mutation.SysAutoremove, mutation.Autoremove{After: 1, MinVoters: 3}),

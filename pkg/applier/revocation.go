@@ -11,6 +11,7 @@ const restoreOp = "restore"
 // observeDocuments collects the credentials that a write revokes and the tenants that it removes
 // or replaces. It is called for every document write, so no kind of mutation can skip a revocation.
 func (ch *change) observeDocuments(old, next *store.Doc) {
+	ch.observeByHand(old, next)
 	if old == nil {
 		return
 	}

@@ -112,6 +112,8 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 		return ch.recordLogin(*p)
 	case *mutation.LoginExpiry:
 		return ch.expireLogins()
+	case *mutation.Settle:
+		return ch.settle(*p)
 	}
 
 	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds

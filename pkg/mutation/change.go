@@ -14,6 +14,16 @@ type Change struct {
 	Stage  string     `json:"stage,omitempty"` // ID of the stage that holds the documents, if they are not in Docs
 }
 
+// ByHandLevel is the cluster level from which the state has records of changes by hand to the objects that
+// manifests manage.
+const ByHandLevel = 8
+
+// Settle is the payload of sys.settle, which deletes records of changes by hand after an apply.
+type Settle struct {
+	Paths    []string `json:"paths"`    // of the records
+	Revision uint64   `json:"revision"` // that the apply was planned against; newer records stay
+}
+
 // Settings is the payload of sys.settings: cluster-wide settings by name. A null value removes the
 // setting.
 type Settings struct {

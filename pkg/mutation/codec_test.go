@@ -37,7 +37,7 @@ func TestDecodeEntryNamesWhatIsUnsupported(t *testing.T) {
 		{"an unknown type behind a known one", encode([]Command{good, kind}), `unknown mutation type "client.merge"`},
 		{"a kind in the wrong case", encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}), `unknown mutation type "Tenant.Delete"`},
 		{"no kind", encode([]Command{command("r1", Mutation{})}), `unknown mutation type ""`},
-		{"a newer level", encode([]Command{level}), "level 8, but this version of cpctl supports up to level 7"},
+		{"a newer level", encode([]Command{level}), "level 9, but this version of cpctl supports up to level 8"},
 		{"no level", encode([]Command{none}), "level 0"},
 		{"unknown flags", encode([]Command{flags}), "unknown flags 0x8a"},
 		{"a newer version", append([]byte{3}, encode([]Command{good})[1:]...), "version 3; this version of cpctl supports up to 2"},

@@ -58,6 +58,7 @@ const (
 	SysTrustDelete Kind = "sys.trust.delete" // delete a trust
 	SysLogin       Kind = "sys.login"        // mark a JWT as used
 	SysLoginExpire Kind = "sys.login.expire" // forget the used JWTs that have expired
+	SysSettle      Kind = "sys.settle"       // forget the changes by hand that an apply has ended
 )
 
 // kindLevels maps each mutation kind to the cluster level that introduced it. A command created at a
@@ -75,6 +76,7 @@ var kindLevels = map[Kind]uint32{
 	SysTime:        3,
 	SysTokenMirror: MirrorLevel,
 	SysTrust:       TrustLevel, SysTrustDelete: TrustLevel, SysLogin: TrustLevel, SysLoginExpire: TrustLevel,
+	SysSettle: ByHandLevel,
 }
 
 // levelOf returns the cluster level that introduced a kind, or 0 if the kind is unknown.
@@ -94,7 +96,7 @@ const (
 const (
 	// Level is the highest cluster level that this build supports. Levels up to 7 are released,
 	// and a released level never changes, so a new field, value or kind belongs to level 8.
-	Level uint32 = 7
+	Level uint32 = 8
 
 	// FoundingLevel is the cluster level at which a new cluster starts. When a request needs a higher
 	// level and every member supports that level, the leader raises it with sys.level.

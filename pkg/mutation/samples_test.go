@@ -110,6 +110,8 @@ func samples(t testing.TB) map[string][]Command {
 			PublicKey: strings.Repeat("cd", 32), NotAfter: sampleTime + 99})),
 		"sys.login.expire": atLevel(4, sys(SysLoginExpire, LoginExpiry{})),
 
+		"sys.settle": atLevel(8, sys(SysSettle, Settle{Paths: []string{"system/byhand/tenants/acme/tenant.json"}, Revision: 7})),
+
 		"restore-expecting": sys(SysStageCommit, StageCommit{Stage: "st1", Base: 7, Digest: strings.Repeat("ab", 32), Revision: 40, Expect: &seven}),
 
 		"no-command":  {},

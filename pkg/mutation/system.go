@@ -215,6 +215,7 @@ var payloads = map[Kind]func() any{
 	SysTrustDelete: newPayload[TrustDelete],
 	SysLogin:       newPayload[Login],
 	SysLoginExpire: newPayload[LoginExpiry],
+	SysSettle:      newPayload[Settle],
 }
 
 func newPayload[T any]() any { return new(T) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/byhand"
 	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -365,8 +366,9 @@ func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*ini
 	}, nil
 }
 
-// image returns a state with the archive's tenants, keys and revocation record. Requests that
-// predate the archive are treated as too old to retry, because it may already contain their effects.
+// image returns a state with the archive's tenants and keys, and its records of revocations and changes by
+// hand. Requests that predate the archive are treated as too old to retry, because it may already contain
+// their effects.
 func (o *Offline) image() *store.Image {
 	tx := store.NewImage().Begin()
 	for _, prefix := range []string{"tenants/", "keys/"} {
@@ -374,8 +376,10 @@ func (o *Offline) image() *store.Image {
 			tx.LoadDoc(doc)
 		}
 	}
-	for doc := range o.Archive.Image.Scan(revocation.Prefix) {
-		_ = tx.Load(doc.Path, doc.Bytes) // the same call succeeded when the archive was read
+	for _, prefix := range []string{revocation.Prefix, byhand.Prefix} {
+		for doc := range o.Archive.Image.Scan(prefix) {
+			_ = tx.Load(doc.Path, doc.Bytes) // the same call succeeded when the archive was read
+		}
 	}
 
 	// The archive's time may be in the future if a clock was wrong.

@@ -1,0 +1,210 @@
+// Package byhand records the changes by hand to objects that manifests manage, so that
+// "apply --guard-access" can tell a lockout from a change in Git. A record lasts until an apply agrees with
+// the change or overwrites it. Start reading at [Note].
+//
+// The state machine writes the records, so that they take effect together with the change on every path.
+// Everything here is therefore part of cluster level 8. The package records all fields, and leaves it to
+// package loginreview to decide which of them affect access. That runs on the leader, and can improve
+// without a new level.
+package byhand
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// Prefix precedes an object's path in the path of its record.
+	Prefix = "system/byhand/"
+
+	// AnyOwner stands for the owners of a tenant that exceed maxOwners. It is not a valid owner's name.
+	AnyOwner = "_"
+
+	maxMarks   = 256  // in one record
+	maxObjects = 1000 // records of objects in one tenant
+	maxOwners  = 100  // blanket records in one tenant
+)
+
+// A Record describes the changes by hand to one object. A blanket record has no marks, and stands for all
+// objects of one owner in a tenant that was deleted or has too many records.
+type Record struct {
+	Owner    string   `json:"owner"`
+	Revision uint64   `json:"revision"`           // of the latest change
+	Marks    []string `json:"marks,omitempty"`    // sorted; see [Difference.mark]
+	Deleted  bool     `json:"deleted,omitempty"`  // stays set if the object is created again by hand
+	Overflow bool     `json:"overflow,omitempty"` // any value may have been changed
+}
+
+// ObjectPath returns the path of the record of the object at path.
+func ObjectPath(path string) string { return Prefix + path }
+
+// TenantPrefix returns the prefix of the paths of all records of a tenant.
+func TenantPrefix(slug string) string { return Prefix + "tenants/" + slug + "/" }
+
+// BlanketPrefix returns the prefix of the paths of a tenant's blanket records.
+func BlanketPrefix(slug string) string { return TenantPrefix(slug) + "owners/" }
+
+// BlanketPath returns the path of an owner's blanket record in a tenant.
+func BlanketPath(slug, owner string) string {
+	return BlanketPrefix(slug) + store.EscapeName(owner) + ".json"
+}
+
+// TenantOf returns the slug of the tenant in the path of an object or a record.
+func TenantOf(path string) string {
+	_, rest, _ := strings.Cut(path, "tenants/")
+	slug, _, _ := strings.Cut(rest, "/")
+	return slug
+}
+
+// Owner returns the owner whose manifests manage a document, or "". doc may be nil.
+func Owner(doc *store.Doc) string {
+	if applied, _ := doc.Applied(); applied != nil { // cannot fail for a stored document
+		return applied.Owner
+	}
+	return ""
+}
+
+// Removed reports whether a value or list item may have been taken out of d's field by hand.
+func (r *Record) Removed(d Difference, value string) bool { return r.has(d.mark('-', value)) }
+
+// Added reports whether an item may have been put into d's list by hand.
+func (r *Record) Added(d Difference, item string) bool { return r.has(d.mark('+', item)) }
+
+func (r *Record) has(mark string) bool { return r.Overflow || slices.Contains(r.Marks, mark) }
+
+// mark returns a digest, so that a record stays small and reveals no values. A collision can only make the
+// guard stricter.
+func (d Difference) mark(sign byte, value string) string {
+	sum := sha256.Sum256([]byte(string(sign) + d.Field + "\x00" + d.Item + "\x00" + value))
+	return hex.EncodeToString(sum[:8])
+}
+
+// A Write replaces a tenant, client or scope. Old is nil for a creation, and New for a deletion.
+type Write struct{ Old, New *store.Doc }
+
+// Note records writes by hand, which tx has already stored at the given revision. It cannot fail, because
+// nothing may prevent a lockout.
+func Note(tx *store.Tx, writes []Write, revision uint64) {
+	n := recorder{tx: tx, revision: revision, counts: map[string]int{}}
+	for _, w := range writes {
+		path := cmp.Or(w.Old, w.New).Path
+		if slug := TenantOf(path); tx.Get(store.TenantPath(slug)) != nil {
+			n.noteObject(slug, path, w)
+		} else {
+			n.noteDeletedTenant(slug, w.Old)
+		}
+	}
+}
+
+// recorder holds the state of one call of [Note].
+type recorder struct {
+	tx       *store.Tx
+	revision uint64
+	counts   map[string]int // caches the number of object records, by tenant
+}
+
+func (n *recorder) noteObject(slug, path string, w Write) {
+	var r Record
+	exists := n.tx.System(ObjectPath(path), &r)
+	r.Owner, r.Revision = cmp.Or(Owner(w.Old), r.Owner), n.revision
+	if r.Owner == "" {
+		return
+	}
+	differences := Compare(bytesOf(w.Old), bytesOf(w.New))
+	if len(differences) == 0 {
+		return // such as a session revocation
+	}
+	if !exists && !n.reserve(slug) {
+		n.putBlanket(slug, r.Owner, false)
+		return
+	}
+
+	for _, d := range differences {
+		for _, value := range d.Removed() {
+			r.Marks = append(r.Marks, d.mark('-', value))
+		}
+		if d.IsList {
+			for _, item := range d.Added() {
+				r.Marks = append(r.Marks, d.mark('+', item))
+			}
+		}
+	}
+	slices.Sort(r.Marks)
+	r.Marks = slices.Compact(r.Marks)
+	r.Deleted = r.Deleted || w.New == nil
+	if r.Overflow || len(r.Marks) > maxMarks {
+		r.Overflow, r.Marks = true, nil
+	}
+	n.put(ObjectPath(path), r)
+}
+
+// noteDeletedTenant handles a document that was deleted with its tenant. Blanket records replace the
+// records of the tenant's objects.
+func (n *recorder) noteDeletedTenant(slug string, doc *store.Doc) {
+	if owner := Owner(doc); owner != "" {
+		n.putBlanket(slug, owner, true)
+	}
+	if doc.Path != store.TenantPath(slug) {
+		return
+	}
+	for _, stored := range slices.Collect(n.tx.Scan(TenantPrefix(slug))) {
+		var r Record
+		if !strings.HasPrefix(stored.Path, BlanketPrefix(slug)) && n.tx.System(stored.Path, &r) {
+			n.tx.DeleteSystem(stored.Path)
+			n.putBlanket(slug, r.Owner, true)
+		}
+	}
+}
+
+// reserve counts a new object record, and reports whether the tenant has room for it.
+func (n *recorder) reserve(slug string) bool {
+	if _, cached := n.counts[slug]; !cached {
+		n.counts[slug] = count(n.tx.Scan(TenantPrefix(slug))) - count(n.tx.Scan(BlanketPrefix(slug)))
+	}
+	n.counts[slug]++
+	return n.counts[slug] <= maxObjects
+}
+
+// putBlanket writes a blanket record, because the tenant was deleted or else because it has too many records.
+func (n *recorder) putBlanket(slug, owner string, deleted bool) {
+	if n.tx.Get(BlanketPath(slug, owner)) == nil && count(n.tx.Scan(BlanketPrefix(slug))) >= maxOwners {
+		owner = AnyOwner
+	}
+	var r Record
+	n.tx.System(BlanketPath(slug, owner), &r)
+	n.put(BlanketPath(slug, owner), Record{Owner: owner, Revision: n.revision, Deleted: r.Deleted || deleted, Overflow: r.Overflow || !deleted})
+}
+
+func (n *recorder) put(path string, r Record) {
+	_ = n.tx.PutSystem(path, r) // a record can always be encoded
+}
+
+// Settle deletes the records at the given paths, except those that have changed after the given revision.
+func Settle(tx *store.Tx, paths []string, revision uint64) {
+	for _, path := range paths {
+		var r Record
+		if strings.HasPrefix(path, Prefix) && tx.System(path, &r) && r.Revision <= revision {
+			tx.DeleteSystem(path)
+		}
+	}
+}
+
+func bytesOf(doc *store.Doc) []byte {
+	if doc == nil {
+		return nil
+	}
+	return doc.Bytes
+}
+
+func count(docs iter.Seq[*store.Doc]) (n int) {
+	for range docs {
+		n++
+	}
+	return n
+}

@@ -1,0 +1,39 @@
+package applier
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/byhand"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	applyOp     = "apply"  // the operation name of an apply
+	systemActor = "system" // the actor of the cluster's own commands
+)
+
+// observeByHand collects a write for recordByHand. Every write counts as one by hand unless it is known
+// not to be, so that a new kind of mutation is covered too.
+func (ch *change) observeByHand(old, next *store.Doc) {
+	isByHand := ch.Op != applyOp && ch.Actor != systemActor
+	if ch.Level >= mutation.ByHandLevel && isByHand && strings.HasPrefix(cmp.Or(old, next).Path, "tenants/") {
+		ch.byHand = append(ch.byHand, byhand.Write{Old: old, New: next})
+	}
+}
+
+// recordByHand records the collected writes of a mutation. A full restore is not a change by hand, so that
+// a pipeline can catch up after it, and neither is encrypting values with a new cluster key.
+func (ch *change) recordByHand(kind mutation.Kind) {
+	if len(ch.byHand) > 0 && kind != mutation.SysStageCommit && kind != mutation.SysRewrap {
+		byhand.Note(ch.Tx, ch.byHand, ch.revision)
+	}
+	ch.byHand = nil
+}
+
+// settle applies sys.settle. It changes no object, so the revision stays the same.
+func (ch *change) settle(s mutation.Settle) error {
+	byhand.Settle(ch.Tx, s.Paths, s.Revision)
+	return nil
+}

@@ -23,13 +23,16 @@ type Change struct {
 
 	// Manifests has the paths for which an apply has a manifest. It is nil for other changes.
 	Manifests map[string]bool
+
+	// Owner is the owner of an apply. It is empty for other changes.
+	Owner string
 }
 
 // Kind classifies a [Finding]. The most important kind is first.
 type Kind int
 
 const (
-	GuardRemoved  Kind = iota // ends a lockout or a restriction, or takes a tenant offline; see [Guard]
+	GuardRemoved  Kind = iota // ends a lockout or a restriction, or takes a tenant or its APIs offline; see [Guard]
 	MissingTarget             // a new restriction would restrict nothing
 	Upgrade                   // matters only while an earlier provider runs
 	Advice
@@ -80,9 +83,8 @@ func Compare(change Change) (findings []Finding, err error) {
 // maxRefused limits the findings that [Guard] lists.
 const maxRefused = 20
 
-// Guard returns the error of "apply --guard-access" if a change has a finding of the kind [GuardRemoved].
-func Guard(change Change) error {
-	findings, err := Compare(change)
+// Guard returns the error of "apply --guard-access" if a finding is of the kind [GuardRemoved].
+func Guard(findings []Finding) error {
 	var lines []string
 	for _, f := range findings {
 		if f.Kind == GuardRemoved {
@@ -90,7 +92,7 @@ func Guard(change Change) error {
 		}
 	}
 	if len(lines) == 0 {
-		return err
+		return nil
 	}
 	if more := len(lines) - maxRefused; more > 0 {
 		lines = append(lines[:maxRefused], fmt.Sprintf("and %d more", more))
@@ -140,6 +142,7 @@ func (c *comparison) run() error {
 		c.compareLogin()
 	}
 	c.compareClients()
+	c.compareByHand()
 	c.compareRestrictions()
 	return nil
 }
@@ -150,6 +153,9 @@ func (c *comparison) compareTenant() {
 	}
 	if c.before.Issuer != "" && c.after.Issuer == "" {
 		c.add(GuardRemoved, "loses its issuer %s, so it is no longer served, and its clients get no tokens", c.before.Issuer)
+	}
+	if c.before.Gated && !c.after.Gated {
+		c.add(GuardRemoved, "is no longer gated, so its gates refuse every new token, and the APIs behind them go offline")
 	}
 	if c.before.Login != nil && c.after.Login == nil {
 		c.add(GuardRemoved, "loses its login with all rules and restrictions, so nobody can log in")

@@ -74,7 +74,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 	)
 	restrict := func(entries ...string) string { return `{"login": {"restrict": [` + strings.Join(entries, ",") + `]}}` }
 	img := stateOf(t, patches{
-		"tenant": `{"slug": "acme", "issuer": "https://id.example", "state": "suspended",
+		"tenant": `{"slug": "acme", "issuer": "https://id.example", "state": "suspended", "gated": true,
 			"resources": [{"uri": "https://ledger.example", "introspection_client": "ledger"}],
 			"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "deny": [{"sub": "corp|ana"}, {"email": "bo@acme.example", "groups": "eng"}],
 				"restrict": [` + ofArgo + "," + ofLedger + "," + ofOthers + `]}}`,
@@ -96,6 +96,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"an enabled client", patches{"client leaked": `{"enabled": true}`}, []string{"!client/acme/leaked: is disabled"}},
 		{"a resumed tenant", patches{"tenant": `{"state": "active"}`}, []string{"!is suspended"}},
 		{"a partial manifest", patches{"tenant": `{"issuer": null, "login": null}`}, []string{"!loses its issuer", "!loses its login"}},
+		{"no longer gated", patches{"tenant": `{"gated": false}`}, []string{"!is no longer gated"}},
 
 		{"a lifted rule", patches{"tenant": `{"login": {"deny": [{"sub": "corp|ana"}]}}`}, []string{"!bo@acme.example and groups=eng of login.deny is lifted"}},
 		{"a narrower rule", patches{"tenant": `{"login": {"deny": [{"sub": "corp|ana", "a": "b"}, {"groups": "eng"}]}}`}, []string{"!sub=corp|ana of login.deny is lifted"}},
@@ -111,6 +112,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"a removed restriction", patches{"tenant": restrict(ofLedger, ofOthers)}, []string{"!client argo is no longer restricted"}},
 		{"a respelled restriction", patches{"tenant": restrict(ofArgo, `{"resource": "https://LEDGER.example/", "allow": []}`, ofOthers)}, nil},
 		{"a retired client", patches{"tenant": restrict(ofLedger, ofOthers), "client argo": "null"}, nil},
+		{"a retired client and an unrelated one", patches{"tenant": restrict(ofLedger, ofOthers), "client argo": "null", "client blog": app}, []string{"argo is removed with its restriction"}},
 		{"a deleted client", patches{"client argo": "null"}, []string{"!client argo loses its target"}},
 		{"a new ID", patches{"client argo": "null", "client argocd": app}, []string{"!client argo does not cover client argocd"}},
 		{"a new ID without --prune", patches{"client argocd": argo}, []string{"!client argo does not cover client argocd"}},
@@ -143,7 +145,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 				t.Errorf("without manifests, got %q", single)
 			}
 			refused := len(c.want) > 0 && c.want[0][0] == '!'
-			if err := Guard(change); errors.Is(err, store.ErrRefused) != refused {
+			if err := Guard(findings); errors.Is(err, store.ErrRefused) != refused {
 				t.Errorf("the guard returns %v", err)
 			}
 		})
@@ -184,7 +186,10 @@ func TestCompareFindsSuccessors(t *testing.T) {
 		{"a retired client and a new service", all, patches{"client argo": "null", "client batch": service,
 			"tenant": `{"login": {"restrict": [{"client": "kubectl", "allow": []}, {"client": "ledger", "allow": []}]}}`}, ""},
 	} {
-		err := Guard(Change{Before: img, Docs: documents(t, img, c.change), Manifests: c.manifests})
+		findings, err := Compare(Change{Before: img, Docs: documents(t, img, c.change), Manifests: c.manifests})
+		if err == nil {
+			err = Guard(findings)
+		}
 		var got string
 		if refusal, ok := errors.AsType[*store.Error](err); ok {
 			got = refusal.Hint

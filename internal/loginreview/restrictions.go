@@ -22,20 +22,20 @@ func (c *comparison) compareRestrictions() {
 	if c.after.Login == nil || len(old)+len(next) == 0 {
 		return
 	}
-	renames := c.copiedClients()
-	if len(renames) == 0 && !c.affectsTargets() {
+	renamed := c.copiedClients()
+	if len(renamed) == 0 && !c.affectsTargets() {
 		return
 	}
-	maps.Copy(renames, c.movedResources())
+	maps.Copy(renamed, c.movedResources())
 	before, after := c.targets(c.before, nil), c.targets(c.after, c.changed)
 
 	watched := slices.Clone(old) // and the resources that are restricted under another name
 	for _, target := range before.list() {
-		if target.Client != "" && find(old, target) == nil {
-			continue // only its own entry restricts a client, and there may be many clients
-		}
 		if !before.isRestricted(target) {
 			continue
+		}
+		if target.Client != "" && find(old, target) == nil {
+			continue // only its own entry restricts a client
 		}
 		if after.Has(target) && !after.isRestricted(target) {
 			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(target), Everyone)
@@ -52,14 +52,25 @@ func (c *comparison) compareRestrictions() {
 			opened = append(opened, target)
 		}
 	}
+	openedKeys := make([]string, len(opened))
+	for i, target := range opened {
+		openedKeys[i] = keyOf(target)
+	}
 	for n, r := range watched {
-		from, lost, kept := keyOf(r), before.Has(r) && !after.Has(r), after.isRestricted(r)
-		i := slices.IndexFunc(opened, func(target store.Restriction) bool {
-			return sameKind(r, target) && (lost || renames[rename{from, keyOf(target)}])
-		})
+		lost, kept := before.Has(r) && !after.Has(r), after.isRestricted(r)
+		isAlike := func(target store.Restriction) bool { return sameKind(r, target) }
+		retired := lost && !kept && r.Client != "" // together with its restriction, so only a copy is its successor
+		i := -1
+		if lost && !retired {
+			i = slices.IndexFunc(opened, isAlike)
+		} else if successors := renamed[keyOf(r)]; successors != nil {
+			i = slices.IndexFunc(openedKeys, func(key string) bool { return successors[key] })
+		}
 		switch {
 		case i >= 0:
 			c.add(GuardRemoved, "the restriction of %s does not cover %s, which may be its successor, and is open to %s", Name(r), Name(opened[i]), Everyone)
+		case retired && slices.ContainsFunc(opened, isAlike):
+			c.add(Advice, "%s is removed with its restriction; if a new client replaces it, check that it is restricted too", Name(r))
 		case n >= len(old):
 			continue // it has no entry of its own
 		case lost && kept: // another change may add the successor
@@ -149,11 +160,18 @@ func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Tar
 	return targets
 }
 
-// A rename pairs the keys of a target and a possible successor, while the first may still exist.
-type rename struct{ from, to string }
+// renames maps the key of a target, which may still exist, to the keys of its possible successors.
+type renames map[string]map[string]bool
+
+func (r renames) add(from, to string) {
+	if r[from] == nil {
+		r[from] = map[string]bool{}
+	}
+	r[from][to] = true
+}
 
 // copiedClients pairs restricted clients with the new clients that look like the same application.
-func (c *comparison) copiedClients() map[rename]bool {
+func (c *comparison) copiedClients() renames {
 	originals := sync.OnceValue(func() map[string][]string {
 		byTrait := map[string][]string{}
 		for _, r := range loginOf(c.before).Restrict {
@@ -169,7 +187,7 @@ func (c *comparison) copiedClients() map[rename]bool {
 		return byTrait
 	})
 
-	copied := map[rename]bool{}
+	copied := renames{}
 	for ref, next := range c.changed {
 		// A self-registered client can take another ID anyway.
 		if ref.Kind != kinds.Client || c.stored(ref) != nil || field[bool](next, "registered") {
@@ -177,7 +195,7 @@ func (c *comparison) copiedClients() map[rename]bool {
 		}
 		for _, trait := range traitsOf(next, true) {
 			for _, from := range originals()[trait] {
-				copied[rename{from, keyOf(store.Restriction{Client: ref.Name})}] = true
+				copied.add(from, keyOf(store.Restriction{Client: ref.Name}))
 			}
 		}
 	}
@@ -197,14 +215,14 @@ func traitsOf(client []byte, includeWeak bool) []string {
 }
 
 // movedResources pairs the resources that a document drops with those that it gains.
-func (c *comparison) movedResources() map[rename]bool {
-	moved := map[rename]bool{}
+func (c *comparison) movedResources() renames {
+	moved := renames{}
 	for ref, next := range c.changed {
 		was, is := resourcesIn(c.stored(ref)), resourcesIn(next)
 		for from := range was {
 			for to := range is {
 				if !is[from] && !was[to] {
-					moved[rename{from, to}] = true
+					moved.add(from, to)
 				}
 			}
 		}

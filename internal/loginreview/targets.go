@@ -18,6 +18,7 @@ type Targets struct {
 	clients   map[string]*store.Client
 	dependsOn map[string][]string // by scope
 	restrict  []store.Restriction
+	byName    map[string][]reader.Restriction // restrict, by the normalized name of the target
 	resources []reader.Resource
 }
 
@@ -28,7 +29,11 @@ func NewTargets(tenant *store.Tenant) *Targets {
 		t.add(store.Restriction{Resource: r.URI})
 		t.resources = append(t.resources, reader.Resource{URI: r.URI, IntrospectionClient: r.IntrospectionClient})
 	}
+	t.byName = make(map[string][]reader.Restriction, len(t.restrict))
 	for _, r := range t.restrict {
+		_, name := loginrules.Target(reader.Restriction(r))
+		name = loginrules.NormalizeResource(name)
+		t.byName[name] = append(t.byName[name], reader.Restriction(r))
 		if strings.Contains(r.Client, "://") && t.Has(r) {
 			t.add(store.Restriction{Client: r.Client})
 		}
@@ -112,7 +117,14 @@ func (t *Targets) isRestricted(target store.Restriction) bool {
 	case loginrules.KindResource:
 		kind, names = loginrules.KindAudience, loginrules.AudienceNames(name, t.resources)
 	}
-	return slices.ContainsFunc(t.restrict, func(r store.Restriction) bool { return loginrules.Applies(reader.Restriction(r), kind, names...) })
+	for _, name := range names {
+		for _, r := range t.byName[loginrules.NormalizeResource(name)] {
+			if loginrules.Applies(r, kind, name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // OpenNames describes the names of restricted applications that the provider leaves open, because they may

@@ -88,6 +88,10 @@ type Applied struct {
 	Left      []string `json:"left,omitempty"`
 	LeftTotal int      `json:"left_total,omitempty"`
 
+	// Unsettled is set by a dry run if the apply should be sent even if it changes no object, because it
+	// clears records of changes by hand or raises the cluster level.
+	Unsettled bool `json:"unsettled,omitempty"`
+
 	// Drift is nil if it was not requested, or if an earlier version ignored the request.
 	Drift *drift.Report `json:"drift,omitempty"`
 

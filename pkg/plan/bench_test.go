@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -90,4 +91,56 @@ func BenchmarkNew(b *testing.B) {
 			}
 		}
 	})
+}
+
+// BenchmarkRestrictions plans and guards an apply that creates a tenant with 10,000 clients, and one that
+// changes the audience of all of them. Compare the results for 200 restrictions with those for none.
+func BenchmarkRestrictions(b *testing.B) {
+	manifests := func(restrictions int, audience string) []Wanted {
+		var restrict []string
+		for i := range restrictions / 2 {
+			restrict = append(restrict, fmt.Sprintf(`{"client":"c%d","allow":[]},{"resource":"https://api%[1]d.example","allow":[]}`, i))
+		}
+		tenant := `{"login":{"upstream":"corp","allow":[{"groups":"eng"}],"restrict":[` + strings.Join(restrict, ",") + `]}}`
+		all := []Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(tenant)}}
+		for i := range 10_000 {
+			all = append(all, Wanted{Kind: "client", Tenant: "acme", Name: fmt.Sprint("c", i), Manifest: fmt.Appendf(nil,
+				`{"redirect_uris":["https://c%d.example/cb"],"token_endpoint_auth_method":"none","audience":["https://api%[1]d.example"%s]}`, i, audience)})
+		}
+		return all
+	}
+	s := &source{uids: map[store.Ref]string{}, now: start}
+	guarded := func(b *testing.B, img *store.Image, wanted []Wanted) *Plan {
+		p, err := New(img, wanted, mine, s)
+		if err == nil {
+			err = p.CheckAccess(img)
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		return p
+	}
+
+	for _, restrictions := range []int{0, 200} {
+		wanted, changed := manifests(restrictions, ""), manifests(restrictions, `,"chat"`)
+		tx := store.NewImage().Begin()
+		for _, d := range guarded(b, store.NewImage(), wanted).Documents() {
+			doc, err := (&store.Doc{Path: d.Path, Bytes: d.Bytes}).Stamped(1, 1)
+			if err != nil {
+				b.Fatal(err)
+			}
+			tx.LoadDoc(doc)
+		}
+		full, _ := tx.Freeze(1, 1)
+		b.Run(fmt.Sprint("create/", restrictions), func(b *testing.B) {
+			for b.Loop() {
+				guarded(b, store.NewImage(), wanted)
+			}
+		})
+		b.Run(fmt.Sprint("update/", restrictions), func(b *testing.B) {
+			for b.Loop() {
+				guarded(b, full, changed)
+			}
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/loginreview"
@@ -8,11 +9,16 @@ import (
 )
 
 // CheckAccess returns an error if executing the plan in the state img would end a lockout or a restriction,
-// or take a tenant offline. img may be newer than the state that the plan was computed for.
-func (p *Plan) CheckAccess(img *store.Image) error { return loginreview.Guard(p.change(img)) }
-
-func (p *Plan) change(img *store.Image) loginreview.Change {
-	return loginreview.Change{Before: img, Docs: p.Documents(), Manifests: p.manifests}
+// widen access by reverting a change by hand, or take a tenant offline. img may be newer than the state that the
+// plan was computed for.
+func (p *Plan) CheckAccess(img *store.Image) error {
+	if planned := p.change.Before; planned != nil && planned.Revision() == img.Revision() && planned.DataSum() == img.DataSum() {
+		return loginreview.Guard(p.findings)
+	}
+	change := p.change
+	change.Before = img
+	findings, err := loginreview.Compare(change)
+	return cmp.Or(err, loginreview.Guard(findings))
 }
 
 // reviewAccess adds the warnings about access, and checks that each new restriction has a target.
@@ -20,15 +26,15 @@ func (p *Plan) change(img *store.Image) loginreview.Change {
 // A missing target is only a warning for a restore, an undo and a new tenant. These bring back a state
 // that has existed, in which the target may have been deleted or may be a self-registered client.
 func (p *planner) reviewAccess(restore bool) error {
+	change := loginreview.Change{Before: p.img, Docs: p.plan.Documents(), Restore: restore}
 	if !restore && !p.undo {
-		p.plan.manifests = make(map[string]bool, len(p.wanted))
+		change.Owner, change.Manifests = p.Owner, make(map[string]bool, len(p.wanted))
 		for path := range p.wanted {
-			p.plan.manifests[path] = true
+			change.Manifests[path] = true
 		}
 	}
-	change := p.plan.change(p.img)
-	change.Restore = restore
 	findings, err := loginreview.Compare(change)
+	p.plan.change, p.plan.findings = change, findings
 
 	var warnings []string
 	for _, f := range findings {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/loginreview"
 	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -151,7 +152,9 @@ type Plan struct {
 	// UpgradeWarnings apply only if an earlier version of cpctl-provider reads the published files.
 	UpgradeWarnings []string
 
-	manifests map[string]bool // see [loginreview.Change]
+	// change and findings are the input and the result of [loginreview.Compare].
+	change   loginreview.Change
+	findings []loginreview.Finding
 }
 
 // Named returns the planned objects, excluding system scopes that are created implicitly with a new

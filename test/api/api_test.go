@@ -199,6 +199,9 @@ func TestGuardAccessAndWarningsOverHTTP(t *testing.T) {
 	node.want(200, `"code": "refused"`, "POST", "/v1/diff?guard_access=true", tenant)
 	node.want(409, "login.deny is lifted", "POST", "/v1/apply?guard_access=true", tenant)
 	node.want(200, "login.deny is lifted", "POST", "/v1/apply", tenant)
+	node.want(200, "", "PATCH", "/v1/tenants/acme", `{"login":{"allow":[{"groups":"sre"}]}}`)
+	node.want(409, "login.allow was changed by hand", "POST", "/v1/apply?guard_access=true", tenant)
+	node.want(200, "login.allow was changed by hand", "POST", "/v1/apply", tenant)
 	if note := node.want(200, "loses its login", "PATCH", "/v1/tenants/acme", `{"login":null}`).header.Get("Cpctl-Note"); !strings.Contains(note, "loses its login") {
 		t.Errorf("the note is %q", note)
 	}

@@ -40,12 +40,14 @@ func (r Review) Run() error {
 	if err != nil {
 		return err
 	}
-	if r.Args.DryRun || !preview.Changes() {
+	if isNoop := !preview.Changes() && !preview.Unsettled; r.Args.DryRun || isNoop {
 		preview.DryRun = r.Args.DryRun
 		return r.Show(preview)
 	}
-	if err := r.Confirm(preview); err != nil {
-		return err
+	if preview.Changes() {
+		if err := r.Confirm(preview); err != nil {
+			return err
+		}
 	}
 
 	args := r.Args

@@ -51,8 +51,8 @@ func NewApply(env *cli.Env) *cobra.Command {
 			"is reset to its default. Fields that no manifest has ever set are left alone.\n\n" +
 			"Objects are deleted only with --prune, after you confirm or pass --yes. If more than\n" +
 			"--max-deletes objects would be deleted, the command exits with 8.\n\n" +
-			"A change that lifts a lockout, such as a deny rule or a disabled client, prints a warning. In a\n" +
-			"pipeline, pass --guard-access, which makes the command exit with 8 instead.\n\n" +
+			"A change that lifts a lockout, or gives back access that was removed by hand, prints a warning.\n" +
+			"In a pipeline, pass --guard-access, which makes the command exit with 8 instead.\n\n" +
 			"Manifests never contain secrets. Either refer to a client's secret (client_secret: {file: PATH}\n" +
 			"or {env: NAME}), or pass --secrets-out DIR to generate one for each new client that needs it.\n\n" +
 			"If an object is modified between computing the diff and applying it, the command exits with 5\n" +

@@ -62,6 +62,14 @@ func (c *Completion) reviewAccess(img *store.Image) error {
 	if len(missing) > 0 {
 		return store.Invalid(c.Ref.String(), missing)
 	}
+	for _, doc := range change.Docs {
+		if doc.Bytes != nil {
+			continue
+		}
+		if applied, _ := img.Get(doc.Path).Applied(); applied != nil {
+			c.warnings = append(c.warnings, fmt.Sprintf("%s: is defined in a manifest (owner %q); remove the manifest too, or an apply may create the object again", c.Ref, applied.Owner))
+		}
+	}
 
 	if more := len(c.warnings) - maxLoginWarnings; more > 0 {
 		c.warnings = append(c.warnings[:maxLoginWarnings], fmt.Sprintf("and %d more", more))

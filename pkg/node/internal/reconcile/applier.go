@@ -94,6 +94,8 @@ type request struct {
 
 	forgets bool // the cluster cannot be raised to the level that tracks revoked secrets
 
+	unrecorded error // why the cluster cannot be raised to the level that records changes by hand
+
 	// effects accumulates the request's changes to the cluster level across all its plans.
 	effects cluster.SideEffects
 
@@ -227,6 +229,10 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		}
 	}
 	if len(p.Objects) == 0 {
+		if a.startRecording(ctx, r, img, answer) {
+			return nil, true, nil
+		}
+		a.settle(ctx, r, p, img, answer)
 		return answer, false, nil
 	}
 	err = a.check(img, r, p, command)
@@ -243,6 +249,9 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	}
 	if err != nil {
 		return nil, false, a.refuse(ctx, r, err)
+	}
+	if answer.Refused == nil && a.startRecording(ctx, r, img, answer) {
+		return nil, true, nil
 	}
 	answer.RaisedLevel, answer.RevocationUnrecorded = r.effects.RaisedLevel, r.effects.RevocationUnrecorded
 	if r.mode.dryRun() {
@@ -289,6 +298,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 
 	answer.Index = outcome.Index
 	answer.Revision = outcome.Result.Revision
+	a.settle(ctx, r, p, img, answer)
 	a.Log.Info("applied manifests", "objects", len(p.Objects), "revision", answer.Revision, "owner", r.Owner, "actor", r.by.String())
 	return answer, false, nil
 }

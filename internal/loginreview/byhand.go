@@ -1,0 +1,199 @@
+package loginreview
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/byhand"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Reverting a change by hand to any field may widen access, unless one of these tables says otherwise.
+var (
+	// harmless fields and groups grant nothing.
+	harmless = strings.Fields(`display_name description client_name default_language contacts labels annotations managed_by
+		localized logo_uri support_uri client_uri tos_uri policy_uri software_id software_version
+		key_policy more_key_algs protected quotas.max_clients quotas.max_scopes`)
+
+	// alwaysCompared fields have findings of their own, whoever has changed them.
+	alwaysCompared = strings.Fields(`state enabled login.deny login.restrict login.upstream login.subject_prefix`)
+
+	// grantLists grant less with each item that they lose.
+	grantLists = strings.Fields(`redirect_uris post_logout_redirect_uris allowed_cors_origins grant_types response_types scopes
+		request_uris authorization_details_types jwks.keys claims registration_scopes resources client_metadata_hosts
+		login.allow login.restrict.allow oauth_policy.grant_types_allowed oauth_policy.token_endpoint_auth_methods_allowed`)
+
+	// filterLists are like grantLists, but an empty one stands for a default, which may be wider.
+	filterLists = strings.Fields(`audience default_scopes identity_providers response_modes`)
+
+	// limits are durations and numbers that grant less the lower they are.
+	limits = strings.Fields(`access_token_ttl id_token_ttl refresh_token_ttl refresh_token_idle_ttl
+		max_access_token_ttl max_id_token_ttl max_refresh_token_ttl default_max_age login.max_session quotas.max_registered_clients`)
+
+	// narrowValues lists the values of a field from the narrowest on. Other values are wider.
+	narrowValues = map[string][]string{
+		"issuer":                                {byhand.Absent},
+		"gated":                                 {byhand.Absent},
+		"registration":                          {byhand.Absent, `"off"`, `"token"`},
+		"consent":                               {`"required"`, `"implicit"`},
+		"default":                               {"false"},
+		"first_party":                           {"false"},
+		"workload.reusable":                     {byhand.Absent},
+		"oauth_policy.require_pkce":             {"true"},
+		"require_pkce":                          {"true"},
+		"require_auth_time":                     {"true"},
+		"require_signed_request_object":         {"true"},
+		"require_pushed_authorization_requests": {"true"},
+		"dpop_bound_access_tokens":              {"true"},
+
+		"tls_client_certificate_bound_access_tokens": {"true"},
+	}
+)
+
+// compareByHand finds the changes by hand that an apply would revert, and so may widen access.
+func (c *comparison) compareByHand() {
+	if c.Owner == "" || !c.hasRecords(byhand.TenantPrefix(c.tenant.Tenant)) {
+		return
+	}
+	hasBlanket := c.hasRecords(byhand.BlanketPrefix(c.tenant.Tenant))
+	if hasBlanket && c.stored(c.tenant) == nil {
+		c.addByHand(c.tenant, "was deleted by hand, and its manifest creates it again")
+		return
+	}
+
+	for ref, next := range c.changed {
+		if next == nil {
+			continue
+		}
+		var r byhand.Record
+		exists, why := c.Before.System(byhand.ObjectPath(ref.Path()), &r), ""
+		if r.Overflow {
+			why = "it has too many changes by hand to record"
+		}
+		if hasBlanket {
+			if reason := c.blanketReason(ref); reason != "" {
+				exists, why, r.Overflow = true, reason, true
+			}
+		}
+		if exists {
+			c.compareRecord(ref, &r, why)
+		}
+	}
+}
+
+func (c *comparison) hasRecords(prefix string) bool {
+	for range c.Before.Scan(prefix) {
+		return true
+	}
+	return false
+}
+
+// blanketReason returns why a blanket record covers an object, or "" if none does.
+func (c *comparison) blanketReason(ref store.Ref) string {
+	for _, owner := range []string{c.Owner, byhand.Owner(c.Before.Get(ref.Path())), byhand.AnyOwner} {
+		var r byhand.Record
+		if !c.Before.System(byhand.BlanketPath(ref.Tenant, owner), &r) {
+			continue
+		}
+		const until = ", and not all of the owner's manifests have been applied without --guard-access since"
+		if r.Overflow {
+			return "the tenant has too many changes by hand to record" + until
+		}
+		return "the tenant was once deleted by hand" + until
+	}
+	return ""
+}
+
+// compareRecord compares the change to one object with its record. why explains an overflow.
+func (c *comparison) compareRecord(ref store.Ref, r *byhand.Record, why string) {
+	old := c.stored(ref)
+	switch {
+	case old == nil && r.Deleted:
+		c.addByHand(ref, "was deleted by hand, and its manifest creates it again")
+		return
+	case old == nil && r.Overflow:
+		c.addByHand(ref, "may have been deleted by hand, because "+why)
+		return
+	}
+
+	differences := byhand.Compare(old, c.changed[ref])
+	var wholeItems []string // list items that come or go with all of their fields
+	for _, d := range differences {
+		if d.IsList {
+			wholeItems = slices.Concat(wholeItems, d.Added(), d.Removed())
+		}
+	}
+	for _, d := range differences {
+		effect := revertedBy(d, r)
+		if effect == "" || slices.Contains(wholeItems, d.Item) {
+			continue
+		}
+		name := d.Field
+		if d.Item != "" {
+			name += " of " + d.Item
+		}
+		if r.Overflow {
+			c.addByHand(ref, fmt.Sprintf("%s may have been changed by hand, because %s", name, why))
+		} else {
+			c.addByHand(ref, fmt.Sprintf("%s was changed by hand, and the manifest %s", name, effect))
+		}
+	}
+}
+
+func (c *comparison) addByHand(ref store.Ref, message string) {
+	message += fmt.Sprintf("; see: cpctl history %s", store.ShellWord(ref.String()))
+	c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})
+}
+
+// revertedBy describes how d reverts a change by hand. It returns "" if d does not, or cannot widen access.
+func revertedBy(d byhand.Difference, r *byhand.Record) string {
+	group, _, _ := strings.Cut(d.Field, ".")
+	if slices.Contains(harmless, group) || slices.Contains(harmless, d.Field) || slices.Contains(alwaysCompared, d.Field) || narrows(d) {
+		return ""
+	}
+	if d.Field == byhand.SecretField {
+		// The secret of a deleted client would come back with another hash, so any secret may be that one.
+		if hash := d.New[0]; hash != byhand.Absent && (r.Deleted || r.Removed(d, hash)) {
+			return "brings back an earlier secret"
+		}
+		return ""
+	}
+
+	for _, value := range d.Added() {
+		if !r.Removed(d, value) {
+			continue
+		}
+		if isUnset(value) {
+			return "removes it again"
+		}
+		return fmt.Sprintf("brings back %.200s", value)
+	}
+	lossNarrows := slices.Contains(grantLists, d.Field) || (slices.Contains(filterLists, d.Field) && len(d.New) > 0)
+	if d.IsList && !lossNarrows {
+		for _, item := range d.Removed() {
+			if r.Added(d, item) {
+				return fmt.Sprintf("removes %.200s again", item)
+			}
+		}
+	}
+	return ""
+}
+
+// narrows reports whether a field that is not a list gets a value that grants less.
+func narrows(d byhand.Difference) bool {
+	if d.IsList {
+		return false
+	}
+	old, next := d.Old[0], d.New[0]
+	if slices.Contains(limits, strings.TrimPrefix(d.Field, "token_policy.")) {
+		var was, is store.Duration // it also decodes a number
+		isValid := json.Unmarshal([]byte(old), &was) == nil && json.Unmarshal([]byte(next), &is) == nil
+		return isValid && !isUnset(next) && is < was // without a value, a limit is inherited or does not apply
+	}
+	was, is := slices.Index(narrowValues[d.Field], old), slices.Index(narrowValues[d.Field], next)
+	return is >= 0 && (was < 0 || is < was)
+}
+
+func isUnset(value string) bool { return value == byhand.Absent || value == `""` }

@@ -147,7 +147,7 @@ func TestWaitFlagOutput(t *testing.T) {
 			"cpctl: the change was applied, but 1 connected mirror did not confirm it\n  see: cpctl cluster mirrors\n"},
 		{"disconnected and unknown mirrors", disable, answers{{Nodes: lost, Mirrors: gone, MirrorsUnknown: true}}, 0,
 			"in effect on 2 of 3 nodes and 1 of 4 mirrors\nunconfirmed: node n3 is unreachable\nunconfirmed: mirror login/a disconnected\n" +
-				"unconfirmed: 2 more mirrors\nunknown: any mirrors that are connected to an unreachable node\n", ""},
+				"unconfirmed: 2 more mirrors\nunknown: any mirrors or gates that are connected to an unreachable node\n", ""},
 		{"JSON with --quiet", disable + " -o json -q", answers{{Nodes: three, Mirrors: gone}}, 0, "",
 			"unconfirmed: mirror login/a disconnected\nunconfirmed: 2 more mirrors\n"},
 		{"a node is behind", disable + " --timeout 200ms", answers{{Nodes: behind}}, 10, "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n", unstable},
@@ -155,7 +155,7 @@ func TestWaitFlagOutput(t *testing.T) {
 		{"apply without mirrors needs every node", apply + " --timeout 200ms --request-id r1", answers{{Nodes: lost}}, 10, "",
 			unstable + "  to wait again without repeating the change, run:\n  cpctl " + apply + " --timeout 200ms --wait --request-id r1\n"},
 		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true, AllMirrored: true}}, 0, "",
-			"unconfirmed: node n3 is unreachable\nunknown: any mirrors that are connected to an unreachable node\n"},
+			"unconfirmed: node n3 is unreachable\nunknown: any mirrors or gates that are connected to an unreachable node\n"},
 		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", ""},
 		{"rotate with mirrors", rotate, answers{{Nodes: three, Mirrors: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 mirrors\n", ""},
 		{"rotate on an earlier version", rotate, answers{{}}, 0, "", ""},

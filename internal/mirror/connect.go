@@ -352,8 +352,9 @@ func (e roleError) Unwrap() error { return e.err }
 // checkCluster returns an error if the mirror has the state of a cluster other than the token's.
 func (q *request) checkCluster(clusterID string) error {
 	if own := q.hello.ClusterID; own != "" && clusterID != own {
-		return store.Errorf(store.CodeRefused, "the token belongs to cluster %s, but this mirror has the state of cluster %s", clusterID, own).
-			WithHint("to mirror the other cluster, stop the mirror and empty its --data-dir and --files-dir")
+		role := roleOf(q.cfg.Gate)
+		return store.Errorf(store.CodeRefused, "the token belongs to cluster %s, but this %s has the state of cluster %s", clusterID, role, own).
+			WithHint("to follow the other cluster, stop the %s and empty its --data-dir and any --files-dir", string(role))
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func openDataDir(fsys disk.FS, path string, shared bool) (_ *dataDir, err error)
 	for _, name := range []string{"node.json", "cluster.key", "raft", "founding.json", "joining.json", "offline.json"} {
 		if exists(path, name) {
 			return nil, store.Errorf(store.CodeRefused, "%s is the data directory of a node: it contains %s", path, name).
-				WithHint("give the mirror its own --data-dir; nothing was changed")
+				WithHint("choose an unused --data-dir; nothing was changed")
 		}
 	}
 	if err := disk.MakeAll(fsys, path); err != nil {
@@ -138,7 +138,7 @@ func makePrivate(path string, shared bool) error {
 		return nil
 	case owner != me:
 		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
-			WithHint("nothing was changed; run the mirror as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
+			WithHint("nothing was changed; run cpctl as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
 	}
 
 	want := fs.FileMode(0o700)
@@ -168,7 +168,7 @@ func (d *dataDir) readRecord() error {
 	// Starting over is not safe here, because the file may have recorded a revocation.
 	if err := json.Unmarshal(b, &d.record); err != nil || d.record.Format != recordFormat || d.record.Instance == "" {
 		return store.Errorf(store.CodeIntegrity, "%s is damaged, or was written by a newer version of cpctl", path).
-			WithHint("empty %s; the mirror fetches everything again", store.ShellWord(d.path))
+			WithHint("empty %s; everything is then fetched again", store.ShellWord(d.path))
 	}
 	d.saved = d.record
 	return nil

@@ -144,7 +144,7 @@ func (m *Mirror) handleBatch(ctx context.Context, s *session, first received, qu
 	acked := s.acked != nil && *s.acked == ack
 	if err == nil && acked && !written {
 		// The member forgets a confirmation only with its stream, and the next stream confirms nothing yet.
-		return errors.New("cannot repair the files or keys that this mirror has confirmed")
+		return errors.New("cannot repair the files or keys of a confirmed change")
 	}
 	if err == nil && written && !acked && m.enforce(ctx) { // otherwise the next heartbeat leads here again
 		// If this fails, so does a later read. The member's goodbye may still be waiting before it.
@@ -198,7 +198,7 @@ func (m *Mirror) handle(s *session, r received) error {
 func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 	w := s.Welcome
 	if own := m.dir.record.ClusterID; own != "" && own != w.ClusterID {
-		return fmt.Errorf("the member belongs to cluster %s, but this mirror has the state of cluster %s", w.ClusterID, own)
+		return fmt.Errorf("the member belongs to cluster %s, but this %s has the state of cluster %s", w.ClusterID, roleOf(m.cfg.Gate), own)
 	}
 	if s.fatal = m.files.bind(w.ClusterID); s.fatal != nil {
 		return s.fatal

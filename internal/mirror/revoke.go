@@ -72,9 +72,10 @@ func (m *Mirror) withdraw() {
 	m.files.withdraw(freshness.TokenRevoked) // the publisher recognizes this reason, also for a trust
 	m.reportWrites(errors.Join(err, m.replica.Discard(), m.dir.save()))
 
-	reason, hint := freshness.TokenRevoked, "put a new token in the token file; the mirror rereads it"
+	who := "the " + string(roleOf(m.cfg.Gate))
+	reason, hint := who+"'s token was revoked", "put a new token in the token file; "+who+" rereads it"
 	if m.cfg.Trust != nil {
-		reason, hint = "the mirror's trust was deleted", "create the trust again; the mirror keeps trying to log in"
+		reason, hint = who+"'s trust was deleted", "create the trust again; "+who+" keeps trying to log in"
 	}
 	m.updateStatus(func(s *Status) { s.Revoked, s.NotReady, s.Image = true, reason, nil })
 	if first {

@@ -93,7 +93,7 @@ func (m *Mirror) apply(w *protocol.Welcome, u *protocol.Update) error {
 	to := replica.Position{Generation: w.Generation, Index: u.Index, Term: u.Term, Revision: u.Revision}
 	from := m.floor()
 	if to.Before(from) {
-		return fmt.Errorf("the member's state (generation %d, index %d) is older than this mirror's (generation %d, index %d)",
+		return fmt.Errorf("the member's state (generation %d, index %d) is older than the local copy (generation %d, index %d)",
 			to.Generation, to.Index, from.Generation, from.Index)
 	}
 	changed, err := m.replica.Apply(to, m.changesOf(u), u.Digest)

@@ -44,7 +44,7 @@ func (m *Mirror) stopPublishing() protocol.Reason {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	const why = "the mirror has stopped"
+	why := fmt.Sprintf("the %s has stopped", roleOf(m.cfg.Gate))
 	m.updateStatus(func(s *Status) { s.NotReady = why })
 	r, floor := &m.dir.record, m.floor()
 

@@ -129,7 +129,7 @@ func (r *Reader) openAnyAge() (d dir, rec appliedRecord, err error) {
 func (r *Reader) checkRecord(rec appliedRecord) error {
 	switch {
 	case rec.State == stateWithdrawn && rec.Revoked:
-		return fmt.Errorf("%w: %s; create a new one (cpctl token create --role mirror) and put it in the mirror's token file; if the mirror uses a trust, the trust was deleted and must be created again", ErrWithdrawn, freshness.TokenRevoked)
+		return fmt.Errorf("%w: %s; create a new one (cpctl token create --role mirror, or --role gate for a gate) and put it in the token file; with --trust, the trust was deleted and must be created again", ErrWithdrawn, freshness.TokenRevoked)
 	case rec.State == stateWithdrawn:
 		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: it is replacing its files, or its --files-dir has changed)", ErrWithdrawn)
 	case r.boot.ID != "" && rec.BootID != r.boot.ID:

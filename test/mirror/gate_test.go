@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -176,6 +177,11 @@ func TestGateWithdrawsWhenItsTokenOrTrustEnds(t *testing.T) {
 	tokenFile := w.gateToken("-A")
 	withToken, withTrust := w.gateConfig("a", tokenFile), w.gateConfig("b", "")
 	withTrust.Trust = &mirror.Trust{Name: "pods", Fingerprints: [][32]byte{fingerprint}, JWT: func() (string, error) { return jwt, nil }}
+	logFile, err := os.Create(filepath.Join(w.Dir, "gates.log"))
+	check(t, err)
+	t.Cleanup(func() { logFile.Close() })
+	withToken.Log = slog.New(slog.NewTextHandler(logFile, nil))
+	withTrust.Log = withToken.Log
 	w.startGate(withToken)
 	w.startGate(withTrust)
 	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "1 of 1 node and 2 of 2 gates\n$")
@@ -187,5 +193,11 @@ func TestGateWithdrawsWhenItsTokenOrTrustEnds(t *testing.T) {
 	}
 	for _, dir := range []string{withToken.DataDir, withTrust.DataDir} {
 		until(t, "the gate withdraws", func() bool { return errors.Is(lookup(filepath.Join(dir, "data"), "acme", "web"), reader.ErrWithdrawn) })
+	}
+	for _, reason := range []string{"the gate's token was revoked", "the gate's trust was deleted"} {
+		until(t, "the log has "+reason, func() bool { return bytes.Contains(read(t, logFile.Name()), []byte(reason)) })
+	}
+	if log := read(t, logFile.Name()); regexp.MustCompile(`(the|this|a) mirror|mirror token`).Match(log) {
+		t.Errorf("the log calls a gate a mirror:\n%s", log)
 	}
 }

@@ -320,7 +320,7 @@ func (w *Wait) printSummary(e *cli.Env) {
 	}
 	lines := slices.Concat([]string{summary}, unconfirmedLines(nodes, "node"), unconfirmedLines(mirrors, "mirror"), unconfirmedLines(gates, "gate"))
 	if w.answer.MirrorsUnknown {
-		lines = append(lines, "unknown: any mirrors that are connected to an unreachable node")
+		lines = append(lines, "unknown: any mirrors or gates that are connected to an unreachable node")
 	}
 
 	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide

@@ -205,7 +205,7 @@ func (f *Feed) checkSessions() {
 		for s := range g.sessions {
 			switch {
 			case now.After(s.certificateEnd):
-				s.end(&protocol.Goodbye{Reason: protocol.Renew, Message: "the mirror's certificate has expired"})
+				s.end(&protocol.Goodbye{Reason: protocol.Renew, Message: "the client certificate has expired"})
 			case now.Sub(s.lastBeat) > protocol.HeartbeatInterval-checkInterval/2:
 				s.lastBeat = now
 				s.enqueue(beat)

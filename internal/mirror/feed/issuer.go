@@ -34,7 +34,7 @@ func findIssuer(img *store.Image, cert *x509.Certificate) string {
 // checkIssuer returns a goodbye unless the CA that signed the session's certificate is in bundle.
 func (s *session) checkIssuer(bundle string) *protocol.Goodbye {
 	if s.issuer == "" || !strings.Contains(bundle, s.issuer) {
-		return goodbyef(protocol.Renew, "the CA that issued the mirror's certificate was retired")
+		return goodbyef(protocol.Renew, "the CA that issued the client certificate was retired")
 	}
 	return nil
 }

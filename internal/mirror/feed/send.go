@@ -39,7 +39,7 @@ func (f *Feed) send(ctx context.Context, s *session) {
 		err := f.sendItems(ctx, s, items)
 		clear(items)
 		if goodbye, ok := errors.AsType[*protocol.Goodbye](err); ok {
-			f.Log.Warn("cannot serve a mirror", "token", s.token.ID, "error", err)
+			f.Log.Warn("cannot serve a "+s.token.Role(), "token", s.token.ID, "error", err)
 			s.end(goodbye)
 		} else if err != nil {
 			s.fail(err)
@@ -175,7 +175,7 @@ func (w *sender) flush() {
 		return
 	}
 	if time.Now().After(w.deadline) {
-		s.end(goodbyef(protocol.Slow, "the mirror did not accept an update within %s", updateTimeout))
+		s.end(goodbyef(protocol.Slow, "the %s did not accept an update within %s", s.token.Role(), updateTimeout))
 	}
 	if _, ended := s.outcome(); ended {
 		w.err = errEnded

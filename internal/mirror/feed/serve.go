@@ -36,7 +36,7 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	open := f.open.Add(1)
 	defer f.open.Add(-1)
 	if open > MaxMirrors {
-		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors", f.Node.Name(), MaxMirrors))
+		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors and gates", f.Node.Name(), MaxMirrors))
 	}
 
 	id, err := pki.IdentityOf(cert)
@@ -46,7 +46,7 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	streams := f.shares.add(tokenID(id), 1)
 	defer f.shares.add(tokenID(id), -1)
 	if streams > maxPerToken {
-		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors per token", f.Node.Name(), maxPerToken))
+		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors or gates per token", f.Node.Name(), maxPerToken))
 	}
 
 	s := &session{conn: conn, decoder: protocol.NewDecoder(conn), identity: id, certificateEnd: cert.NotAfter,
@@ -160,7 +160,7 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 		return nil, goodbyef(protocol.Invalid, "the certificate has the role %s, but token %s does not", id.Role, token.ID)
 	}
 	if ok, _ := f.connects.Take(token.ID, 1, time.Now()); !ok {
-		return nil, goodbyef(protocol.Busy, "the mirrors of token %s reconnect too often", token.ID)
+		return nil, goodbyef(protocol.Busy, "the %ss of token %s reconnect too often", token.Role(), token.ID)
 	}
 	s.token, s.issuer = token, findIssuer(img, cert)
 
@@ -172,7 +172,7 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	if errors.Is(err, protocol.ErrMalformed) {
 		return nil, goodbyef(protocol.Invalid, "%v", err)
 	} else if err != nil {
-		return nil, goodbyef(protocol.Slow, "cannot read the mirror's hello: %v", err)
+		return nil, goodbyef(protocol.Slow, "cannot read the %s's hello: %v", token.Role(), err)
 	}
 	return hello, nil
 }
@@ -259,15 +259,15 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 func (f *Feed) checkPosition(id pki.Identity, hello *protocol.Hello) *protocol.Goodbye {
 	c := &f.cluster
 	if hello.ClusterID != "" && hello.ClusterID != c.ClusterID {
-		return goodbyef(protocol.OtherCluster, "the mirror's data belongs to cluster %s, but node %s belongs to cluster %s", hello.ClusterID, f.Node.Name(), c.ClusterID)
+		return goodbyef(protocol.OtherCluster, "the local copy belongs to cluster %s, but node %s belongs to cluster %s", hello.ClusterID, f.Node.Name(), c.ClusterID)
 	}
 
 	// A node that has just joined replays the states of earlier generations.
 	if generation := max(hello.Generation, id.Generation); generation > c.Generation {
-		return goodbyef(protocol.Behind, "node %s is at generation %d, and the mirror is at generation %d", f.Node.Name(), c.Generation, generation)
+		return goodbyef(protocol.Behind, "node %s is at generation %d, and the local copy is at generation %d", f.Node.Name(), c.Generation, generation)
 	}
 	if hello.Generation == c.Generation && hello.Index > f.img.Index {
-		return goodbyef(protocol.Behind, "node %s is at index %d, and the mirror is at index %d", f.Node.Name(), f.img.Index, hello.Index)
+		return goodbyef(protocol.Behind, "node %s is at index %d, and the local copy is at index %d", f.Node.Name(), f.img.Index, hello.Index)
 	}
 	return nil
 }

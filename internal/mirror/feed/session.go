@@ -90,7 +90,7 @@ func (s *session) enqueue(it *item) {
 		return
 	}
 	if s.backlog += it.cost(); s.backlog > maxBacklog {
-		s.endLocked(goodbyef(protocol.Slow, "the mirror does not keep up with the changes"), "")
+		s.endLocked(goodbyef(protocol.Slow, "the %s does not keep up with the changes", s.token.Role()), "")
 		return
 	}
 
@@ -196,7 +196,7 @@ func (s *session) acknowledge(ack protocol.Ack) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ack.Index > s.queued {
-		s.endLocked(goodbyef(protocol.Invalid, "the mirror confirmed index %d, which it was not sent", ack.Index), "")
+		s.endLocked(goodbyef(protocol.Invalid, "the %s confirmed index %d, which it was not sent", s.token.Role(), ack.Index), "")
 		return
 	}
 

@@ -53,7 +53,7 @@ func (f *Feed) Admit(ctx context.Context, req cluster.EnrolRequest) (*cluster.En
 	case f.signing <- struct{}{}:
 		defer func() { <-f.signing }()
 	case <-ctx.Done():
-		return nil, goodbyef(protocol.Busy, "node %s is admitting too many mirrors at once", f.Node.Name())
+		return nil, goodbyef(protocol.Busy, "node %s is admitting too many mirrors and gates at once", f.Node.Name())
 	}
 	return f.Node.SignMirror(token.ID, req.CSR)
 }
@@ -105,9 +105,9 @@ func checkToken(token *mutation.MirrorRecord) *protocol.Goodbye {
 		if token.OfTrust() {
 			return goodbyef(protocol.Revoked, "trust %q was deleted at %s", token.Name, token.RevokedAt)
 		}
-		return goodbyef(protocol.Revoked, "mirror token %s was revoked at %s", token.ID, token.RevokedAt)
+		return goodbyef(protocol.Revoked, "%s token %s was revoked at %s", token.Role(), token.ID, token.RevokedAt)
 	case mutation.TokenExpired:
-		return goodbyef(protocol.Expired, "mirror token %s expired at %s", token.ID, token.ExpiresAt)
+		return goodbyef(protocol.Expired, "%s token %s expired at %s", token.Role(), token.ID, token.ExpiresAt)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func checkToken(token *mutation.MirrorRecord) *protocol.Goodbye {
 // unknownToken is the response of a node that lacks a token's record. It never means "revoked",
 // because the node may only be lagging.
 func unknownToken(id string) *protocol.Goodbye {
-	return goodbyef(protocol.UnknownToken, "token %s is not a mirror token of this cluster; to create one: cpctl token create --role mirror (or --role gate)", id)
+	return goodbyef(protocol.UnknownToken, "token %s is not a mirror or gate token of this cluster; to create one: cpctl token create --role mirror (or --role gate)", id)
 }
 
 // allTenants is the key in Feed.byTenant for tokens that cover all tenants. It is not a valid slug.

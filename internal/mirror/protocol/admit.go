@@ -121,7 +121,7 @@ func admit(ctx context.Context, dial DialFunc, address string, config *tls.Confi
 		return pki.Credentials{}, err
 	}
 	if !id.Role.Mirrors() { // an older version ignores EnrolRequest.Mirror
-		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + name + " is for " + id.String() + ", not for a mirror"}
+		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + name + " is for " + id.String() + ", not for a mirror or gate"}
 	}
 	return pki.Credentials{CertPEM: e.CertPEM, KeyPEM: keyPEM, CAPEM: e.CAPEM}, nil
 }

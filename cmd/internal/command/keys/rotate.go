@@ -38,7 +38,7 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")
 	f.write = writing.NewFlags(cmd, false)
 	f.write.Wait.Terse, f.write.Wait.Optional = true, true
-	fs.Lookup("wait").Usage = "wait until the rotation has taken effect on all reachable nodes and connected mirrors"
+	fs.Lookup("wait").Usage = "wait until the rotation has taken effect on all reachable nodes and connected mirrors and gates"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) }
 	return cmd
 }

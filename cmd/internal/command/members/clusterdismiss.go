@@ -62,7 +62,7 @@ func dismissMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, req cluster.
 	}{store.FormatVersion, "mirror_dismissal", result}
 	err = e.ShowObjects(false, doc, output.Plural(len(names), "mirror"), names, func() error {
 		if len(names) == 0 {
-			e.Note("no mirror was dismissed")
+			e.Note("no mirror or gate was dismissed")
 		}
 		for _, name := range names {
 			if err := e.Line(name + " dismissed"); err != nil {
@@ -75,6 +75,6 @@ func dismissMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, req cluster.
 		return err
 	}
 	member := result.Unknown[0]
-	return store.Errorf(store.CodeUnavailable, "node %q may still list the mirrors: %s", member.Name, member.Reason).
-		WithHint("when all nodes are available, repeat the command for the mirrors that are still listed: cpctl cluster mirrors")
+	return store.Errorf(store.CodeUnavailable, "node %q may still list the mirrors or gates: %s", member.Name, member.Reason).
+		WithHint("when all nodes are available, repeat the command for those that are still listed: cpctl cluster mirrors")
 }

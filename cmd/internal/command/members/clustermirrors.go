@@ -40,7 +40,7 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		return err
 	}
 	for _, member := range list.Unknown {
-		e.Note("the mirrors of node %s are unknown: %s", member.Name, member.Reason)
+		e.Note("the mirrors and gates of node %s are unknown: %s", member.Name, member.Reason)
 	}
 
 	l := cli.Listing{Kind: "mirror_list", Index: list.Index}

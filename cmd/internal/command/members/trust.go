@@ -153,7 +153,7 @@ func newTrustDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME...", Aliases: []string{"revoke"}, Short: "Delete a trust and revoke its certificates",
 		Long: "Delete a trust. This revokes its certificates and closes their connections. Its mirrors delete\n" +
-			"their private keys and withdraw their files.",
+			"their private keys and withdraw their files, and its gates refuse all requests.",
 		Example: "  cpctl trust delete shop-ci",
 		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: completeTrusts(env),
 	}

@@ -35,6 +35,8 @@ In JSON output, each entry of "directories" has "dir", "node", "last_term", "las
 "last_command_at", "whole" and "faults". The other fields are "best", "why", "chosen" (if --node
 is not the best), "voters", "missing", "majority", "answering" (each with "node", "address" and
 "generation"), "differ" (pairs of directories), "unsure", "lost" and "next" (commands to run).
+Each entry of "lost" has "node", "dir", the log indexes "from" and "to", and "acknowledged" (yes,
+no or unknown). With --node, "recover run" reports the plan's choice in "best" and "best_revision".
 
 Exits with 0 if the cluster can be recovered from one of the directories, 11 if all are damaged
 or belong to removed nodes, 2 if they belong to different clusters or generations, 8 if one is

@@ -49,7 +49,7 @@ stay valid. The old raft/ directory is kept next to the new one.
 
 Stop all other members first, and never restart them with their old data. The recovered node
 rejects old members, which then stop. However, old members that can reach only each other
-could continue the old cluster. Empty their data directories and join them again. Recover only
+could continue the old cluster. Move their data directories aside and join them again. Recover only
 one directory: each run creates a separate cluster, and their nodes do not talk to each other.
 
 If the recovery is interrupted, run the command again or start the node to finish it.
@@ -179,7 +179,7 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 	lines = append(lines, repeatKey("lost", lost)...)
 	lines = append(lines, output.Pair{"old data", r.Aside})
 	if len(r.Behind) > 0 {
-		lines = append(lines, output.Pair{"old members", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; empty their data directories and join them again"})
+		lines = append(lines, output.Pair{"old members", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; move their data directories aside and join them again"})
 	}
 
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))

@@ -124,7 +124,7 @@ func MirrorWarnings(img *store.Image, now store.Time, newUIDs map[string]string)
 				continue
 			}
 			if len(warnings) == maxMirrorWarnings {
-				return append(warnings, "warning: more mirrors are affected; see: cpctl cluster mirrors")
+				return append(warnings, "warning: more mirrors or gates are affected; see: cpctl cluster mirrors")
 			}
 			warnings = append(warnings, fmt.Sprintf("warning: the %ss of %s do not receive the new tenant %s, because it is for an earlier tenant "+
 				"with that slug; to replace it: %s", token.Role(), grant, slug, remedy))

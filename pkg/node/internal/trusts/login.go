@@ -39,7 +39,7 @@ func (s *Service) Login(ctx context.Context, req cluster.LoginRequest) (*cluster
 	}
 	var served mutation.MirrorRecord
 	if s.node.Image().System(applier.MirrorPath(req.ServedTrust), &served) && served.OfTrust() && served.RevokedAt != 0 {
-		return nil, store.Errorf(store.CodeNotFound, "the mirror's trust %q was deleted", req.Trust)
+		return nil, store.Errorf(store.CodeNotFound, "the %s's trust %q was deleted", served.Role(), req.Trust)
 	}
 	t, err := s.find(ctx, req.Trust)
 	if err != nil {

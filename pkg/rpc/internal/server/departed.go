@@ -141,10 +141,10 @@ func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.Dismi
 		case len(disconnected[name]) > 0:
 			names = append(names, disconnected[name]...)
 		case connected[name]:
-			return nil, store.Errorf(store.CodeRefused, "mirror %q is connected, so it cannot be dismissed", name).
-				WithHint("nothing was dismissed; stop the mirror and its server first")
+			return nil, store.Errorf(store.CodeRefused, "%q is connected, so it cannot be dismissed", name).
+				WithHint("nothing was dismissed; first stop the gate, or the mirror and its server")
 		case len(all.unreachable) == 0:
-			return nil, store.Errorf(store.CodeNotFound, "no member lists a mirror named %q", name).
+			return nil, store.Errorf(store.CodeNotFound, "no member lists a mirror or gate named %q", name).
 				WithHint("nothing was dismissed; see: cpctl cluster mirrors")
 		}
 	}

@@ -325,5 +325,14 @@ func TestGateStartsWithoutTheCluster(t *testing.T) {
 		poll.Until(t, live.Patience, "the stream ends", events.isClosed)
 		g.send("GET", "/", ben).want(http.StatusServiceUnavailable)
 		g.probe("/readyz").want(http.StatusServiceUnavailable, "stale")
+
+		// The node cannot tell a lost gate from one that is cut off.
+		g.Kill()
+		node.Start()
+		w.Await(node)
+		poll.Until(t, live.Patience, "the gate no longer counts", func() bool {
+			r, err := live.Run(w.Dir, nil, "client", "disable", "batch", "-t", "acme", "--wait-all", "-s", w.Servers(0))
+			return err == nil && r.Exit == 0
+		})
 	})
 }

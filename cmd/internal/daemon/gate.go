@@ -92,7 +92,7 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 	}
 	fs := c.Flags()
 	f.addFlags(fs)
-	fs.DurationVar(&f.maxAge, "max-age", 0, "refuse all requests if the state may be older than `DURATION` (default: no limit)")
+	fs.DurationVar(&f.maxAge, "max-age", 0, "refuse all requests if the state may be older than `DURATION`, after which --wait-all ignores a lost gate (default: no limit)")
 	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "delete the copy of the state when stopping, so that --wait-all does not wait for this gate")
 	fs.StringVar(&f.resource, "resource", "", "accept tokens for the API's public `URL`")
 	fs.StringArrayVar(&f.scopes, "scope", nil, "require `SCOPE` (repeatable)")
@@ -276,13 +276,14 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	defer listener.Close()
 
 	g, published := new(runningGate), make(chan struct{})
+	config.MaxAge = f.maxAge
 	config.Enforce, config.Ready = g.enforce, func(mirror.Status) { close(published) }
 	if g.mirror, err = mirror.Open(config); err != nil {
 		return err
 	}
 	files, err := reader.Open(config.DataDir)
 	if err == nil {
-		files.MaxAge = f.maxAge
+		files.MaxAge = config.MaxAge
 		g.server, err = gateserver.New(reader.NewCache(files), serverConfig)
 	}
 	if err != nil {

@@ -5,10 +5,14 @@ package provider
 import (
 	"bytes"
 	"io"
+	"log"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -63,6 +67,24 @@ func (b *balancer) pick() *replica {
 	}
 	b.turn++
 	return ready[b.turn%len(ready)].replica
+}
+
+// listen serves the balancer to other programs, and returns its URL.
+func (b *balancer) listen(t testing.TB) string {
+	server := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			time.Sleep(requestDelay)
+			if r.Out.Body != nil { // the server closes it when the response begins, which could break off that response
+				body, _ := io.ReadAll(r.Out.Body)
+				r.Out.Body = io.NopCloser(bytes.NewReader(body))
+			}
+			r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(b.pick().url, "://")
+		},
+		Transport: &http.Transport{DisableKeepAlives: true}, // no server can close an idle connection without a race
+		ErrorLog:  log.New(t.Output(), "balancer: ", log.Lmicroseconds),
+	})
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
 // RoundTrip reports a failed connection as status 502.

@@ -3,6 +3,7 @@
 package provider
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -28,6 +29,12 @@ var (
 	faultDuration = flag.Duration("duration", 0, "repeat the faults for this long (default: each fault once)")
 	faultSeed     = flag.Uint64("seed", 0, "seed for the order and length of the faults (default: random)")
 )
+
+func chooseSeed(t *testing.T) uint64 {
+	seed := cmp.Or(*faultSeed, rand.Uint64())
+	t.Logf("to repeat the faults: -run %s -seed %d -duration %s", t.Name(), seed, *faultDuration)
+	return seed
+}
 
 // deployment is a world with providers, each with its own mirror, and their traffic.
 type deployment struct {
@@ -143,11 +150,7 @@ func (d *deployment) awaitMirrors() {
 func TestProvidersUnderFaults(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	seed := *faultSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("to repeat the faults: -run ProvidersUnderFaults -seed %d -duration %s", seed, *faultDuration)
+	seed := chooseSeed(t)
 	t.Run("two with Sentinel", func(t *testing.T) {
 		t.Parallel()
 		redis, w := redistest.StartGroup(t, ""), newWorld(t, 3)

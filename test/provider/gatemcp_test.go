@@ -32,7 +32,14 @@ type sdkClient struct {
 func startSDKClient(t *testing.T, program, server string, logIn func(*user, string) page) sdkClient {
 	t.Helper()
 	c := sdkClient{providertest.Start(t, exec.Command(program, "client", server,
-		`{"metadata": {"redirect_uris": ["`+appCallback+`"], "token_endpoint_auth_method": "none"}}`)), t}
+		`{"metadata": {"redirect_uris": ["`+appCallback+`"], "token_endpoint_auth_method": "none", "grant_types": ["authorization_code", "refresh_token"]}}`)), t}
+	fmt.Fprintln(c.Input, approveInBrowser(t, c.Next("open"), logIn))
+	return c
+}
+
+// approveInBrowser opens an authorization URL in a new browser, and returns the URL with the code.
+func approveInBrowser(t *testing.T, address string, logIn func(*user, string) page) (callback string) {
+	t.Helper()
 	u := newUser(t, http.DefaultTransport)
 	u.CheckRedirect = func(next *http.Request, via []*http.Request) error {
 		if next.URL.Host != via[0].URL.Host {
@@ -40,9 +47,17 @@ func startSDKClient(t *testing.T, program, server string, logIn func(*user, stri
 		}
 		return nil
 	}
-	consent := logIn(u, c.Next("open")).want(http.StatusOK, "Allow access?")
-	fmt.Fprintln(c.Input, u.post(consent.address, "answer", "yes").want(http.StatusSeeOther, "code=").address)
-	return c
+	consent := logIn(u, address).want(http.StatusOK, "Allow access?")
+	return u.post(consent.address, "answer", "yes").want(http.StatusSeeOther, "code=").address
+}
+
+// buildMCP returns the path of the MCP server and client.
+func buildMCP(t *testing.T) string {
+	mcp := filepath.Join(t.TempDir(), "mcp")
+	if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return mcp
 }
 
 func (c sdkClient) wantIdentity(parts ...string) {
@@ -94,10 +109,7 @@ func startManualProxy(t *testing.T, name, address string, replacements ...string
 func TestGateProtectsAnMCPServer(t *testing.T) {
 	long.Test(t) // it builds the MCP programs
 	t.Parallel()
-	mcp := filepath.Join(t.TempDir(), "mcp")
-	if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	mcp := buildMCP(t)
 	server := providertest.Start(t, exec.Command(mcp, "plain", "127.0.0.1:0", "/mcp")).Next("ready")
 
 	w := newWorld(t, 1)

@@ -92,11 +92,12 @@ func newWorld(t testing.TB, nodes int) *world {
 	return newWorldIn(t, live.Found(t, nodes, "--public", "127.0.0.1:0", "--public-proxy", "127.0.0.1"))
 }
 
-func newWorldIn(t testing.TB, cluster *live.Cluster) *world {
+func newWorldIn(t testing.TB, cluster *live.Cluster, tenantFlags ...string) *world {
 	w := &world{Cluster: cluster, t: t, sso: newFakeSSO(t)}
 	writeFile(t, w.Dir, "corp.secret", ssoSecret+"\r\n")
 	w.writeUpstreams("tenants: [acme]")
-	w.cpctl("tenant", "create", "acme", "--issuer", issuer, "--set", "key_policy.alg=ES256", "--set", `login={"upstream": "corp", "allow": [{"groups": "eng"}]}`)
+	w.cpctl(append([]string{"tenant", "create", "acme", "--issuer", issuer, "--set", "key_policy.alg=ES256",
+		"--set", `login={"upstream": "corp", "allow": [{"groups": "eng"}]}`}, tenantFlags...)...)
 	w.cpctl("key", "rotate", "-t", "acme")
 	w.cpctl("scope", "create", "api", "-t", "acme", "--claim", "email", "--claim", "groups")
 	w.cpctl("client", "create", "app", "-t", "acme", "--public", "--redirect-uri", appCallback, "--scope", "openid", "--scope", "api",

@@ -4,7 +4,6 @@ package provider
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -62,7 +61,7 @@ type traffic struct {
 	gates   []*gateProcess
 	rounds  []*atomic.Int64 // finished rounds of each caller
 	callers sync.WaitGroup
-	cancel  func()
+	stopped atomic.Bool
 
 	mu     sync.Mutex // guards the fields below
 	state  confirmed  // changes only during an event
@@ -88,28 +87,33 @@ type employee struct {
 	mayBeLost         bool      // the session was used during a failover
 }
 
-// start starts the callers.
-func (tr *traffic) start(w *world) {
+// prepare must be called before the first caller starts.
+func (tr *traffic) prepare(w *world) {
 	tr.t, tr.sso, tr.state.secret = w.t, w.sso, w.batchSecret
 	tr.events, tr.checks, tr.newest = map[string][]*span{}, map[string]int{}, map[string]issuedToken{}
+}
+
+// repeat starts a caller.
+func (tr *traffic) repeat(round func()) {
+	count := new(atomic.Int64)
+	tr.rounds = append(tr.rounds, count)
+	tr.callers.Go(func() {
+		for ; !tr.stopped.Load() && !tr.t.Failed(); count.Add(1) {
+			round()
+		}
+	})
+}
+
+// start starts the usual callers.
+func (tr *traffic) start(w *world) {
+	tr.prepare(w)
 	tr.people = []*employee{{email: "ana@acme.test"}, {email: "bob@acme.test", staff: true, pauses: true}, {email: "eve@acme.test", visitor: true}}
-	ctx, cancel := context.WithCancel(w.t.Context())
-	tr.cancel = cancel
-	repeat := func(round func()) {
-		count := new(atomic.Int64)
-		tr.rounds = append(tr.rounds, count)
-		tr.callers.Go(func() {
-			for ; ctx.Err() == nil && !w.t.Failed(); count.Add(1) {
-				round()
-			}
-		})
-	}
-	repeat(tr.serviceRound)
+	tr.repeat(tr.serviceRound)
 	for _, p := range tr.people {
-		repeat(func() { tr.personRound(p) })
+		tr.repeat(func() { tr.personRound(p) })
 	}
 	for i, g := range tr.gates {
-		repeat((&gateCaller{traffic: tr, gate: g, dropsScopes: i == 1, current: map[string]*heldToken{}}).round)
+		tr.repeat((&gateCaller{traffic: tr, gate: g, dropsScopes: i == 1, current: map[string]*heldToken{}}).round)
 	}
 }
 
@@ -185,7 +189,7 @@ func (tr *traffic) lacking(n int, checks ...string) (lacking []string) {
 
 // stop stops the callers, and logs how often they made each check.
 func (tr *traffic) stop() {
-	tr.cancel()
+	tr.stopped.Store(true)
 	tr.callers.Wait()
 	report, _ := json.MarshalIndent(tr.checks, "", "  ")
 	tr.t.Logf("checks: %s", report)

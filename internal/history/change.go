@@ -2,6 +2,8 @@ package history
 
 import (
 	"bytes"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -26,7 +28,8 @@ type State interface {
 // PointOf returns the point of a state.
 func PointOf(s State) Point {
 	sum := s.DataSum()
-	return Point{Revision: s.Counters().Revision, Digest: fmt.Sprintf("%016x", sum[len(sum)-1])}
+	digest := binary.BigEndian.AppendUint64(nil, sum[len(sum)-1])
+	return Point{Revision: s.Counters().Revision, Digest: hex.EncodeToString(digest)}
 }
 
 // String returns the point as a cursor: 4712-9f86d081884c7d65.

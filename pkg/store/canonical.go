@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -43,11 +42,7 @@ var encodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func appendValue(b []byte, v reflect.Value, depth int) []byte {
 	switch v.Type() {
 	case timeType:
-		t := Time(v.Int())
-		if t == 0 {
-			return append(b, "null"...)
-		}
-		return append(t.Std().AppendFormat(append(b, '"'), time.RFC3339Nano), '"')
+		return Time(v.Int()).appendJSON(b)
 	case durationType:
 		return jsontree.AppendString(b, Duration(v.Int()).String())
 	case rawType:
@@ -98,7 +93,7 @@ func appendStruct(b []byte, v reflect.Value, depth int) []byte {
 			b = append(b, ',')
 		}
 		b = jsontree.AppendIndent(b, depth+1)
-		b = append(jsontree.AppendString(b, f.name), ": "...)
+		b = append(b, f.key...)
 		b = appendValue(b, value, depth+1)
 	}
 

@@ -20,6 +20,7 @@ import (
 // existing documents.
 type field struct {
 	name     string
+	key      string // the quoted name, followed by a colon and a space
 	index    []int
 	optional bool
 	level    uint32 // for an optional field, the cluster level that introduced it: its "level" tag, or else 2
@@ -45,7 +46,7 @@ func fieldsOf(t reflect.Type) []field {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && !f.Anonymous {
-			fields = append(fields, field{name, f.Index, options == "omitempty" || options == "omitzero", levelOfMember(f)})
+			fields = append(fields, field{name, `"` + name + `": `, f.Index, options == "omitempty" || options == "omitzero", levelOfMember(f)})
 		}
 	}
 

@@ -20,13 +20,13 @@ func eachMember(doc []byte, visit func(name, value []byte) error) error {
 
 	rest := doc[len("{\n  \"") : len(doc)-len("\n}\n")]
 	for more := true; more; {
-		name, after, ok := bytes.Cut(rest, []byte(`": `))
+		name, after, ok := cutName(rest)
 		if !ok {
 			return errNotCanonical
 		}
 
 		var value []byte
-		value, rest, more = bytes.Cut(after, []byte("\n  \""))
+		value, rest, more = cutValue(after)
 		if more {
 			value, ok = bytes.CutSuffix(value, []byte(","))
 			if !ok {
@@ -42,6 +42,32 @@ func eachMember(doc []byte, visit func(name, value []byte) error) error {
 	}
 
 	return nil
+}
+
+// cutName is like [bytes.Cut] with the text that follows a field's name. For a few bytes, a plain loop
+// is faster, and every node does this for each field of each change.
+func cutName(text []byte) (name, after []byte, found bool) {
+	const separator = `": `
+	for i := 0; i+len(separator) <= len(text); i++ {
+		if text[i] == '"' && string(text[i:i+len(separator)]) == separator {
+			return text[:i], text[i+len(separator):], true
+		}
+	}
+	return text, nil, false
+}
+
+// cutValue is like [cutName] for the text that precedes the name of a top-level field.
+func cutValue(text []byte) (value, after []byte, found bool) {
+	const separator = "\n  \""
+	for i := 0; ; i++ {
+		n := bytes.IndexByte(text[i:], '\n')
+		if i += n; n < 0 || i+len(separator) > len(text) {
+			return text, nil, false
+		}
+		if string(text[i:i+len(separator)]) == separator {
+			return text[:i], text[i+len(separator):], true
+		}
+	}
 }
 
 // ValueEnd returns the length of the JSON value at the start of text. text must be the rest of a

@@ -243,7 +243,10 @@ func (r Ref) check() error {
 // return for valid names, such as an absolute path, a path with "..", an invalid slug or a name
 // with non-canonical escapes.
 func ParsePath(path string) (Ref, error) {
-	part := strings.Split(path, "/")
+	part := make([]string, 0, 4) // stays on the stack
+	for name := range strings.SplitSeq(path, "/") {
+		part = append(part, name)
+	}
 	var r Ref
 	switch {
 	case len(part) == 3 && part[0] == "tenants" && part[2] == "tenant.json":

@@ -34,10 +34,14 @@ func (t Time) String() string {
 }
 
 func (t Time) MarshalJSON() ([]byte, error) {
+	return t.appendJSON(make([]byte, 0, len(time.RFC3339Nano))), nil
+}
+
+func (t Time) appendJSON(b []byte) []byte {
 	if t == 0 {
-		return []byte("null"), nil
+		return append(b, "null"...)
 	}
-	return strconv.AppendQuote(nil, t.String()), nil
+	return append(t.Std().AppendFormat(append(b, '"'), time.RFC3339Nano), '"')
 }
 
 func (t *Time) UnmarshalJSON(b []byte) error {

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
@@ -43,6 +44,7 @@ the terminal does not stop it: SIGHUP only reopens the audit log.`,
 				return err
 			}
 
+			ballast.Allocate()
 			f.Config.Version = version()
 			return f.Run(cmd.Context(), env)
 		},

@@ -9,11 +9,12 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/internal/base/ballast"
 )
 
 // The exit codes mean the same as those of cpctl.
@@ -30,16 +31,9 @@ type exitError struct {
 	code int
 }
 
-// ballastSize is the size of an allocation that makes garbage collection less frequent. A token leaves about 13 KiB
-// of garbage, so a small heap would be collected after every few hundred. The ballast is never written, so only the
-// additional garbage is resident. Unlike a higher GOGC, it does not multiply a large heap.
-const ballastSize = 16 << 20
-
 // Main runs cpctl-provider and exits. If version is empty, the version comes from the build information.
 func Main(version string) {
-	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" { // the operator's settings take precedence
-		defer runtime.KeepAlive(make([]byte, ballastSize))
-	}
+	ballast.Allocate()
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a closed terminal or log pipe must not stop logins
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once

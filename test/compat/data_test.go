@@ -3,9 +3,11 @@ package compat
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
@@ -31,6 +33,26 @@ func TestOldDataDirectoryOpensUnchanged(t *testing.T) {
 		}
 		r.clientSecrets(n)
 		r.privateKeys(n)
+	})
+}
+
+// A member still counts a gate that an earlier version lost, until that gate returns with its data directory.
+func TestOldGateIsAwaitedAndReturns(t *testing.T) {
+	eachRecorded(t, func(t *testing.T, r *recorded) {
+		if r.level() < mutation.GateLevel {
+			t.Skip("this version has no gates")
+		}
+		n := r.start("gated")
+		update := []string{"tenant", "update", "acme", "--set", "display_name=Renamed", "--wait-all"}
+		if got := r.Cpctl(n.Server(), nil, append(update, "--timeout", "5s")...); got.Exit != 10 || !strings.Contains(got.Stderr, "ledger") {
+			t.Errorf("without the gate, --wait-all exits with %d:\n%s", got.Exit, got.Stderr)
+		}
+
+		gate := r.AddGate("ledger", filepath.Join(r.Dir, "gate.token"), "--listen", "127.0.0.1:0", "-t", "acme", "--resource", "https://ledger.acme.example")
+		gate.Dir, gate.Clock = filepath.Join(r.Dir, "gate"), n.Clock
+		gate.Start()
+		gate.Ready()
+		r.Must(n.Server(), update...)
 	})
 }
 

@@ -20,7 +20,9 @@ import (
 	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 	"github.com/cpctl/cpctl/internal/statedir"
+	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
@@ -48,7 +50,10 @@ func TestRecordStore(t *testing.T) {
 // record saves a recording in testdata. If redis is nil, the provider uses a state directory.
 func record(t *testing.T, name string, redis *redistest.Server) {
 	w := newWorld(t, 1)
-	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch")
+	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch", "--add", "audience="+ledger)
+	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience=batch", "--add", "audience="+ledger)
+	w.cpctl("tenant", "update", "acme", "--set", "gated=true")
+	w.writeRecheck("1h")
 	stored, flags := "state", []string{"--state-dir", filepath.Join(w.Dir, "state")}
 	if redis != nil {
 		stored, flags = "secret.key", []string{"--redis", redis.URL, "--secret-key-file", writeFile(t, w.Dir, "secret.key", strings.Repeat("a1", 32))}
@@ -135,7 +140,10 @@ func TestStoreOfEveryReleaseStillWorks(t *testing.T) {
 		}
 
 		// A code lasts only a minute, so the provider runs shortly after the recording.
-		providerAt(t, r.Time.Add(20*time.Second), dir, redis, r.check)
+		providerAt(t, r.Time.Add(20*time.Second), dir, redis, func(t *testing.T, provider http.RoundTripper) {
+			r.checkAtGate(t, dir)
+			r.check(t, provider)
+		})
 	}
 }
 
@@ -168,6 +176,22 @@ func providerAt(t *testing.T, now time.Time, dir string, redis *redistest.Server
 			return response, nil
 		}))
 	})
+}
+
+// checkAtGate checks that a gate admits the recorded JWTs, if the release had gates.
+func (r recording) checkAtGate(t *testing.T, dir string) {
+	if !strings.Contains(string(r.Files["mirror1/data/tenants/acme/tenant.json"]), `"gated": true`) {
+		return
+	}
+	files, err := reader.Open(dir + "/mirror1")
+	must(t, err)
+	g, err := gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: ledger, Scopes: []string{"api"}})
+	must(t, err)
+	for _, name := range []string{"JWT", "machine JWT"} {
+		if _, err := g.Check(r.Values[name]); err != nil {
+			t.Errorf("a gate refuses the %s: %v", name, err)
+		}
+	}
 }
 
 // check uses everything in a recording.

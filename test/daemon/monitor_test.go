@@ -97,17 +97,7 @@ func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 	_, ofMirror := getMonitor(t, m.Node, "/metrics")
 	metrics := ofNode + ofMirror
 
-	// Some metrics of the provider need Redis or TLS, so their names are taken from its source.
-	source := read(t, "../../internal/ssoprovider/monitor.go") + read(t, "../../internal/ssoprovider/recheck.go")
-	for _, name := range regexp.MustCompile(`cpctl_provider_\w+`).FindAllString(source, -1) {
-		metrics += name + " 0\n"
-	}
-
-	// The same goes for a gate's.
-	for _, name := range regexp.MustCompile(`"(gate_\w+)"`).FindAllStringSubmatch(read(t, "../../cmd/internal/daemon/monitor/mirror.go"), -1) {
-		metrics += "cpctl_" + name[1] + " 0\n"
-	}
-
+	servedElsewhere := regexp.MustCompile(`^cpctl_(provider|gate)_`) // test/provider checks these
 	withoutJob := regexp.MustCompile(`\b(max|min|sum|count|topk) ?(\(|by \([^j])`)
 	for where, query := range queries {
 		if found := withoutJob.FindString(query); found != "" {
@@ -118,8 +108,8 @@ func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 			t.Errorf("%s: no metric is used", where)
 		}
 		for _, name := range names {
-			if !regexp.MustCompile(`(?m)^(# TYPE )?` + name + `[ {]`).MatchString(metrics) {
-				t.Errorf("%s: no node, mirror, gate or provider has the metric %s", where, name)
+			if !servedElsewhere.MatchString(name) && !regexp.MustCompile(`(?m)^(# TYPE )?`+name+`[ {]`).MatchString(metrics) {
+				t.Errorf("%s: no node or mirror has the metric %s", where, name)
 			}
 		}
 	}

@@ -28,5 +28,5 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true}
-      - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace
+      - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH

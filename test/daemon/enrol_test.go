@@ -21,6 +21,7 @@ import (
 // Three nodes on different addresses form a cluster using only tokens. The third joins
 // through a follower. A user enrolls with a token too.
 func TestNodesFormAClusterWithTokens(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	c, _ := start(t)
 	n1 := c.Nodes[0]

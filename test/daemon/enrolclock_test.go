@@ -13,6 +13,7 @@ import (
 // users can log in and nodes can join without intervention. "cluster check --repair"
 // resets a cluster time that is in the future.
 func TestClusterCreatedWithAWrongClockWorks(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	for caseName, off := range map[string]time.Duration{"hours ahead": 5 * time.Hour, "1970": -time.Duration(time.Now().Unix()) * time.Second} {
 		t.Run(caseName, func(t *testing.T) {

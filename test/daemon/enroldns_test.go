@@ -16,6 +16,7 @@ import (
 // own address comes first. The node still joins, and users can log in and work through
 // the name whichever nodes are up.
 func TestJoinAndLoginThroughASharedDNSName(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	c, _ := start(t)
 	n1 := c.Nodes[0]

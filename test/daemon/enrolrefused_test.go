@@ -15,6 +15,7 @@ import (
 // A node with an invalid token exits immediately with the reason and a hint, and the
 // cluster is unchanged.
 func TestNodeWithAnInvalidTokenExits(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	c, _ := start(t)
 	other, _ := start(t)

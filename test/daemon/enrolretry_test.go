@@ -116,6 +116,7 @@ func (d *responseDropper) pass(to, from net.Conn, may func(n int) bool) {
 // arrives. The joining node retries at another member and gets the certificate that
 // was already issued.
 func TestEnrollmentSurvivesALeaderCrash(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	c := live.Found(t, 3)
 	leader := c.Leader()
@@ -148,6 +149,7 @@ func TestEnrollmentSurvivesALeaderCrash(t *testing.T) {
 // A joining node that is killed before it receives the response retries with the same
 // key.
 func TestEnrollmentSurvivesAJoiningNodeCrash(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	c, _ := start(t)
 	n1 := c.Nodes[0]

@@ -140,6 +140,7 @@ var fileKinds = []struct {
 // One bit of one file is flipped while the node is down. The node either serves
 // the same state, or refuses to start and reports why.
 func TestFlippedBitIsRepairedOrStopsStartup(t *testing.T) {
+	t.Parallel()
 	k := newFixture(t)
 	s := thisSeed()
 	rng := rand.New(rand.NewPCG(s, 0x707))
@@ -189,6 +190,7 @@ func TestFlippedBitIsRepairedOrStopsStartup(t *testing.T) {
 // others are unaffected. It can rejoin by following the instructions in its
 // error.
 func TestNodeWithDamagedLogExitsAndRejoins(t *testing.T) {
+	t.Parallel()
 	c := live.Found(t, 3)
 	first := c.Nodes[0]
 	c.Must(first.Server(), "tenant", "create", "acme")

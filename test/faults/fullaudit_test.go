@@ -13,6 +13,7 @@ import (
 // still serves reads. Without the flag, it accepts writes and counts the lost
 // records.
 func TestAuditLogOnFullDisk(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	required := c.Add("--audit-required")

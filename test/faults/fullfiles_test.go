@@ -104,6 +104,7 @@ func repaired(t *testing.T, c *live.Cluster, n *live.Node, pid int, writers ...*
 // A leader that cannot write its files transfers leadership and continues as a
 // follower. It repairs the files when space is available again.
 func TestFullDataDiskDegradesLeaderUntilFreed(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	for _, x := range exhaustions {
 		t.Run(x.name, func(t *testing.T) {
@@ -144,6 +145,7 @@ func TestFullDataDiskDegradesLeaderUntilFreed(t *testing.T) {
 // A single node that cannot write its files still acknowledges writes, even
 // after a restart on the full disk.
 func TestSingleNodeAcceptsWritesOnFullDataDisk(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	for _, x := range exhaustions {
 		t.Run(x.name, func(t *testing.T) {
@@ -180,6 +182,7 @@ func TestSingleNodeAcceptsWritesOnFullDataDisk(t *testing.T) {
 // A restore takes effect on all nodes. A node with a full disk publishes it
 // when space is available.
 func TestRestoreSucceedsWithOneFullDisk(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	n := c.Add()
@@ -215,6 +218,7 @@ func TestRestoreSucceedsWithOneFullDisk(t *testing.T) {
 // The kernel remounts a damaged ext4 read-only. The node keeps serving until it
 // is stopped for the repair.
 func TestReadOnlyDataDiskDegradesNode(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	n := c.Add()
@@ -258,6 +262,7 @@ func TestReadOnlyDataDiskDegradesNode(t *testing.T) {
 // If the read-only directory includes the Raft log, the node exits with code
 // 13.
 func TestReadOnlyDataDirectoryPreventsStartup(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	n := c.Add()

@@ -23,6 +23,7 @@ func reserve(total uint64) uint64 { return min(64<<20, total/20) }
 // low, the leader accepts only writes that shrink the state. If their disks are full, it
 // accepts no writes. No node exits.
 func TestWritesAreRejectedBeforeLogDiskIsFull(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	const size = 64 << 20
 	c := live.New(t)
@@ -194,6 +195,7 @@ func burst(t *testing.T, n *live.Node, size int) int {
 // notices in time or exits with code 13. The others continue, and no
 // acknowledged write is lost.
 func TestFullLogDiskLosesNoWrites(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	c.Add()
@@ -246,6 +248,7 @@ func wantLastError(t *testing.T, n *live.Node, words ...string) {
 // If the log's disk becomes read-only, the node exits with code 13, and no
 // acknowledged write is lost.
 func TestReadOnlyLogDiskStopsNode(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	n := c.Add()
@@ -275,6 +278,7 @@ func TestReadOnlyLogDiskStopsNode(t *testing.T) {
 
 // A node with little data works on a 32 MiB disk.
 func TestNodeRunsOnSmallDisk(t *testing.T) {
+	t.Parallel()
 	needMounts(t)
 	c := live.New(t)
 	n := c.Add("--snapshot-interval", "1s", "--snapshot-threshold", "8")

@@ -68,6 +68,7 @@ func attach(t *testing.T, n *live.Node, path, inject string) (heal func()) {
 // and under load. The node exits with code 13 and the reason, and no acknowledged write is
 // lost.
 func TestLogWriteErrorStopsNode(t *testing.T) {
+	t.Parallel()
 	needInjection(t)
 	c := live.Found(t, 3, "--heartbeat-timeout", "500ms") // use cpctl's short default timeout, because each round may need an election
 	n := c.Nodes[0]
@@ -143,6 +144,7 @@ func grow(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node) {
 // degraded, gives up leadership, and repairs its files when the calls succeed
 // again.
 func TestPublishErrorDegradesNodeUntilCleared(t *testing.T) {
+	t.Parallel()
 	needInjection(t)
 	c := live.Found(t, 3)
 	n := c.Nodes[0]

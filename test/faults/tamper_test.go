@@ -52,6 +52,7 @@ var tamperings = []struct {
 // Manual changes to a node's data/ are repaired by "cluster check --repair" and
 // at startup. They never reach the other node or a snapshot.
 func TestTamperedFilesAreRepaired(t *testing.T) {
+	t.Parallel()
 	c := live.Found(t, 2, "--snapshot-threshold", "20", "--snapshot-interval", "100ms")
 	n, peer := c.Nodes[1], c.Nodes[0]
 	c.Must(n.Server(), "tenant", "create", "acme")

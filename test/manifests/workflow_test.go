@@ -154,11 +154,12 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := regexp.MustCompile(`(?m)^steps=\((.+)\)$`).FindSubmatch(script)
-	if list == nil {
-		t.Fatal(".ci/run has no list of steps")
+	var steps []string
+	for _, function := range regexp.MustCompile(`(?m)^step_(\w+)\(\)`).FindAllStringSubmatch(string(script), -1) {
+		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz"}, step) {
+			steps = append(steps, step)
+		}
 	}
-	steps := strings.Fields(string(list[1]))
 
 	workflow, err := os.ReadFile("../../.github/workflows/ci.yml")
 	if want := "step: [" + strings.Join(steps, ", ") + "]"; err != nil || !strings.Contains(string(workflow), want) {

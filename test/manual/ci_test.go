@@ -117,6 +117,18 @@ func TestCIRootStepFailsUnlessItsTestsRan(t *testing.T) {
 	}
 }
 
+// Steps run in the background, and after a failed one, so a failure could get lost.
+func TestCIFailsIfAnyStepFails(t *testing.T) {
+	t.Parallel()
+	p := newCIProject(t)
+	for _, call := range []string{"go -C . vet", "go build -gcflags", "go -C examples/fosite vet", "go test ./test/", "go test ./...", "go test -tags", "go -C examples/fosite test"} {
+		p.fake("go", strings.Replace(fakeGo, "\n", "\ncase \"go $*\" in '"+call+"'*) exit 1 ;; esac\n", 1))
+		if _, output, err := p.run(); err == nil || !strings.Contains(output, ".ci/run: failed: ") {
+			t.Errorf("%q fails, but the script returns %v:\n%s", call, err, output)
+		}
+	}
+}
+
 func TestCIQuickStepChecksOnlyChangedPackages(t *testing.T) {
 	t.Parallel()
 	p := newCIProject(t)

@@ -43,7 +43,11 @@ func build(t testing.TB, commit, name, dir string) string {
 	}
 	path := filepath.Join(programs, name+"-"+commit)
 	if _, err := os.Stat(path); err != nil {
-		Run(t, filepath.Join(CheckOut(t, commit), dir), "go", "build", "-trimpath", "-race=false", "-o", path, ".")
+		args := []string{"go", "build", "-trimpath", "-race=false", "-o", path}
+		if _, isBenchmark := t.(*testing.B); !isBenchmark {
+			args = append(args, "-gcflags=github.com/cpctl/cpctl/...=-l -dwarf=false") // compiles about 30% faster
+		}
+		Run(t, filepath.Join(CheckOut(t, commit), dir), args...)
 	}
 	return path
 }

@@ -83,7 +83,8 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 		n.raise(lossSeverity(n.target, rules.Notice))
 	}
 	n.isDefault = !r.Implicit && (f.defaulted || textOf(f.value) == r.Default)
-	if f.defaulted && n.Action && !r.Implicit { // nobody chose the value, so the application probably does not rely on it
+	// If nobody chose the value, the application probably does not rely on it. A lifetime applies regardless.
+	if f.defaulted && n.Action && !r.Implicit && r.Type != rules.Lifetime {
 		n.Decide, n.Action = false, false
 	}
 	if f.defaulted && r.Type == rules.Lifetime {

@@ -77,7 +77,6 @@ func convertAuth0TokenLifetime(o *Object, n *Note, fallback any) {
 		o.setLifetime(field, n, cmp.Or(api["token_lifetime"], fallback))
 	}
 	o.setLifetime(field, n, fallback)
-	n.Minor = false // some API gets shorter tokens than before
 }
 
 // convertAuth0Issuer uses the default custom domain, or else the first one that is ready.

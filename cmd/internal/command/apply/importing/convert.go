@@ -74,6 +74,12 @@ func Convert(files []File, options Options) (*Result, error) {
 		return r, err
 	}
 	r.noteProviderDifferences()
+	for _, o := range r.Objects {
+		if o.Ref.Kind == kinds.Client && o.Rejected == "" {
+			o.noteShorterLifetimes()
+			o.noteKeycloakScopes()
+		}
+	}
 	return r, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func convertKeycloakIssuer(o *Object, _ *Note, frontendURL any) {
@@ -60,6 +61,63 @@ func convertKeycloakScopeMappers(o *Object, _ *Note, _ any) {
 		if audience := strings.Join(scratch.list("audience"), ", "); audience != "" {
 			o.note("scope "+name, NotImported, rules.Notice, "this scope added the audience %s; add it to `audience` if APIs check it", audience)
 		}
+	}
+}
+
+// noteKeycloakScopes reports what Keycloak gave a client without a request, and what offline_access meant there.
+func (o *Object) noteKeycloakScopes() {
+	if o.format.Name != "keycloak" {
+		return
+	}
+	if names := strings.Join(o.list("default_scopes"), " "); names != "" && o.logsInUsers() {
+		o.note("defaultClientScopes", Changed, rules.Breaking, "tokens always had the scopes `%s`; now the application must request those whose claims it needs", names)
+	} else if names != "" {
+		o.note("defaultClientScopes", Changed, rules.Notice, "tokens always had the scopes `%s`; now a request with `scope` must list them", names)
+	}
+	if !o.hasGrant(store.GrantRefreshToken) {
+		return
+	}
+
+	remedy := "add it to `scopes`, and make the application request it"
+	if slices.Contains(o.list("scopes"), "offline_access") {
+		remedy = "make the application request it"
+		o.noteKeycloakOfflineTokens()
+	}
+	o.note("refresh tokens", Changed, rules.Breaking, "a login with `openid` now gets one only with the scope `offline_access`; %s", remedy)
+}
+
+// noteKeycloakOfflineTokens reports offline tokens that expire sooner than they did. They had lifetimes of their
+// own, but a client has only one set, which the importer takes from Keycloak's browser sessions.
+func (o *Object) noteKeycloakOfflineTokens() {
+	limit := func(value any) store.Duration {
+		if ttl, err := parseLifetime("", value); err == nil && ttl > 0 {
+			return ttl
+		}
+		return forever
+	}
+	shortest := func(realm, clients, own string) store.Duration {
+		clientLimit := limit(o.get(own))
+		if clientLimit == forever {
+			clientLimit = limit(o.tenant.get(clients))
+		}
+		return min(limit(o.tenant.get(realm)), clientLimit)
+	}
+	oldIdle := shortest("offlineSessionIdleTimeout", "clientOfflineSessionIdleTimeout", "attributes.client.offline.session.idle.timeout")
+	oldTTL := forever
+	if isOn(o.tenant.get("offlineSessionMaxLifespanEnabled")) {
+		oldTTL = shortest("offlineSessionMaxLifespan", "clientOfflineSessionMaxLifespan", "attributes.client.offline.session.max.lifespan")
+	}
+
+	_, idle := o.lifetimes("refresh_token_idle_ttl")
+	_, ttl := o.lifetimes("refresh_token_ttl")
+	ttl = min(cmp.Or(ttl, defaultSession), defaultSession)
+	idle = min(cmp.Or(idle, ttl), ttl)
+	wantedTTL := min(oldTTL, maxSession)
+	if wantedIdle := min(oldIdle, wantedTTL); idle < wantedIdle || ttl < wantedTTL {
+		o.note("offline_access", Changed, rules.Breaking, "offline tokens %s and could be idle for %s, but now end after %s, or when idle for %s; "+
+			"if the application relies on them, set `refresh_token_idle_ttl: %s`, set `refresh_token_ttl` and the tenant's "+
+			"`token_policy.max_refresh_token_ttl` and `login.max_session` to %s, and %s",
+			describeLifetime(oldTTL), wantedIdle, ttl, idle, wantedIdle, wantedTTL, recheckAdvice)
 	}
 }
 

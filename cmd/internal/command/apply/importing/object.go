@@ -44,8 +44,8 @@ type Object struct {
 	usedImplicit bool
 	// hasServerSettings is true for a tenant if the input had more than clients.
 	hasServerSettings bool
-	// unlimitedRefresh is true if the source had an idle timeout for refresh tokens, but no absolute lifetime.
-	unlimitedRefresh bool
+	// unlimited has the lifetimes for which the source had no limit, by their path in target.
+	unlimited map[string]bool
 	// defaultedLifetimes lists the lifetimes in target that come from the other server's defaults.
 	defaultedLifetimes []string
 	// rejectedScopes has the names of a tenant's scopes that a rule has rejected.
@@ -61,7 +61,7 @@ func newObject(kind string, tenant *Object, set *ruleSet, source any) *Object {
 	o := &Object{
 		Ref: ref, Name: ref.String(), Notes: []Note{},
 		options: tenant.options, format: tenant.format, tenant: tenant,
-		source: map[string]sourceField{},
+		source: map[string]sourceField{}, unlimited: map[string]bool{},
 		target: map[string]any{"kind": kind, "tenant": slug, "slug": slug, "localized": map[string]any{}},
 	}
 	o.readSource(set, source)

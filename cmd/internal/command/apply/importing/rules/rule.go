@@ -52,6 +52,10 @@ type Format struct {
 	// identifying people for cpctl-provider.
 	CannotBeUpstream bool
 
+	// ShortestLifetimeApplies is true if several lifetimes of a token are all upper limits. Otherwise each is
+	// for another grant or API, so using the shortest one shortens some tokens.
+	ShortestLifetimeApplies bool
+
 	// Loopback is how the server matches redirect URIs on a loopback host.
 	Loopback Loopback
 	// EmptyListIsMissing is true if the server uses a field's default in place of an empty list.

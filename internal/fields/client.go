@@ -23,7 +23,7 @@ var clientTexts = []text{
 	{"allowed_cors_origins", "origins whose scripts may call the token endpoint", "A single-page application must list its own origin. A native one may list an origin such as capacitor://localhost (cluster level 6). Wildcards are not supported.",
 		"RFC 6454 section 6.2", []string{"web_origins", "allowed_origins", "allowed_web_origins", "cors_origins"}},
 	{"grant_types", "OAuth grant types that the client may use",
-		"Use authorization_code for user logins, and client_credentials for a program that acts on its own behalf. The tenant's oauth_policy limits the allowed grant types.",
+		"Use authorization_code for user logins, and client_credentials for a program that acts on its own behalf. A server that calls an API for its caller needs urn:ietf:params:oauth:grant-type:token-exchange. The tenant's oauth_policy limits the allowed grant types.",
 		"RFC 7591 section 2", []string{"grants", "flows", "allowed_grant_types"}},
 	{"response_types", "response types that the client may request from the authorization endpoint", "The default depends on grant_types, so you rarely need to set it.",
 		"RFC 7591 section 2", nil},

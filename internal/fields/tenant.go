@@ -61,7 +61,7 @@ var tenantTexts = []text{
 	{"resources", "resources for which self-registered clients may request tokens",
 		"The resource parameter of a request becomes the aud claim of the access token. Other clients list their resources in audience.", "RFC 8707 section 2", nil},
 	{"resources.uri", "URI of the resource, such as an MCP server", "A trailing slash is ignored when it is compared.", "RFC 8707 section 2", nil},
-	{"resources.introspection_client", "ID of the client that may introspect tokens for the resource", "", "RFC 7662 section 4", nil},
+	{"resources.introspection_client", "ID of the client that may introspect tokens for the resource, and exchange them if it has that grant", "", "RFC 7662 section 4", nil},
 	{"client_metadata_hosts", "hosts whose Client ID Metadata Documents are trusted",
 		"A client may use the URL of such a document as its ID instead of registering. It gets the registration_scopes and must comply with oauth_policy. The item * allows all hosts. The authorization server fetches the documents; a node never does.",
 		"OAuth Client ID Metadata Document", []string{"cimd"}},

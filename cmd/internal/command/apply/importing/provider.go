@@ -29,7 +29,7 @@ func (r *Result) noteProviderDifferences() {
 	}
 }
 
-// providerGrants are the grant types that cpctl-provider implements.
+// providerGrants are the grant types that cpctl-provider implements without conditions.
 var providerGrants = []string{store.GrantAuthorizationCode, store.GrantRefreshToken, store.GrantClientCredentials, store.GrantDeviceCode}
 
 func (o *Object) noteUnsupported() {
@@ -47,7 +47,10 @@ func (o *Object) noteUnsupported() {
 		o.note("identity_providers", Changed, rules.Breaking, "cpctl-provider refuses logins unless this list has the tenant's `login.upstream`")
 	}
 	for _, grant := range o.list("grant_types") {
-		if !slices.Contains(providerGrants, grant) {
+		if grant == store.GrantTokenExchange {
+			o.note(grant, Changed, rules.Notice, "cpctl-provider exchanges only the tenant's own access tokens, for a confidential client that is in "+
+				"their audience or is their resource's `introspection_client`; the client's `audience` must list the APIs that it calls")
+		} else if !slices.Contains(providerGrants, grant) {
 			o.note(grant, Changed, rules.Notice, "cpctl-provider does not support this grant")
 		}
 	}

@@ -60,6 +60,7 @@ func TestReportAdvisesOnTheProvider(t *testing.T) {
 		`{"staticClients":[{"id":"a","secret":"s","allowedConnectors":["ldap"],` + app + `}]}`:            {"`login.upstream`", "!rejects"},
 		`{"clientId":"a","clientAuthenticatorType":"client-x509","attributes":{"x509.subjectdn":"CN=a"}}`: {"no client certificates"},
 		`{"clientId":"a","secret":"s","attributes":{"oidc.ciba.grant.enabled":"true"}}`:                   {"ciba: cpctl-provider does not support"},
+		`{"clientId":"a","secret":"s","attributes":{"standard.token.exchange.enabled":"true"}}`:           {"token-exchange: cpctl-provider exchanges only", "!does not support"},
 		`{"clientId":"a","secret":"s","standardFlowEnabled":false,"serviceAccountsEnabled":true}`:         {"!UPSTREAM|SUB", "!cpctl-provider"},
 		`{"metadata":{"name":"a"},"grantMethod":"auto",` + app + `}`:                                      {"UPSTREAM|SUB", "!subject_prefix"},
 		`{"staticClients":[{"id":"a","redirectURIs":["http://shop.localhost/cb"]}]}`:                      {"!shop.localhost"},

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -25,15 +27,57 @@ var errCount = fmt.Errorf("the file must list between 1 and %d APIs, as in: ledg
 type entry struct {
 	Tenant, Resource string
 	Scopes           yaml.Node // a []string would hide blank values
+	Listen, To       string
+	PassToken        bool     `yaml:"pass_token"`
+	StreamGrace      string   `yaml:"stream_grace"`
+	CORSOrigins      []string `yaml:"cors_origins"`
 }
 
-// scopes also reports whether the field or one of its items is blank.
-func (e entry) scopes() (scopes []string, blank bool, _ error) {
-	if e.Scopes.IsZero() {
+// parse validates an entry. It also returns the names of the fields with a blank scope.
+func (e entry) parse() (a API, blankFields []string, err error) {
+	switch {
+	case e.To != "" && e.Listen == "":
+		return a, nil, errors.New("to requires listen, because the gate forwards each address to one API")
+	case e.To == "" && e.PassToken:
+		return a, nil, errors.New("pass_token requires to; with subrequests, the proxy decides which headers the API receives")
+	case e.To == "" && e.StreamGrace != "":
+		return a, nil, errors.New("stream_grace requires to; with subrequests, the gate does not see streams")
+	}
+	a = API{Options: gate.Options{Tenant: e.Tenant, Resource: e.Resource}, Listen: e.Listen, PassToken: e.PassToken}
+
+	var blank bool
+	if a.Scopes, blank, err = parseScopes(e.Scopes); err != nil {
+		return a, nil, err
+	} else if blank {
+		blankFields = append(blankFields, "scopes")
+	}
+	if _, port, err := net.SplitHostPort(e.Listen); e.Listen != "" && (err != nil || port == "") {
+		return a, nil, fmt.Errorf("listen: %q is not HOST:PORT, such as 127.0.0.1:8081", e.Listen)
+	}
+	if e.To != "" {
+		if a.To, a.Socket, err = ParseTarget(e.To); err != nil {
+			return a, nil, fmt.Errorf("to: %w", err)
+		}
+	}
+	if e.StreamGrace != "" {
+		if a.StreamGrace, err = time.ParseDuration(e.StreamGrace); err != nil || a.StreamGrace <= 0 {
+			return a, nil, fmt.Errorf("stream_grace: %q is not a positive duration, such as 12h", e.StreamGrace)
+		}
+	}
+	if a.CORSOrigins, err = ParseCORSOrigins(e.CORSOrigins); err != nil {
+		return a, nil, fmt.Errorf("cors_origins: %w", err)
+	}
+	_, err = gate.New(nil, a.Options)
+	return a, blankFields, err
+}
+
+// parseScopes also reports whether the field or one of its items is blank.
+func parseScopes(field yaml.Node) (scopes []string, blank bool, _ error) {
+	if field.IsZero() {
 		return nil, false, nil
 	}
 	var items []*string
-	if err := e.Scopes.Decode(&items); err != nil {
+	if err := field.Decode(&items); err != nil {
 		return nil, false, errors.New(yamlWording.Replace(err.Error()))
 	}
 	var texts []string
@@ -51,15 +95,17 @@ var apiName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 // yamlWording replaces the Go types in the YAML library's errors.
 var yamlWording = strings.NewReplacer(
 	"yaml: unmarshal errors:\n  ", "", "yaml: ", "", "cannot unmarshal !!", "got a ",
-	"not found in type gateserver.entry", "is unknown; the fields are tenant, resource and scopes",
-	" into []*string", ", want a list such as [a, b]", " into string", ", want text",
+	"not found in type gateserver.entry", "is unknown; the fields are tenant, resource, scopes, listen, to, pass_token, stream_grace and cors_origins",
+	" into []*string", ", want a list such as [a, b]", " into []string", ", want a list such as [a, b]",
+	" into string", ", want text", " into bool", ", want true or false",
 	" into map[string]gateserver.entry", `, want "NAME:" followed by the API's fields`, " into gateserver.entry", `, want "NAME:" followed by the API's fields`,
 )
 
 // ParseAPIs parses and validates a value for [Config.APIs], in YAML or JSON. It merges several documents.
-// It also returns the names of the APIs with a blank scope, which a template's unset variable leaves behind.
-func ParseAPIs(content []byte) (apis map[string]API, withBlank []string, _ error) {
+// It also returns a warning for each blank scope, which a template's unset variable leaves behind.
+func ParseAPIs(content []byte) (apis map[string]API, warnings []string, _ error) {
 	apis = map[string]API{}
+	listening := map[string]string{} // the API at each address
 	decoder := yaml.NewDecoder(bytes.NewReader(content))
 	decoder.KnownFields(true)
 	for {
@@ -73,30 +119,30 @@ func ParseAPIs(content []byte) (apis map[string]API, withBlank []string, _ error
 			return nil, nil, errCount
 		}
 		for _, name := range slices.Sorted(maps.Keys(entries)) {
-			e := entries[name]
-			scopes, blank, err := e.scopes()
-			o := gate.Options{Tenant: e.Tenant, Resource: e.Resource, Scopes: scopes}
-			if err == nil {
-				_, err = gate.New(nil, o)
-			}
+			a, blankFields, err := entries[name].parse()
 			if _, exists := apis[name]; exists {
 				err = errors.New("it is listed twice")
 			} else if !apiName().MatchString(name) {
 				err = errors.New(`the name must start with a letter or digit, and have at most 64 letters, digits, ".", "_" and "-"`)
+			} else if other := listening[a.Listen]; other != "" {
+				err = fmt.Errorf("the API %q listens on %s too; give each its own port", other, a.Listen)
 			}
 			if err != nil {
 				return nil, nil, fmt.Errorf("API %q: %w", name, err)
 			}
-			if blank {
-				withBlank = append(withBlank, name)
+			for _, field := range blankFields {
+				warnings = append(warnings, "a blank value in the "+field+" of the API "+name+" has no effect; fill it in or remove it")
 			}
-			apis[name] = API{Options: o}
+			if a.Listen != "" && !strings.HasSuffix(a.Listen, ":0") {
+				listening[a.Listen] = name
+			}
+			apis[name] = a
 		}
 	}
 	if len(apis) == 0 {
 		return nil, nil, errCount
 	}
-	return apis, withBlank, nil
+	return apis, warnings, nil
 }
 
 // SplitScopes splits items at spaces and commas. It keeps an empty item, which [gate.New] rejects, because

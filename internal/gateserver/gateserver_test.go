@@ -1,7 +1,10 @@
+//go:build linux
+
 package gateserver
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -10,8 +13,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/gate"
 )
@@ -47,6 +52,34 @@ func TestStickyEOFDoesNotReadAClosedBody(t *testing.T) {
 
 const ledger = "ledger: {tenant: acme, resource: https://ledger.test, scopes: [a, b]}\n"
 
+func withFields(fields string) string { return strings.Replace(ledger, "}", ", "+fields+"}", 1) }
+
+func TestParseAPIsEntriesInheritNothing(t *testing.T) {
+	plain := API{Options: gate.Options{Tenant: "acme", Resource: "https://ledger.test", Scopes: []string{"a", "b"}}}
+	full := plain
+	full.StreamGrace, full.CORSOrigins = 12*time.Hour, []string{"https://app.test"}
+	full.Listen, full.To, full.Socket, full.PassToken = ":8081", &url.URL{Scheme: "http", Host: "localhost"}, "/run/a b%.sock", true
+
+	text := withFields("listen: ':8081', to: 'unix:/run/a b%.sock', pass_token: true, stream_grace: 12h, cors_origins: [https://App.test/]")
+	got, _, err := ParseAPIs([]byte(text + "x" + ledger))
+	if err != nil || !reflect.DeepEqual(got, map[string]API{"ledger": full, "xledger": plain}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestCheckedNameIsTheWholeFirstSegment(t *testing.T) {
+	const refused = "refused"
+	for path, want := range map[string]string{
+		"/check": "", "/check/a": "a", "/check/a/": "a", "/check/%61//b%2Fc/..d?e=/../": "a", "/check/ab/a": "ab", "/check/a%2Fb": "a/b", `/check/a%2F"`: `a/"`,
+		"/check/": refused, "/check//a": refused, "/check/./a": refused, "/check/a/../b": refused, "/check/a/%2E%2e": refused, "/check/a/..%2Fb": refused,
+	} {
+		u, _ := url.ParseRequestURI(path)
+		if got, ok := checkedName(u); ok != (want != refused) || (ok && got != want) {
+			t.Errorf("%s: got %q, %v", path, got, ok)
+		}
+	}
+}
+
 func TestParseAPIsAcceptsOtherSpellings(t *testing.T) {
 	want := map[string]API{"ledger": {Options: gate.Options{Tenant: "acme", Resource: "https://ledger.test", Scopes: []string{"a", "b"}}}}
 	for _, text := range []string{
@@ -72,6 +105,18 @@ func TestParseAPIsNamesTheMistake(t *testing.T) {
 		strings.Replace(ledger, "[a, b]", "a", 1):        "want a list",
 		strings.Replace(ledger, "[a, b]", `[""]`, 1):     "not the name of one scope",
 		strings.Replace(ledger, "tenant: acme, ", "", 1): "the tenant is missing",
+
+		withFields("to: http://api"):                                  "to requires listen",
+		withFields("listen: ':1', to: 'unix:'"):                       "to: want a path",
+		withFields("listen: ':1', to: 'http://unix:/a.sock'"):         "or unix:PATH",
+		withFields("listen: 8081"):                                    "is not HOST:PORT",
+		withFields("pass_token: true"):                                "pass_token requires to",
+		withFields("pass_token: maybe"):                               "want true or false",
+		withFields("stream_grace: 1h"):                                "stream_grace requires to",
+		withFields("listen: ':1', to: 'unix:a', stream_grace: 0"):     "not a positive duration",
+		withFields("cors_origins: https://app.test"):                  "want a list",
+		withFields("cors_origins: ['*']"):                             "cors_origins: ",
+		withFields("listen: ':1'") + "x" + withFields("listen: ':1'"): "give each its own port",
 	} {
 		if _, _, err := ParseAPIs([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
@@ -96,7 +141,7 @@ func TestParseAPIsReportsBlankScopes(t *testing.T) {
 		"  scopes: ['a,']":         {[]string{"a"}, true},
 	} {
 		apis, blank, err := ParseAPIs([]byte(start + rest))
-		if err != nil || !slices.Equal(apis["ledger"].Scopes, want.scopes) || slices.Contains(blank, "ledger") != want.blank || slices.Contains(blank, "other") {
+		if err != nil || !slices.Equal(apis["ledger"].Scopes, want.scopes) || strings.Contains(fmt.Sprint(blank), "API ledger") != want.blank || strings.Contains(fmt.Sprint(blank), "API other") {
 			t.Errorf("%q: got %v, %v, %v", rest, apis, blank, err)
 		}
 	}
@@ -123,6 +168,8 @@ func TestPublicLocationReplacesOnlyTheAPIsAddress(t *testing.T) {
 		{"http://api", "https://api/", "https://ledger.test/"},
 		{"http://api", "http://api:80/", "https://ledger.test/"},
 		{"https://api:443", "https://api/", "https://ledger.test/"},
+		{"unix:/run/api.sock", "https://localhost/a", "https://ledger.test/a"},
+		{"unix:/run/api.sock", "http://localhost:8080/callback", ""},
 		{"http://api", "http://api:8080/", ""},
 		{"http://api:3000", "http://api/", ""},
 		{"http://api:3000", "http://api:30001/", ""},
@@ -130,7 +177,7 @@ func TestPublicLocationReplacesOnlyTheAPIsAddress(t *testing.T) {
 		{"http://api:3000", "app://api:3000/", ""},
 		{"http://api:3000", "/a?b=//api:3000", ""},
 	} {
-		to, _ := ParseOrigin(c.to)
+		to, _, _ := ParseTarget(c.to)
 		a := &api{API: API{To: to}, resource: &url.URL{Scheme: "https", Host: "ledger.test", Path: "/mcp"}}
 		if got := a.publicLocation(c.location); got != cmp.Or(c.want, c.location) {
 			t.Errorf("%+v: got %s", c, got)
@@ -179,13 +226,44 @@ func TestSocketsCloseOnlyUnusedConnections(t *testing.T) {
 
 func FuzzParseAPIs(f *testing.F) {
 	f.Add([]byte(ledger))
+	f.Add([]byte(withFields("listen: ':1', to: 'unix:a', pass_token: true, stream_grace: 1h, cors_origins: [https://a]")))
 	f.Fuzz(func(t *testing.T, content []byte) {
 		apis, _, err := ParseAPIs(content)
 		if err != nil {
 			return
 		}
-		if s, err := New(nil, Config{APIs: apis}); err != nil || len(s.byPath) != len(apis) || s.byPath["/check"] != nil {
-			t.Errorf("%v is accepted, but New returns %v", apis, err)
+		s, err := New(nil, Config{APIs: apis})
+		if err != nil {
+			t.Fatalf("%v is accepted, but New returns %v", apis, err)
+		}
+		if shared := s.endpoints[""]; shared != nil && (shared.byName[""] != nil || slices.ContainsFunc(shared.apis, func(a *api) bool { return a.To != nil })) {
+			t.Errorf("in %v, the shared listener forwards requests or serves /check", apis)
 		}
 	})
+}
+
+// A Unix socket whose queue is full refuses a connection at once, even though the API is only busy.
+func TestDialWaitsForABusySocket(t *testing.T) {
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	listener, err := net.Listen("unix", "api.sock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	raw, _ := listener.(*net.UnixListener).SyscallConn()
+	raw.Control(func(fd uintptr) { syscall.Listen(int(fd), 0) }) // leaves room for one connection
+	a := &api{}
+	a.To, a.Socket, _ = ParseTarget("unix:api.sock")
+	first, err := a.dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+
+	time.AfterFunc(5*redialDelay, func() { listener.Accept() })
+	second, err := a.dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	second.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -13,27 +14,40 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/gate"
 )
 
-// ParseOrigin parses a value for [API.To].
-func ParseOrigin(text string) (*url.URL, error) {
-	u, err := url.Parse(text)
-	switch {
-	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.User != nil:
-		return nil, errors.New("want an http or https URL without a password, such as http://127.0.0.1:3000")
-	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return nil, fmt.Errorf("use only %s://%s, because each request keeps its path and query", u.Scheme, u.Host)
+// maxSocketPath is Linux's limit for the path of a Unix socket.
+const maxSocketPath = 107
+
+// ParseTarget parses an origin or unix:PATH, and returns the values for [API.To] and [API.Socket].
+func ParseTarget(text string) (to *url.URL, socket string, _ error) {
+	if socket, ok := strings.CutPrefix(text, "unix:"); ok {
+		if socket == "" || len(socket) > maxSocketPath {
+			return nil, "", fmt.Errorf("want a path of 1 to %d bytes, such as unix:/run/ledger/api.sock", maxSocketPath)
+		}
+		return &url.URL{Scheme: "http", Host: "localhost"}, socket, nil
 	}
-	return u, nil
+	u, err := url.Parse(text)
+	isWebURL := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.User == nil
+	switch {
+	case !isWebURL || u.Host == "unix:": // nginx writes http://unix:PATH
+		return nil, "", errors.New("want an http or https URL without a password, such as http://127.0.0.1:3000, or unix:PATH")
+	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
+		return nil, "", fmt.Errorf("use only %s://%s, because each request keeps its path and query", u.Scheme, u.Host)
+	}
+	return u, "", nil
 }
 
 const (
 	// dialTimeout limits the time for connecting to the API, and again for the TLS handshake.
 	dialTimeout = 10 * time.Second
+	// redialDelay is the delay between attempts to connect to a Unix socket whose queue is full.
+	redialDelay = 10 * time.Millisecond
 	// apiIdleTimeout is below that of common servers, such as gunicorn's two seconds. If the API closed a connection
 	// just as a POST arrives, the gate could not know whether it has been handled.
 	apiIdleTimeout = time.Second
@@ -43,8 +57,16 @@ var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
 // dial connects to the API.
 func (a *api) dial(ctx context.Context) (net.Conn, error) {
-	address := net.JoinHostPort(a.To.Hostname(), cmp.Or(a.To.Port(), defaultPorts[a.To.Scheme]))
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	network, address := "tcp", net.JoinHostPort(a.To.Hostname(), cmp.Or(a.To.Port(), defaultPorts[a.To.Scheme]))
+	if a.Socket != "" {
+		network, address = "unix", a.Socket
+	}
+	dialer := net.Dialer{Deadline: time.Now().Add(dialTimeout)}
+	conn, err := dialer.DialContext(ctx, network, address)
+	for errors.Is(err, syscall.EAGAIN) { // with TCP, the kernel would retry
+		time.Sleep(redialDelay)
+		conn, err = dialer.DialContext(ctx, network, address)
+	}
 	if err == nil {
 		a.reached.Store(true)
 	}
@@ -56,7 +78,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 	proxy := &httputil.ReverseProxy{
 		Rewrite:    a.rewrite,
 		BufferPool: new(bufferPool),
-		ErrorLog:   s.http.ErrorLog,
+		ErrorLog:   log.New(errorLog{s}, "", 0),
 		Transport: &http.Transport{
 			DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return a.dial(ctx) },
 			TLSHandshakeTimeout: dialTimeout, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: apiIdleTimeout, DisableCompression: true,
@@ -75,7 +97,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 				panic(http.ErrAbortHandler)
 			case nil: // otherwise the caller has left, or a sweep has aborted the request
 				s.apiErrors.Add(1)
-				s.warn("the API did not respond", "error", err)
+				s.warnOnce(a.Resource, "the API did not respond", "resource", a.Resource, "error", err)
 			}
 			a.AllowOrigin(w.Header(), r)
 			http.Error(w, "The API did not respond. Please try again later.", http.StatusBadGateway)

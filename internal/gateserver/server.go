@@ -1,16 +1,16 @@
-// Package gateserver is the HTTP server of "cpctl gate". It forwards admitted requests to one API, or answers
-// a proxy's subrequests for any number of APIs. Package gate makes the decisions.
+// Package gateserver is the HTTP server of "cpctl gate". Each of its listeners forwards admitted requests to one
+// API, or answers a proxy's subrequests for any number of APIs. Package gate makes the decisions.
 //
-// The API and its scopes come from the configuration and from the path of a subrequest. They never come from a
-// header or the query, because proxies pass those on from the caller. Start reading at [Server.ServeHTTP].
+// The API and its scopes come from the listener and from the path of a subrequest. They never come from a
+// header or the query, because proxies pass those on from the caller. Start reading at [endpoint.ServeHTTP].
 package gateserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"maps"
 	"net"
@@ -18,6 +18,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,8 +54,14 @@ type API struct {
 	// Options must leave Cache, StrictExpiry and DropLostScopes to the server.
 	gate.Options
 
-	// To, if not nil, is the origin to which requests are forwarded. The server must then have no other API.
+	// Listen is the address of the API's own listener. The APIs without one share a listener.
+	Listen string
+
+	// To, if not nil, is the origin to which requests are forwarded. The API must then not share its listener.
 	To *url.URL
+
+	// Socket, if not empty, is the path of the Unix socket that is dialed instead of the host of To.
+	Socket string
 
 	// PassToken forwards the Authorization header too.
 	PassToken bool
@@ -62,14 +69,15 @@ type API struct {
 
 // A Server protects APIs.
 type Server struct {
-	config   Config
-	files    *reader.Cache
-	http     *http.Server
-	sockets  *sockets
-	stopping context.Context // done when the listener is closed
-	apis     []*api          // sorted by name
-	byPath   map[string]*api // by the path of the subrequest
-	logged   limit.Once
+	config    Config
+	files     *reader.Cache
+	sockets   *sockets
+	stopping  context.Context // done when the listeners are closed
+	stop      context.CancelFunc
+	apis      []*api               // sorted by name
+	proxied   []*api               // those with To
+	endpoints map[string]*endpoint // see [Server.Serve] for the names
+	logged    limit.Once
 
 	requests  [len(Results)]atomic.Uint64
 	apiErrors atomic.Uint64
@@ -87,21 +95,8 @@ type api struct {
 // New returns a server that decides with the given files.
 func New(files *reader.Cache, c Config) (*Server, error) {
 	sockets, maxIdle := newSockets(c.MaxFiles)
-	s := &Server{config: c, files: files, sockets: sockets, byPath: map[string]*api{}}
-	s.http = &http.Server{
-		Handler: s, TLSConfig: reload.TLSConfig(c.Certificate), ErrorLog: log.New(errorLog{s}, "", 0),
-		ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, DisableGeneralOptionsHandler: true,
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
-		ConnState: func(c net.Conn, state http.ConnState) {
-			if !sockets.track(c, state) {
-				s.warnOfLimit()
-			}
-		},
-	}
-	stopping, stop := context.WithCancel(context.Background())
-	s.stopping = stopping
-	s.http.RegisterOnShutdown(stop)
-	s.http.RegisterOnShutdown(sockets.closeNew)
+	s := &Server{config: c, files: files, sockets: sockets, endpoints: map[string]*endpoint{}}
+	s.stopping, s.stop = context.WithCancel(context.Background())
 
 	cache := gate.NewCache(cacheSize)
 	for _, name := range slices.Sorted(maps.Keys(c.APIs)) {
@@ -115,80 +110,65 @@ func New(files *reader.Cache, c Config) (*Server, error) {
 		}
 		a.resource, _ = url.Parse(a.Resource) // gate.New has validated it
 		if a.To != nil {
-			a.forward = s.newProxy(a, maxIdle)
+			s.proxied = append(s.proxied, a)
 		}
 		s.apis = append(s.apis, a)
-		s.byPath[strings.TrimSuffix("/check/"+name, "/")] = a
+
+		listener := ""
+		if a.Listen != "" {
+			listener = name
+			sockets.acquire(1) // without room, no caller gets in either
+		}
+		if s.endpoints[listener] == nil {
+			s.endpoints[listener] = s.newEndpoint()
+		}
+		s.endpoints[listener].add(name, a)
+	}
+	for _, a := range s.proxied {
+		a.forward = s.newProxy(a, max(maxIdle/len(s.proxied), 1))
 	}
 	return s, nil
 }
 
-// Serve serves requests until [Server.Shutdown] is called or the listener fails.
-func (s *Server) Serve(l net.Listener) error {
+// Serve serves requests until [Server.Shutdown] is called or the listener fails. The name is that of an API
+// with [API.Listen], or empty for the listener that the others share.
+func (s *Server) Serve(name string, l net.Listener) error {
 	if s.config.Certificate != nil {
-		return s.http.ServeTLS(l, "", "")
+		return s.endpoints[name].http.ServeTLS(l, "", "")
 	}
-	return s.http.Serve(l)
+	return s.endpoints[name].http.Serve(l)
 }
 
 // Drain asks callers to close their connections. Requests are still served.
-func (s *Server) Drain() { s.http.SetKeepAlivesEnabled(false) }
+func (s *Server) Drain() {
+	for _, e := range s.endpoints {
+		e.http.SetKeepAlivesEnabled(false)
+	}
+}
 
 // Shutdown stops accepting requests, ends the streams of notifications, and closes the connections of the requests
 // that have not finished when ctx is done. WebSockets stay open until a sweep aborts them or the process exits.
 func (s *Server) Shutdown(ctx context.Context) {
-	_ = s.http.Shutdown(ctx) // other streams may never finish
-	_ = s.http.Close()
+	var wg sync.WaitGroup
+	for _, e := range s.endpoints {
+		wg.Go(func() {
+			_ = e.http.Shutdown(ctx) // other streams may never finish
+			_ = e.http.Close()
+		})
+	}
+	wg.Wait()
 }
 
-// Sweep aborts the forwarded requests whose token is no longer accepted, and waits until they have ended.
+// Sweep aborts the forwarded requests whose token is no longer accepted, and waits until they have ended. A
+// request that is slow to end does not delay those of other APIs.
 func (s *Server) Sweep(ctx context.Context) error {
-	return s.apis[0].Sweep(ctx) // a server with several APIs forwards nothing
-}
-
-// ServeHTTP forwards a request, or answers a subrequest.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if a := s.apis[0]; a.forward != nil {
-		// After an upgrade to h2c, the caller could send requests with any headers.
-		if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-			delete(r.Header, "Upgrade")
-		}
-		if a.ServePublic(w, r) {
-			return
-		}
-		if err := a.Serve(w, r, a.forward); err != nil {
-			s.count(err)
-		}
-		return
+	var wg sync.WaitGroup
+	errs := make([]error, len(s.proxied))
+	for i, a := range s.proxied {
+		wg.Go(func() { errs[i] = a.Sweep(ctx) })
 	}
-
-	if a := s.byPath[r.URL.Path]; a != nil {
-		token, err := a.Authorize(w, r)
-		if s.count(err); err == nil {
-			setIdentity(w.Header(), token)
-		}
-		return
-	}
-	// A proxy takes any success for an approval, so nothing below /check is public.
-	if strings.HasPrefix(r.URL.Path+"/", "/check/") {
-		s.warn("refused a subrequest for an unknown API", "path", fmt.Sprintf("%.100s", r.URL.Path))
-	} else if s.servePublic(w, r) {
-		return
-	}
-	s.apis[0].AllowOrigin(w.Header(), r)
-	http.NotFound(w, r)
-}
-
-// servePublic serves metadata and preflights. The host only selects among resources that have the same path.
-func (s *Server) servePublic(w http.ResponseWriter, r *http.Request) bool {
-	for _, anyHost := range []bool{false, true} {
-		for _, a := range s.apis {
-			if (anyHost || strings.EqualFold(a.resource.Host, r.Host)) && a.ServePublic(w, r) {
-				return true
-			}
-		}
-	}
-	return false
+	wg.Wait()
+	return cmp.Or(errs...)
 }
 
 // Results names the elements of [Figures.Requests].
@@ -251,41 +231,55 @@ func (s *Server) Ready() (err error) {
 	return err
 }
 
-// Reach returns an error until the API has accepted a first connection. Later failures do not count, because a
-// load balancer would then drop every gate of an API that is down.
+// Reach returns an error until each API with [API.To] has accepted a first connection. Later failures do not
+// count, because a load balancer would then drop every gate of an API that is down.
 func (s *Server) Reach() error {
-	a := s.apis[0]
-	if a.To == nil || a.reached.Load() {
-		return nil
+	for _, a := range s.proxied {
+		if a.reached.Load() {
+			continue
+		}
+		conn, err := a.dial(s.stopping) // it may outlast an impatient probe, and then counts for the next one
+		if err != nil {
+			return fmt.Errorf("waiting for the API %s: %w", a.Resource, err)
+		}
+		conn.Close()
 	}
-	conn, err := a.dial(s.stopping) // it may outlast an impatient probe, and then counts for the next one
-	if err != nil {
-		return fmt.Errorf("waiting for the API: %w", err)
-	}
-	return conn.Close()
+	return nil
 }
 
 // LogProblems warns about the APIs for which every token would be refused.
 func (s *Server) LogProblems() {
 	for _, a := range s.apis {
+		log := slog.With("tenant", a.Tenant, "resource", a.Resource)
 		switch t, err := s.files.Tenant(a.Tenant); {
 		case errors.Is(err, reader.ErrNotFound):
-			slog.Warn("the tenant does not exist, or the gate's token or trust does not include it", "tenant", a.Tenant, "resource", a.Resource)
+			log.Warn("the tenant does not exist, or the gate's token or trust does not include it")
 		case err == nil && !t.Gated:
-			slog.Warn("the tenant's tokens are refused until it has gated=true", "tenant", a.Tenant, "resource", a.Resource)
+			log.Warn("the tenant's tokens are refused until it has gated=true")
 		case err == nil:
-			for _, scope := range a.Scopes {
-				if _, err := s.files.Scope(a.Tenant, scope); errors.Is(err, reader.ErrNotFound) {
-					slog.Warn("the tenant lacks a required scope, so every token is refused", "tenant", a.Tenant, "resource", a.Resource, "scope", scope)
-				}
-			}
+			s.logScopeProblems(log, a, t)
+		}
+	}
+}
+
+func (s *Server) logScopeProblems(log *slog.Logger, a *api, t *reader.Tenant) {
+	isMissing := func(scope string) bool {
+		_, err := s.files.Scope(t.Slug, scope)
+		return errors.Is(err, reader.ErrNotFound)
+	}
+	for _, scope := range a.Scopes {
+		if isMissing(scope) {
+			log.Warn("the tenant lacks a required scope, so every token is refused", "scope", scope)
 		}
 	}
 }
 
 // warn logs each message at most once a minute, because callers can cause it.
-func (s *Server) warn(message string, attributes ...any) {
-	if first, repeats := s.logged.First(message, ""); first {
+func (s *Server) warn(message string, attributes ...any) { s.warnOnce(message, message, attributes...) }
+
+// warnOnce logs at most once a minute for each key.
+func (s *Server) warnOnce(key, message string, attributes ...any) {
+	if first, repeats := s.logged.First(key, ""); first {
 		slog.Warn(message, append(attributes, "repeats", repeats)...)
 	}
 }

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -38,15 +41,16 @@ const (
 
 // GateFlagNames lists the flags of "cpctl gate" that environment variables can set.
 var GateFlagNames = []string{
-	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "apis", "to", "pass-token",
-	"stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
+	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "apis", "to",
+	"pass-token", "stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
 }
 
 // gateOptions holds the flags of "cpctl gate".
 type gateOptions struct {
 	mirrorOptions
 	resource, apisFile, to    string
-	scopes, corsOrigins       []string
+	scopes                    []string
+	corsOrigins               []string
 	streamGrace               time.Duration
 	passToken                 bool
 	listen, certFile, keyFile string
@@ -67,9 +71,14 @@ the tenant's current rules and revocations. The tenant needs gated=true. The gat
 cluster as a mirror does, so --wait-all confirms that it enforces a change.
 
 With --to, the gate is a reverse proxy, and also closes the event streams and WebSockets of
-revoked tokens. Without it, the gate answers a proxy's subrequests at /check, or with --apis, at
-/check/NAME. The API receives the headers X-Auth-Subject, X-Auth-Type, X-Auth-Client,
-X-Auth-Scope and X-Auth-Email. It must be reachable only through the gate.
+revoked tokens. Without it, the gate answers a proxy's subrequests at /check. The API receives the
+headers X-Auth-Subject, X-Auth-Type, X-Auth-Client, X-Auth-Scope and X-Auth-Email. It must be
+reachable only through the gate, for example on a Unix socket.
+
+For several APIs, --apis names a file that maps each NAME to the fields tenant, resource, scopes,
+listen, to, pass_token, stream_grace and cors_origins. They work like the flags,
+and an entry inherits nothing. Entries without listen are checked at /check/NAME on --listen. The
+file has at most 1 MiB, and is read at startup. The TLS flags apply to all listeners.
 
 Many MCP clients never reopen a stream, so give an MCP server --stream-grace 12h. Someone who has
 left your SSO can then call nothing once their token has expired, but receives notifications for
@@ -96,8 +105,8 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "delete the copy of the state when stopping, so that --wait-all does not wait for this gate")
 	fs.StringVar(&f.resource, "resource", "", "accept tokens for the API's public `URL`")
 	fs.StringArrayVar(&f.scopes, "scope", nil, "require `SCOPE` (repeatable)")
-	fs.StringVar(&f.apisFile, "apis", "", "read the tenant, resource and scopes for each /check/NAME from the YAML `FILE`")
-	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` (default: answer subrequests)")
+	fs.StringVar(&f.apisFile, "apis", "", "read the settings of several APIs from the YAML `FILE`")
+	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` or unix:PATH (default: answer subrequests)")
 	fs.BoolVar(&f.passToken, "pass-token", false, "forward the Authorization header to the API too")
 	fs.DurationVar(&f.streamGrace, "stream-grace", defaultStreamGrace, "let a response continue for `DURATION` after its token has expired; WebSockets and uploads get at most 5m")
 	fs.StringArrayVar(&f.corsOrigins, "cors-origin", nil, "let pages at `ORIGIN` send requests with credentials (repeatable)")
@@ -118,11 +127,13 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings []string, err error) {
 	scopes, blank := gateserver.SplitScopes(f.scopes)
 	api := gateserver.API{
-		Options:   gate.Options{Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: scopes, StreamGrace: f.streamGrace},
+		Options: gate.Options{
+			Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: scopes, StreamGrace: f.streamGrace,
+		},
 		PassToken: f.passToken,
 	}
 	var missing cli.Missing
-	if f.listen == "" {
+	if f.apisFile == "" && f.listen == "" {
 		missing.Add("--listen is required", "pass the address for requests: --listen 127.0.0.1:8081")
 	}
 	if f.apisFile == "" && api.Tenant == "" {
@@ -134,15 +145,22 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 	if err := missing.Err(); err != nil {
 		return c, nil, err
 	}
-	switch describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != "" || f.corsOrigins != nil; {
+	hint := func(withoutTo string) string {
+		if f.apisFile != "" {
+			return "with --apis, set it in the API's entry"
+		}
+		return withoutTo
+	}
+	describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != "" || f.corsOrigins != nil
+	switch {
 	case f.apisFile != "" && describesOne:
-		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --to or --cors-origin").WithHint("a gate forwards to only one API; for several, let a proxy send subrequests")
+		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --to or --cors-origin").WithHint("set them in each API's entry")
 	case f.passToken && f.to == "":
-		return c, nil, cli.Usagef("--pass-token requires --to").WithHint("with subrequests, the proxy decides which headers the API receives")
+		return c, nil, cli.Usagef("--pass-token requires --to").WithHint("%s", hint("with subrequests, the proxy decides which headers the API receives"))
 	case f.streamGrace <= 0:
 		return c, nil, cli.Usagef("--stream-grace must be positive")
 	case f.streamGrace != defaultStreamGrace && f.to == "":
-		return c, nil, cli.Usagef("--stream-grace requires --to").WithHint("with subrequests, the gate does not see streams")
+		return c, nil, cli.Usagef("--stream-grace requires --to").WithHint("%s", hint("with subrequests, the gate does not see streams"))
 	case (f.certFile == "") != (f.keyFile == ""):
 		return c, nil, cli.Usagef("--tls-cert-file and --tls-key-file must be used together")
 	case f.maxAge != 0 && f.maxAge < minGateMaxAge:
@@ -155,7 +173,7 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 		return c, nil, cli.Usagef("invalid --cors-origin: %v", err)
 	}
 	if f.to != "" {
-		if api.To, err = gateserver.ParseOrigin(f.to); err != nil {
+		if api.To, api.Socket, err = gateserver.ParseTarget(f.to); err != nil {
 			return c, nil, cli.Usagef("invalid --to: %v", err)
 		}
 	}
@@ -168,12 +186,15 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 		if err != nil {
 			return c, nil, cli.Usagef("--apis: %v", err)
 		}
-		var withBlank []string
-		if c.APIs, withBlank, err = gateserver.ParseAPIs(content); err != nil {
+		var fileWarnings []string
+		if c.APIs, fileWarnings, err = gateserver.ParseAPIs(content); err != nil {
 			return c, nil, cli.Usagef("--apis %s: %v", f.apisFile, err)
 		}
-		for _, name := range withBlank {
-			warnings = append(warnings, "a blank value in the scopes of the API "+name+" requires nothing; fill it in or remove it")
+		warnings = append(warnings, fileWarnings...)
+		if name, shared := sharesListener(c.APIs); shared && f.listen == "" {
+			return c, nil, cli.Usagef("--listen is required, because the API %q has no field listen", name).WithHint("pass the address for subrequests: --listen 127.0.0.1:8081")
+		} else if !shared && f.listen != "" {
+			warnings = append(warnings, "--listen is ignored, because every API has the field listen")
 		}
 	} else if _, err := gate.New(nil, api.Options); err != nil {
 		return c, nil, cli.Usagef("%v", err)
@@ -207,6 +228,62 @@ func (f *gateOptions) variableWarnings() (warnings []string) {
 		warnings = append(warnings, "CPCTL_MAX_AGE is blank, so the gate accepts a state of any age; fill it in or remove it")
 	}
 	return warnings
+}
+
+// sharesListener returns the first API that is served on --listen, if there is one.
+func sharesListener(apis map[string]gateserver.API) (name string, found bool) {
+	for _, name := range slices.Sorted(maps.Keys(apis)) {
+		if apis[name].Listen == "" {
+			return name, true
+		}
+	}
+	return "", false
+}
+
+// gateListeners maps the names that [gateserver.Server.Serve] takes to listeners.
+type gateListeners map[string]net.Listener
+
+// openListeners opens --listen if an API needs it, and the APIs' own listeners.
+func (f *gateOptions) openListeners(apis map[string]gateserver.API) (gateListeners, error) {
+	listeners := gateListeners{}
+	for _, name := range slices.Sorted(maps.Keys(apis)) {
+		address := apis[name].Listen
+		if address == "" {
+			name, address = "", f.listen
+		}
+		if listeners[name] != nil {
+			continue
+		}
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			listeners.close()
+			return nil, listenerError(name, err)
+		}
+		listeners[name] = l
+	}
+	return listeners, nil
+}
+
+func listenerError(name string, err error) error {
+	if name == "" {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	return fmt.Errorf("API %q: %w", name, err)
+}
+
+func (ls gateListeners) close() {
+	for _, l := range ls {
+		l.Close()
+	}
+}
+
+// readyLine has the URL of --listen, and NAME=URL for each API with its own listener.
+func (ls gateListeners) readyLine(scheme string) string {
+	line := "ready:"
+	for _, name := range slices.Sorted(maps.Keys(ls)) {
+		line += " " + strings.TrimPrefix(name+"=", "=") + scheme + "://" + ls[name].Addr().String()
+	}
+	return line
 }
 
 // runningGate is a gate's server and its mirror.
@@ -254,7 +331,7 @@ func (g *runningGate) awaitCluster(ctx context.Context) {
 
 // run runs a gate until ctx is done.
 func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
-	// 1. Open the listener, the mirror and the server.
+	// 1. Open the listeners, the mirror and the server.
 	serverConfig, warnings, err := f.serverConfig(env)
 	if err != nil {
 		return err
@@ -269,11 +346,11 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	for _, warning := range warnings {
 		config.Log.Warn(warning)
 	}
-	listener, err := net.Listen("tcp", f.listen)
+	listeners, err := f.openListeners(serverConfig.APIs)
 	if err != nil {
-		return fmt.Errorf("--listen: %w", err)
+		return err
 	}
-	defer listener.Close()
+	defer listeners.close()
 
 	g, published := new(runningGate), make(chan struct{})
 	config.MaxAge = f.maxAge
@@ -293,14 +370,16 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 		defer monitor.ServeGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server).Close()
 	}
 
-	// 2. Follow the cluster, and serve. Until then, connections wait in the listener's queue.
+	// 2. Follow the cluster, and serve. Until then, connections wait in the listeners' queues.
 	ctx, fail := context.WithCancel(ctx)
 	defer fail()
-	mirrorErr, serveErr := make(chan error, 1), make(chan error, 1)
+	mirrorErr, serveErr := make(chan error, 1), make(chan error, len(listeners))
 	go func() { mirrorErr <- g.mirror.Run(running); fail() }()
 	if g.awaitCluster(ctx); ctx.Err() == nil {
 		g.serving.Store(true)
-		go func() { serveErr <- g.server.Serve(listener); fail() }()
+		for name, l := range listeners {
+			go func() { serveErr <- listenerError(name, g.server.Serve(name, l)); fail() }()
+		}
 		select {
 		case <-published:
 			scheme := "http"
@@ -308,7 +387,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 				scheme = "https"
 			}
 			g.server.LogProblems()
-			fmt.Fprintf(env.Out, "ready: %s://%s\n", scheme, listener.Addr())
+			fmt.Fprintln(env.Out, listeners.readyLine(scheme))
 			manager.ready(running)
 		case <-ctx.Done():
 		}
@@ -322,7 +401,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	g.draining.Store(true)
 	g.server.Drain()
 	if len(serveErr) > 0 {
-		err = fmt.Errorf("--listen: %w", <-serveErr)
+		err = <-serveErr
 	} else if g.serving.Load() && len(mirrorErr) == 0 {
 		time.Sleep(f.shutdownDelay)
 	}

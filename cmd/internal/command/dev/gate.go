@@ -103,7 +103,7 @@ func (g *localGate) serve(p *platform, dir string) error {
 		return err
 	}
 	p.closers = append(p.closers, func() error { g.server.Shutdown(p.ctx); return nil }) // p.ctx is done by then
-	go func() { p.fail(g.server.Serve(g.listener)) }()
+	go func() { p.fail(g.server.Serve("", g.listener)) }()
 	return nil
 }
 

@@ -101,6 +101,58 @@ func TestLostScopesAreNotDroppedFromANewerToken(t *testing.T) {
 	w.want(g, token, "read")
 }
 
+// The marker of an update has the new revision before the client's file is replaced.
+func TestNewerTokenKeepsItsScopeDuringAnUpdate(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.revision++
+	g := w.gate(Options{Scopes: []string{"read"}, DropLostScopes: true})
+	v, err := g.judge(w.token("app", "read admin"), nil, reader.Marker{Revision: w.revision, Settled: false})
+	w.must(err)
+	if !errors.Is(v.err, errNewer) {
+		t.Errorf("got %+v and %v, want %v", v.granted, v.err, errNewer)
+	}
+}
+
+func TestNewerTokenWaitsForTheFiles(t *testing.T) {
+	t.Parallel()
+	for name, serve := range map[string]func(*Gate, http.ResponseWriter, *http.Request){
+		"Serve": func(g *Gate, w http.ResponseWriter, r *http.Request) {
+			g.Serve(w, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		},
+		"Authorize": func(g *Gate, w http.ResponseWriter, r *http.Request) { g.Authorize(w, r) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(sweepInterval) // until the gate has no timer
+			w := newWorld(t)
+			g := w.gate(Options{})
+			want := func(token string, status int, delay time.Duration) {
+				start, response := time.Now(), httptest.NewRecorder()
+				serve(g, response, newRequest("GET", token, nil))
+				if took := time.Since(start); response.Code != status || took.Round(time.Second) != delay {
+					t.Errorf("%s: got %d after %s, want %d after %s", name, response.Code, took, status, delay)
+				}
+			}
+
+			w.revision++
+			token := w.token("app", "read admin")
+			want(w.token("app", "read"), http.StatusOK, 0)
+			want(token, http.StatusServiceUnavailable, catchUpTime)
+			want(token, http.StatusServiceUnavailable, 0)
+
+			token = w.token("app", "read admin")
+			var waiting sync.WaitGroup
+			waiting.Go(func() { want(token, http.StatusOK, time.Second) })
+			time.Sleep(time.Second)
+			w.must(g.Sweep(t.Context())) // for an earlier change
+			w.setScope("admin")
+			w.app.Scopes = append(w.app.Scopes, "admin")
+			w.publish()
+			waiting.Wait()
+		})
+	}
+}
+
 func TestServiceTokensEndWithTheirGrantType(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

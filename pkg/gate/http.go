@@ -47,6 +47,9 @@ func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, next http.Handler) 
 	body := g.watchInput(open, r)
 	defer g.untrack(open, r)
 	v, err := g.admit(open)
+	if g.awaitFiles(ctx, v, err) {
+		v, err = g.admit(open)
+	}
 	if err != nil {
 		g.refuse(w, r, v, err)
 		return err
@@ -76,17 +79,23 @@ func bearerToken(r *http.Request) (string, error) {
 }
 
 // Authorize checks the bearer token of a request. If it returns an error, it has logged the reason and
-// responded: with 401 for [ErrInvalid], with 403 for [ErrScope], and otherwise with 503.
+// responded: with 401 for [ErrInvalid], with 403 for [ErrScope], and otherwise with 503. If a new token depends on
+// a change that the files lack, it waits up to five seconds for them.
 func (g *Gate) Authorize(w http.ResponseWriter, r *http.Request) (*Token, error) {
-	var v *verdict
 	text, err := bearerToken(r)
-	if err == nil {
-		if v, err = g.check(text, nil, g.leeway); err == nil {
-			return v.granted, nil
-		}
+	if err != nil {
+		g.refuse(w, r, nil, err)
+		return nil, err
 	}
-	g.refuse(w, r, v, err)
-	return nil, err
+	v, err := g.check(text, nil, g.leeway)
+	if g.awaitFiles(r.Context(), v, err) {
+		v, err = g.check(text, nil, g.leeway)
+	}
+	if err != nil {
+		g.refuse(w, r, v, err)
+		return nil, err
+	}
+	return v.granted, nil
 }
 
 // refuse responds with an error, and logs it. The verdict may be nil.

@@ -2,11 +2,13 @@ package gate
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -71,13 +73,13 @@ func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*v
 
 	// The files may lack what a newer token was granted. A 401 would make the client discard a token that this
 	// gate may soon accept, and dropping a scope would make the API refuse what the caller may do.
-	isNewer := v.stamp.Revision > version.Revision
+	isNewer := v.isNewerThan(version)
 	files := &recorder{gate: g}
 	v.granted, v.err = g.decide(files, v.signedToken, g.options.DropLostScopes && !isNewer)
 	if files.err != nil {
 		v.granted, v.err = nil, files.err
 	} else if isNewer && errors.Is(v.err, ErrInvalid) {
-		v.err = fmt.Errorf("the token is newer than this gate's files, according to which %s", v.err.Error())
+		v.err = fmt.Errorf("%w, according to which %s", errNewer, v.err.Error())
 	}
 	v.used = files.used
 	v.confirmed.Store(&version)
@@ -85,6 +87,43 @@ func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*v
 		g.options.Cache.put(g, token, v)
 	}
 	return v, nil
+}
+
+var errNewer = errors.New("the token is newer than this gate's files")
+
+// isNewerThan reports whether the files may lack a change that the token's issuer had. During an update, they
+// already carry the revision that they are about to reach.
+func (v *verdict) isNewerThan(version reader.Marker) bool {
+	return v.stamp.Revision > version.Revision || (v.stamp.Revision == version.Revision && !version.Settled)
+}
+
+const (
+	// catchUpTime is how long after a token's issue requests wait for the files to catch up with it. It covers the
+	// restart of a member. Later requests fail at once, so that they do not pile up at a gate that is cut off.
+	catchUpTime = 5 * time.Second
+	// catchUpInterval is the delay between two checks of the files during that wait.
+	catchUpInterval = 10 * time.Millisecond
+)
+
+// awaitFiles waits if a check has failed because a change, such as a new scope, has reached the provider first.
+// It reports whether the check should be repeated. The caller must hold no lock that a sweep needs, because the
+// mirror publishes nothing during a sweep.
+func (g *Gate) awaitFiles(ctx context.Context, v *verdict, err error) (retry bool) {
+	if !errors.Is(err, errNewer) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime-max(time.Since(v.notBefore), 0))
+	defer cancel()
+	for {
+		if version, err := g.files.Marker(); err != nil || !v.isNewerThan(version) {
+			return true
+		}
+		select {
+		case <-time.After(catchUpInterval):
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // document identifies the content of one of the tenant's documents. It has a checksum instead of a pointer,

@@ -129,7 +129,7 @@ func (w *world) token(subject, scope string, groups ...any) string {
 	}
 	payload, _ := json.Marshal(map[string]any{
 		"iss": issuer, "sub": subject, "aud": []string{ledger}, "exp": time.Now().Add(15 * time.Minute).Unix(), "client_id": "app",
-		"jti": id, "scope": scope, "cpctl": stamp, "email": subject + "@acme.test", "email_verified": true,
+		"jti": id, "nbf": time.Now().Unix(), "scope": scope, "cpctl": stamp, "email": subject + "@acme.test", "email_verified": true,
 	})
 	return signed(w.t, gatedHeader, string(payload))
 }

@@ -84,7 +84,7 @@ func (d *deployment) startProvider(i int) {
 
 // startGates starts as many gates as there are providers. The second one withdraws when it stops. It also
 // requires a scope, and therefore admits tokens that have lost another.
-func (d *deployment) startGates() {
+func (d *deployment) startGates(wrap []string, gateFlags ...string) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.traffic.forwarded.Store(r.URL.RawQuery, r.Header.Get("X-Auth-Scope"))
 		serveTestAPI(w, r)
@@ -97,11 +97,11 @@ func (d *deployment) startGates() {
 	}
 	token := d.GateToken("ledger", "-t", "acme")
 	for i := range d.providers {
-		flags := []string{"-t", "acme", "--resource", ledger, "--to", api.URL}
+		flags := append([]string{"-t", "acme", "--resource", ledger, "--to", api.URL}, gateFlags...)
 		if i == 1 {
 			flags = append(flags, "--withdraw-on-stop", "--scope", "ledger")
 		}
-		d.traffic.gates = append(d.traffic.gates, d.startGate(fmt.Sprint("gate", i+1), token, flags...))
+		d.traffic.gates = append(d.traffic.gates, d.startWrappedGate(wrap, fmt.Sprint("gate", i+1), token, flags...))
 	}
 }
 
@@ -168,7 +168,7 @@ func TestProvidersUnderFaults(t *testing.T) {
 // runFaults runs all faults in random order, with a change during each, until the duration has passed.
 func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	t, tr := d.t, d.traffic
-	d.startGates()
+	d.startGates(nil)
 	for i := range d.providers {
 		d.startProvider(i)
 	}

@@ -67,9 +67,27 @@ type gateProcess struct {
 
 func (w *world) startGate(name, tokenFile string, flags ...string) *gateProcess {
 	w.t.Helper()
+	return w.startWrappedGate(nil, name, tokenFile, flags...)
+}
+
+// startWrappedGate is startGate with a command prefix, which may be nil.
+func (w *world) startWrappedGate(wrap []string, name, tokenFile string, flags ...string) *gateProcess {
+	w.t.Helper()
 	g := &gateProcess{t: w.t, monitor: live.ReserveAddress(w.t), client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
-	g.Mirror, g.url = w.StartGate(name, tokenFile, slices.Concat([]string{"--listen", live.ReserveAddress(w.t), "--http", g.monitor}, flags)...)
+	g.Mirror = w.AddGate(name, tokenFile, slices.Concat([]string{"--listen", live.ReserveAddress(w.t), "--http", g.monitor}, flags)...)
+	g.Wrap = wrap
+	g.Start()
+	g.url = strings.TrimPrefix(g.Ready(), "ready: ")
 	return g
+}
+
+// restart returns when a load balancer can use the gate again.
+func (g *gateProcess) restart() {
+	g.t.Helper()
+	g.Stop()
+	g.Start()
+	g.Ready()
+	poll.Until(g.t, live.Patience, "the gate is ready", func() bool { return g.probe("/readyz").status == http.StatusOK })
 }
 
 // startProxy starts a gate that forwards to the API.

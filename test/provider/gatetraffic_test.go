@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // maxTokenAge keeps tokens from expiring in a long run.
@@ -45,6 +47,7 @@ type gateCaller struct {
 	*traffic
 	gate        *gateProcess
 	dropsScopes bool                  // the gate admits a token that has lost the scope api, without that scope
+	isBalancer  bool                  // it may never fail, so it gets no sockets, which end with each restart of a gate
 	current     map[string]*heldToken // by email address; replaced once the gate refuses it
 	former      []*heldToken
 }
@@ -56,6 +59,16 @@ type heldToken struct {
 	lastEcho time.Time          // no later than the socket last worked
 
 	socketHasScope bool // the API was told of the scope api when the socket was opened
+}
+
+// balanceGates starts a caller that reaches the gates through a load balancer.
+func (tr *traffic) balanceGates() {
+	gates := new(balancer)
+	for _, g := range tr.gates {
+		gates.add(&replica{url: g.url}, "http://"+g.monitor+"/readyz")
+	}
+	front := &gateProcess{Mirror: &live.Mirror{Node: &live.Node{Name: "balancer"}}, t: tr.t, url: gates.listen(tr.t), client: tr.gates[0].client}
+	tr.repeat((&gateCaller{traffic: tr, gate: front, isBalancer: true, current: map[string]*heldToken{}}).round)
 }
 
 // round tries the current tokens, those whose socket is not yet known to be closed for a cause, and any other one.
@@ -84,7 +97,7 @@ func (c *gateCaller) round() {
 	}
 	for _, held := range c.current {
 		c.checkSocket(held)
-		c.checkRequest(held, held.socket == nil)
+		c.checkRequest(held, held.socket == nil && !c.isBalancer)
 	}
 	if len(c.former) > 0 {
 		c.checkRequest(c.former[rand.IntN(len(c.former))], false)
@@ -108,7 +121,11 @@ func (c *gateCaller) checkRequest(held *heldToken, upgrade bool) {
 		response.Body.Close()
 	}
 	held.refused = result.status >= 400
-	c.check("gate", result, !held.refused, c.expect(held, held.hasScope && !c.dropsScopes, start, start, state))
+	kind := "gate"
+	if c.isBalancer {
+		kind = "balancer"
+	}
+	c.check(kind, result, !held.refused, c.expect(held, held.hasScope && !c.dropsScopes, start, start, state))
 
 	scopes, reached := c.forwarded.LoadAndDelete(id)
 	hasScope := reached && slices.Contains(strings.Fields(scopes.(string)), "api")
@@ -168,7 +185,7 @@ func (c *gateCaller) expect(held *heldToken, needsScope bool, since, start time.
 	want.mayRefuse = want.refusal != "" || c.happened(held.issued, keyChange) || c.happened(held.started, held.email) ||
 		(held.email == "" && c.happened(held.issued, secretChange)) || (restrictable && c.happened(since, restrictionChange))
 
-	// A gate that would refuse a token which is newer than its files responds with 503.
+	// A gate that would refuse a token which stays newer than its files responds with 503.
 	want.mayFail = c.happened(start, c.gate.Name) || (want.mayRefuse && c.happened(start, anyChange))
 	return want
 }

@@ -3,6 +3,7 @@
 package provider
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -62,24 +63,17 @@ func TestNoWrongRefusals(t *testing.T) {
 		},
 		"restart the gates": func() {
 			for _, g := range s.gates {
-				g.Stop()
-				g.Start()
-				g.Ready()
-				poll.Until(t, live.Patience, "the gate is ready", func() bool { return g.probe("/readyz").status == http.StatusOK })
+				g.restart()
 			}
 		},
 		"restart the mirrors": func() {
 			for _, m := range s.mirrors {
-				m.Stop()
-				m.Start()
-				m.Ready()
+				restartMirror(m)
 			}
 		},
 		"restart the nodes": func() {
 			for _, n := range s.Nodes {
-				n.Stop()
-				n.Start()
-				s.Must(n.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+				s.restartNode(n)
 			}
 			s.awaitMirrors()
 		},
@@ -130,7 +124,7 @@ func TestNoWrongRefusals(t *testing.T) {
 		tr.awaitRounds()
 	}
 	s.awaitRenewals()
-	if lacking := tr.lacking(1, "token for the previous secret"); len(lacking) > 0 {
+	if lacking := tr.lacking(1, "token for the previous secret", "token of a new key", "call of the MCP client granted"); len(lacking) > 0 {
 		t.Errorf("too few checks of these kinds: %q", lacking)
 	}
 	if _, err := eve.Token(); !strings.Contains(fmt.Sprint(err), "invalid_grant") {
@@ -185,9 +179,18 @@ func (f tokenFunc) Token() (*oauth2.Token, error) { return f() }
 func (s *steadySite) startCaller(subject string, renew tokenFunc) {
 	renewals := new(atomic.Int64)
 	s.renewals = append(s.renewals, renewals)
+	var firstHeader string // which names the signing key
 	source := tokenFunc(func() (*oauth2.Token, error) {
 		defer renewals.Add(1)
-		return renew()
+		token, err := renew()
+		if err != nil {
+			return nil, err
+		}
+		header, _, _ := strings.Cut(token.AccessToken, ".")
+		if firstHeader = cmp.Or(firstHeader, header); header != firstHeader {
+			s.traffic.count("token of a new key")
+		}
+		return token, nil
 	})
 	client := &http.Client{Transport: &oauth2.Transport{Source: oauth2.ReuseTokenSourceWithExpiry(nil, source, time.Nanosecond)}}
 	s.traffic.repeat(func() {

@@ -3,6 +3,7 @@
 package provider
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +16,40 @@ import (
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
+// newEarlierWorld is newWorld with three nodes that run another version of cpctl.
+func newEarlierWorld(t *testing.T, oldCpctl []string) *world {
+	cluster := live.New(t)
+	for range 3 {
+		cluster.Add().Wrap = oldCpctl
+	}
+	cluster.Found()
+	return newWorldIn(t, cluster)
+}
+
+// startEarlierProviders starts providers of 0.6.0 or later.
+func (d *deployment) startEarlierProviders(program string) {
+	for i := range d.providers {
+		d.providers[i] = startProgram(d.t, program, d.flagsOf(i)...)
+		d.traffic.add(d.providers[i], d.providers[i].url+"/readyz")
+	}
+}
+
+// restartNode restarts a node with the current version, and waits until the cluster can spare the next one.
+func (w *world) restartNode(n *live.Node) {
+	n.Stop()
+	n.Wrap = nil
+	n.Start()
+	w.Must(n.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+}
+
+// restartMirror restarts a mirror with the current version.
+func restartMirror(m *live.Mirror) {
+	m.Stop()
+	m.Wrap = nil
+	m.Start()
+	m.Ready()
+}
+
 // An upgrade from 0.5.0, one process at a time, logs nobody out and fails no request. Providers that still
 // run 0.5.0 refuse the people of a tenant with restrictions or session revocations.
 func TestUpgradeFrom050UnderLoad(t *testing.T) {
@@ -23,12 +58,7 @@ func TestUpgradeFrom050UnderLoad(t *testing.T) {
 	const commit = "0e2f2dfd"
 	redis := redistest.Start(t)
 	oldCpctl, oldProvider := earlier.Wrap(earlier.Cpctl(t, commit)), earlier.Build(t, commit, "adapter/zitadel/cmd/cpctl-provider")
-	cluster := live.New(t)
-	for range 3 {
-		cluster.Add().Wrap = oldCpctl
-	}
-	cluster.Found()
-	w := newWorldIn(t, cluster)
+	w := newEarlierWorld(t, oldCpctl)
 	d := deploy(w, 2, oldCpctl, w.redisFlags(redis.URL+"?")...)
 	tr := d.traffic
 	for i := range d.providers {
@@ -40,17 +70,11 @@ func TestUpgradeFrom050UnderLoad(t *testing.T) {
 	tr.awaitRounds()
 
 	for _, n := range d.Nodes {
-		n.Stop()
-		n.Wrap = nil
-		n.Start()
-		d.Must(n.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+		d.restartNode(n)
 		tr.awaitRounds()
 	}
 	upgradeMirror := func(m *live.Mirror) {
-		m.Stop()
-		m.Wrap = nil
-		m.Start()
-		m.Ready()
+		restartMirror(m)
 		d.awaitMirrors()
 		tr.awaitRounds()
 	}
@@ -135,22 +159,14 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 	for store, replicas := range map[string]int{"Redis": 2, "a state directory": 1} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			cluster := live.New(t)
-			for range 3 {
-				cluster.Add().Wrap = oldCpctl
-			}
-			cluster.Found()
-			w := newWorldIn(t, cluster)
+			w := newEarlierWorld(t, oldCpctl)
 			flags := []string{"--state-dir", t.TempDir()}
 			if store == "Redis" {
 				flags = append(w.redisFlags(redistest.Start(t).URL+"?"), "--shutdown-delay", (4 * probeInterval).String())
 			}
 			d := deploy(w, replicas, oldCpctl, flags...)
 			tr := d.traffic
-			for i := range d.providers {
-				d.providers[i] = startProgram(t, oldProvider, d.flagsOf(i)...)
-				tr.add(d.providers[i], d.providers[i].url+"/readyz")
-			}
+			d.startEarlierProviders(oldProvider)
 			tr.start(w)
 			defer tr.stop()
 			d.confirm(revokeSessions(&employee{email: "sam@acme.test"})) // level 6
@@ -169,10 +185,7 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 			wantEveryoneLoggedIn()
 
 			for _, n := range d.Nodes {
-				n.Stop()
-				n.Wrap = nil
-				n.Start()
-				d.Must(n.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+				d.restartNode(n)
 			}
 			wantEveryoneLoggedIn()
 			restart := func(i int) {
@@ -183,10 +196,7 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 				d.startProvider(i)
 			}
 			for i, m := range d.mirrors {
-				m.Stop()
-				m.Wrap = nil
-				m.Start()
-				m.Ready()
+				restartMirror(m)
 				restart(i)
 				wantEveryoneLoggedIn()
 			}
@@ -202,5 +212,84 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 				t.Errorf("too few checks of these kinds: %q", lacking)
 			}
 		})
+	}
+}
+
+// An upgrade from 0.7.0 in the order of docs/upgrades.md fails no request, at the providers or behind the gates'
+// load balancer. The cluster reaches level 8 while all mirrors, providers and gates still run 0.7.0.
+func TestUpgradeFrom070UnderLoad(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	const commit = "f61a4bb0"
+	oldCpctl, oldProvider := earlier.Wrap(earlier.Cpctl(t, commit)), earlier.Build(t, commit, "cmd/cpctl-provider")
+	w := newEarlierWorld(t, oldCpctl)
+	w.writeRecheck("1s")
+	delay := []string{"--shutdown-delay", (4 * probeInterval).String()}
+	d := deploy(w, 2, oldCpctl, append(w.redisFlags(redistest.Start(t).URL+"?"), delay...)...)
+	d.startGates(oldCpctl, delay...)
+	d.startEarlierProviders(oldProvider)
+	tr := d.traffic
+	tr.start(w)
+	defer tr.stop()
+	tr.balanceGates()
+	tr.awaitRounds()
+
+	const lostCallback = "https://lost.acme.test/cb"
+	applyGuarded := func(callbacks ...string) change {
+		manifest := fmt.Sprintf("{kind: client, tenant: acme, client_id: wiki, token_endpoint_auth_method: none, redirect_uris: [%s]}", strings.Join(callbacks, ", "))
+		return change{args: []string{"apply", "--guard-access", "-f", writeFile(t, d.Dir, "wiki.yaml", manifest)}}
+	}
+	wantLevel := func(want uint32) {
+		t.Helper()
+		if level := d.Status().Level; level != want {
+			t.Fatalf("the cluster is at level %d, want %d", level, want)
+		}
+	}
+
+	// The pipeline already has the new cpctl, and keeps running while the nodes are upgraded, the leader last.
+	for _, n := range append(d.Followers(), d.Leader()) {
+		d.confirm(applyGuarded(appCallback, lostCallback))
+		wantLevel(7)
+		d.restartNode(n)
+		d.awaitMirrors()
+		tr.awaitRounds()
+	}
+	d.confirm(applyGuarded(appCallback, lostCallback))
+	wantLevel(8)
+	d.confirm(change{args: strings.Fields("client update wiki -t acme --remove redirect_uris=" + lostCallback)})
+
+	for i, m := range d.mirrors {
+		restartMirror(m)
+		d.providers[i].terminate()
+		d.startProvider(i)
+		tr.awaitRounds()
+	}
+	upgradeGate := func(g *gateProcess) {
+		end := tr.begin(0, g.Name) // this excuses only the caller that bypasses the load balancer
+		g.Wrap = nil
+		g.restart()
+		end()
+		tr.awaitRounds()
+	}
+	upgradeGate(tr.gates[0])
+
+	// This person still has the session of 0.7.0, and a stream at each version of the gate.
+	if messages := d.confirm(revokeSessions(tr.people[0])); !strings.Contains(messages, "2 of 2 gates") {
+		t.Errorf("the revocation was not confirmed by both gates:\n%s", messages)
+	}
+	tr.awaitRounds()
+	upgradeGate(tr.gates[1])
+
+	revert := d.Cpctl(d.Servers(0), nil, applyGuarded(appCallback, lostCallback).args...)
+	if revert.Exit != 8 || !strings.Contains(revert.Stderr, "redirect_uris was changed by hand") {
+		t.Errorf("an apply that reverts the change by hand exits %d:\n%s", revert.Exit, revert.Stderr)
+	}
+	d.confirm(applyGuarded(appCallback))
+	tr.awaitRounds()
+	if lacking := slices.Concat(
+		tr.lacking(5, "service granted", "login granted", "refresh granted", "cookie granted", "balancer granted", "stream granted"),
+		tr.lacking(2, "balancer refused for "+revokedSession, "stream refused for "+revokedSession),
+	); len(lacking) > 0 {
+		t.Errorf("too few checks of these kinds: %q", lacking)
 	}
 }

@@ -35,7 +35,7 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 		}
 		if other.Removed() && other.NodeID == c.NodeID {
 			return store.Errorf(store.CodeDenied, "node %q was removed from this cluster: %s", c.NodeID, other.Why).
-				WithHint("to rejoin, start the node with an empty data directory; it will get a new ID")
+				WithHint("to rejoin, move the contents of its data directory aside, and start the node again; it will get a new ID")
 		}
 		if c.Line == "" || other.LineOf() != c.Line {
 			continue

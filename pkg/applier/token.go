@@ -118,7 +118,7 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 	for other := range ch.certificates() {
 		if c.NodeID != "" && other.NodeID == c.NodeID {
 			return store.Errorf(store.CodeExists, "node ID %s is already used by node %q", c.NodeID, other.Name).
-				WithHint("start the node with an empty data directory")
+				WithHint("stop the node, move the contents of its data directory aside, and join it again")
 		}
 	}
 

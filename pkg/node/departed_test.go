@@ -82,7 +82,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 			t.Fatal(err)
 		}
 		why, removed := c.leader().Farewell(serial, gone.ID())
-		if why == nil || !removed || !strings.Contains(why.Hint, "an empty data directory") || strings.Contains(why.Hint, "remove it first") {
+		if why == nil || !removed || !strings.Contains(why.Hint, "move the contents of its data directory aside") || strings.Contains(why.Hint, "remove it first") {
 			t.Errorf("%v, removed %v", why, removed)
 		}
 	})

@@ -89,5 +89,5 @@ func (n *Node) warnIfRenamed(id *home.Identity) {
 		return
 	}
 	n.cfg.Log.Warn("ignoring --name: this data directory belongs to a node with another name", "name", id.Name, "ignored", n.cfg.Name,
-		"hint", "to rename the node, remove it from the cluster and join again with an empty data directory")
+		"hint", "to rename the node, remove it from the cluster, move the contents of its data directory aside, and join it again")
 }

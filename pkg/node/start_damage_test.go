@@ -26,6 +26,9 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
+// moveAside is the hint for a node that has to rejoin. Its data directory may hold backups.
+const moveAside = "move the contents of its data directory aside"
+
 // refuses checks that a node fails to start on dir, with an error that names the
 // damaged file and has the given hint.
 func refuses(t *testing.T, dir, file, hint string) {
@@ -104,20 +107,20 @@ func TestStartNamesMissingOrDamagedFiles(t *testing.T) {
 		damage     func(dir string) error
 		file, hint string
 	}{
-		{"no log", remove("raft/raft.db"), "raft/raft.db", "empty its data directory"},
-		{"an empty log file", cut("raft/raft.db", 0), "raft/raft.db", "empty its data directory"},
-		{"a log cut in half", cut("raft/raft.db", 16<<10), "raft/raft.db", "empty its data directory"},
-		{"another file in its place", write("raft/raft.db", "hello"), "raft/raft.db", "empty its data directory"},
-		{"no snapshot for a compacted log", remove("raft/snapshots"), "raft/raft.db", "empty its data directory"},
-		{"both records in committed damaged", write("raft/committed", strings.Repeat("x", 1024)), "raft/committed", "empty its data directory"},
-		{"both records in tail damaged", write("raft/tail", strings.Repeat("x", 1024)), "raft/tail", "empty its data directory"},
-		{"no node.json", remove("node.json"), "node.json", "empty its data directory"},
-		{"an empty node.json", cut("node.json", 0), "node.json", "empty its data directory"},
-		{"no cluster key", remove("cluster.key"), "cluster.key", "empty its data directory"},
-		{"no private key", remove("tls/node.key"), "tls/node.key", "empty its data directory"},
-		{"an empty certificate", cut("tls/node.crt", 0), "tls/node.crt", "empty its data directory"},
-		{"no CA certificate", remove("tls/ca.crt"), "tls/ca.crt", "empty its data directory"},
-		{"a truncated CA certificate", cut("tls/ca.crt", 100), "tls/ca.crt", "empty its data directory"},
+		{"no log", remove("raft/raft.db"), "raft/raft.db", moveAside},
+		{"an empty log file", cut("raft/raft.db", 0), "raft/raft.db", moveAside},
+		{"a log cut in half", cut("raft/raft.db", 16<<10), "raft/raft.db", moveAside},
+		{"another file in its place", write("raft/raft.db", "hello"), "raft/raft.db", moveAside},
+		{"no snapshot for a compacted log", remove("raft/snapshots"), "raft/raft.db", moveAside},
+		{"both records in committed damaged", write("raft/committed", strings.Repeat("x", 1024)), "raft/committed", moveAside},
+		{"both records in tail damaged", write("raft/tail", strings.Repeat("x", 1024)), "raft/tail", moveAside},
+		{"no node.json", remove("node.json"), "node.json", moveAside},
+		{"an empty node.json", cut("node.json", 0), "node.json", moveAside},
+		{"no cluster key", remove("cluster.key"), "cluster.key", moveAside},
+		{"no private key", remove("tls/node.key"), "tls/node.key", moveAside},
+		{"an empty certificate", cut("tls/node.crt", 0), "tls/node.crt", moveAside},
+		{"no CA certificate", remove("tls/ca.crt"), "tls/ca.crt", moveAside},
+		{"a truncated CA certificate", cut("tls/ca.crt", 100), "tls/ca.crt", moveAside},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			dir := copyDir(t, whole)
@@ -374,5 +377,5 @@ func TestStartRejectsASnapshotWithoutALog(t *testing.T) {
 	if err := errors.Join(os.Remove(filepath.Join(dir, "raft/raft.db")), os.Remove(filepath.Join(dir, "raft/tail"))); err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, dir, "raft/raft.db", "empty its data directory")
+	refuses(t, dir, "raft/raft.db", moveAside)
 }

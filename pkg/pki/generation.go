@@ -100,7 +100,7 @@ func (e *OtherGeneration) refusal() *store.Error {
 
 	return denied("this cluster was recovered twice: %s belongs to generation %d%s, but %s belongs to a different recovery%s",
 		peer, peer.Generation, recoveredOn(peer.Recovery), own, recoveredOn(own.Recovery)).
-		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, empty its data directory, and join it to the cluster that you keep")
+		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, move the contents of its data directory aside, and join it to the cluster that you keep")
 }
 
 // leftBehindHint returns the hint for a node that was not part of the cluster's latest disaster
@@ -112,9 +112,9 @@ func leftBehindHint(own, peer Identity) string {
 	return rejoinHint(peer)
 }
 
-// rejoinHint returns the hint about joining again with an empty data directory.
+// rejoinHint returns the hint about joining again. The data directory may hold backups, so no hint says to empty it.
 func rejoinHint(id Identity) string {
-	return fmt.Sprintf("do not restart %s with this data directory: empty it and join again\n(cpctl token create --role node --name %s, then cpctl node --join HOST:PORT --token-file FILE)", id, store.ShellWord(id.Name))
+	return fmt.Sprintf("do not restart %s with its old data: move the contents of its data directory aside, and join it again\n(cpctl token create --role node --name %s, then cpctl node --join HOST:PORT --token-file FILE)", id, store.ShellWord(id.Name))
 }
 
 // recoveredOn returns the date of a recovery for a message.

@@ -72,7 +72,7 @@ func TestHandshakeChecksTheRecoveryGeneration(t *testing.T) {
 					behind = e
 				}
 			}
-			if c.later && (behind == nil || !strings.Contains(behind.Error(), c.says) || !strings.Contains(behind.refusal().Hint, "empty it and join again")) {
+			if c.later && (behind == nil || !strings.Contains(behind.Error(), c.says) || !strings.Contains(behind.refusal().Hint, "move the contents of its data directory aside")) {
 				t.Errorf("the excluded node gets %+v", behind)
 			}
 		})

@@ -198,7 +198,7 @@ func (c *Client) loginCommand() string {
 	}
 	if c.opts.Credentials != nil {
 		if id, err := c.opts.Credentials.Identity(); err == nil && id.Role == access.Node {
-			return "cpctl node --join HOST:PORT --token-file FILE, with an empty data directory"
+			return "cpctl node --join HOST:PORT --token-file FILE, after you move the contents of its data directory aside"
 		}
 	}
 	return "cpctl login HOST:PORT --token-file FILE --name CONTEXT"

@@ -152,7 +152,7 @@ func TestRecoverFromLostMajority(t *testing.T) {
 	n2.Dir = behind
 	n2.Start()
 	n2.Ends(7)
-	for _, want := range []string{"cpctl: this cluster was recovered as generation 2 on ", "node/n2 predates the recovery (generation 1)", "empty it and join again"} {
+	for _, want := range []string{"cpctl: this cluster was recovered as generation 2 on ", "node/n2 predates the recovery (generation 1)", "move the contents of its data directory aside"} {
 		if log := n2.LogTail(); !strings.Contains(log, want) {
 			t.Errorf("the member of before says\n%s\nwithout %q", log, want)
 		}

@@ -213,7 +213,7 @@ func TestNodeWithDamagedLogExitsAndRejoins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{filepath.Join(damaged.Dir, "raft/raft.db") + " is damaged", "cpctl cluster remove " + damaged.Name, "empty its data directory and join it again"} {
+	for _, want := range []string{filepath.Join(damaged.Dir, "raft/raft.db") + " is damaged", "cpctl cluster remove " + damaged.Name, "move the contents of its data directory aside, and join it again"} {
 		if !strings.Contains(string(log), want) {
 			t.Errorf("its error lacks %q\n%s", want, damaged.LogTail())
 		}

@@ -18,9 +18,9 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a member and revoke its certificate",
 		Long: "Remove a member, running or not, and revoke its certificates. The removed node exits with 1 as\n" +
-			"soon as it learns of the removal, and can rejoin only with an empty data directory. If you\n" +
-			"remove the leader, it transfers leadership first. If the leader fails during a removal, the\n" +
-			"next leader finishes it.\n\n" +
+			"soon as it learns of the removal, and cannot rejoin until you move the contents of its data\n" +
+			"directory aside. If you remove the leader, it transfers leadership first. If the leader fails\n" +
+			"during a removal, the next leader finishes it.\n\n" +
 			"Exits with 8 if the remaining reachable members would not form a majority, or if the membership\n" +
 			"changed after the command started.\n\n" +
 			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +

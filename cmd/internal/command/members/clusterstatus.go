@@ -304,7 +304,7 @@ var reasonHelp = map[string]string{
 	"cluster_key":            "it cannot lead until it has fetched the current cluster key; wait",
 	"certificate_revoked":    "the other nodes reject it; it must join again",
 	"certificate_expired":    "the other nodes reject it; check its clock and its log",
-	"authority_replaced":     "it was down while the CA was replaced; remove it, and join it again with an empty directory",
+	"authority_replaced":     "it was down while the CA was replaced; remove it, move the contents of its data directory aside, and join it again",
 	"authority_expired":      "the CA has expired; run: cpctl cluster rotate-ca",
 	"authority_not_good_yet": "the CA is not valid yet; check the clocks, then run: cpctl cluster rotate-ca",
 	"drift":                  "its state differs from that of most other nodes; see: cpctl cluster check",

@@ -25,7 +25,7 @@ are gone or their disks are unreadable. If the voters can still be started, star
 
 "cpctl recover plan" compares the remaining data directories, and shows which is best and what
 would be lost. "cpctl recover run" makes that directory's node the only member of the cluster.
-All other nodes must then rejoin with empty data directories.
+For each other node, move the contents of its data directory aside, and join it again.
 
 Stop the nodes first: both commands reject the directory of a running node.`,
 	}, NewPlan(env), NewRun(env))

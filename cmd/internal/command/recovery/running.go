@@ -52,7 +52,7 @@ func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 	hint := stop + ",\nor skip the recovery and start the stopped node: " + startCommand(s)
 	switch {
 	case o.Later() != nil:
-		hint = "do not start a node with the data in " + s.Dir + ": empty the directory and join again"
+		hint = "do not start the node with the data in " + s.Dir + ": move the contents of its data directory aside, and join it again"
 	case isRunning(o, s):
 		hint = s.Dir + " is a copy, and its node is running elsewhere; to recover, stop all running nodes first"
 	}

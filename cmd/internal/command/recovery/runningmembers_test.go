@@ -31,7 +31,7 @@ func TestRecoveryIsRefusedWhileAMemberIsRunning(t *testing.T) {
 		{"a minority", 5, []node.Answer{at("n1", 1)}, "n1 at 10.0.0.1:7700 is running: the cluster cannot be recovered while any of its nodes is running", "stop that node first to recover without it"},
 		{"a member that is newer than the directory", 5, []node.Answer{at("n9", 1)}, "the cluster is still available", "stop that node first"},
 		{"the node of a copy", 3, []node.Answer{at("n3", 1)}, "n3 at 10.0.0.3:7700 is running", "/srv/n3 is a copy"},
-		{"the next generation", 3, []node.Answer{at("n1", 2)}, "already recovered without these directories (it is now at generation 2)", "empty the directory and join"},
+		{"the next generation", 3, []node.Answer{at("n1", 2)}, "already recovered without these directories (it is now at generation 2)", "move the contents of its data directory aside"},
 	} {
 		err := checkNoneRunning(&node.Outlook{All: []*node.Survivor{s}, Best: s, Voters: tt.voters, Answers: tt.answers}, s)
 		var e *store.Error

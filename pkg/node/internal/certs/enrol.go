@@ -74,7 +74,7 @@ func (i *Issuer) checkNewID(nodeID string) error {
 	for _, m := range i.Node.Members() {
 		if nodeID != "" && m.ID == nodeID {
 			return store.Errorf(store.CodeExists, "node ID %s is already used by member %q", nodeID, m.Name).
-				WithHint("a node that has lost its disk must rejoin with an empty data directory and a new ID; remove the member first: cpctl cluster remove %s", store.ShellWord(m.Name))
+				WithHint("a node that has lost its disk must rejoin with a new ID; move the contents of its data directory aside, and remove the member first: cpctl cluster remove %s", store.ShellWord(m.Name))
 		}
 	}
 	return nil

@@ -27,10 +27,10 @@ func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed
 
 	hint := "log in again with a new token"
 	if nodeID != "" {
-		hint = "a node with a revoked certificate must rejoin as a new member with an empty data directory; if it is still a member, remove it first"
+		hint = "a node with a revoked certificate must rejoin as a new member: move the contents of its data directory aside, and join it again; if it is still a member, remove it first"
 	}
 	if record.Removed() {
-		hint = "the node must rejoin as a new member with an empty data directory"
+		hint = "the node must rejoin as a new member: move the contents of its data directory aside, and join it again"
 	}
 	return store.Errorf(store.CodeDenied, "certificate %s %s", serial, record.Fate()).WithHint("%s", hint), record.Removed()
 }

@@ -41,7 +41,7 @@ func (h *Holder) SignOwn() error {
 	record := records.Nodes(h.Node.Image())[h.Identity.NodeID]
 	if record.Serial == "" || record.Revoked {
 		return store.Errorf(store.CodeDenied, "this node's certificate is only valid from %s to %s, and the node is not a known member", c.Begins.UTC().Format(time.RFC3339), c.Ends.UTC().Format(time.RFC3339)).
-			WithHint("run cpctl cluster remove %s on another member, then empty this node's data directory and join again", store.ShellWord(h.Identity.Name))
+			WithHint("run cpctl cluster remove %s on another member; then, on this node, move the contents of its data directory aside, and join it again", store.ShellWord(h.Identity.Name))
 	}
 
 	ttl := min(h.TTL, selfSignedTTL)

@@ -134,7 +134,7 @@ func TestEnrolRejectsInvalidTokens(t *testing.T) {
 		}, store.CodeInvalid, "invalid node ID", ""},
 		{"the id of another node", func(t *testing.T) cluster.EnrolRequest {
 			return enrolRequest(t, l.makeToken(access.Node, "n7", ""), l.ID(), "n7")
-		}, store.CodeExists, `is already used by member "n1"`, "empty data directory"},
+		}, store.CodeExists, `is already used by member "n1"`, "move the contents of its data directory aside"},
 		{"a name that was taken since", func(t *testing.T) cluster.EnrolRequest {
 			first, second := l.makeToken(access.Reader, "ci", ""), l.makeToken(access.Reader, "ci", "")
 			if _, err := l.enrol(person(t, first)); err != nil {

@@ -63,6 +63,6 @@ func (h *Holder) Met(id pki.Identity, err error) {
 
 	if h.unknown.note(id.NodeID, unknown) {
 		h.Log.Error("the other members use a CA that this node does not know: the CA was rotated while this node was offline, or this node was removed",
-			"hint", "if it is still a member, run cpctl cluster remove "+store.ShellWord(h.Identity.Name)+" on another member; then empty its data directory and join again")
+			"hint", "if it is still a member, run cpctl cluster remove "+store.ShellWord(h.Identity.Name)+" on another member; then move the contents of its data directory aside, and join it again")
 	}
 }

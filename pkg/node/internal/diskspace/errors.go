@@ -32,7 +32,7 @@ func Explain(class, err error, dir string) error {
 		hint = fmt.Sprintf("make the user that runs the node the owner of %s and its contents", dir)
 	default:
 		hint = fmt.Sprintf("check the disk that holds %s and the kernel log, then restart the node;\n"+
-			"if the disk has failed, remove the node (cpctl cluster remove) and rejoin with an empty data directory", dir)
+			"if the disk has failed, remove the node (cpctl cluster remove), move the contents of its data directory aside, and join it again", dir)
 	}
 
 	return fmt.Errorf("%w: %w", class, store.Errorf(store.CodeInternal, "%v", err).WithHint("%s", hint))

@@ -25,7 +25,7 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 	record, ok := records.Nodes(m.Node.Image())[req.NodeID]
 	if !ok || record.Revoked { // checked again below, with the members locked
 		return store.Errorf(store.CodeDenied, "node %s has no valid certificate for this cluster", req.NodeID).
-			WithHint("start it with an empty data directory and --join")
+			WithHint("move the contents of its data directory aside, and start it with --join")
 	}
 
 	node := cluster.Member{ID: req.NodeID, Name: record.Name, Address: req.Address}
@@ -99,7 +99,7 @@ func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {
 	}
 
 	refusal := store.Errorf(store.CodeRefused, "node %q is running at both %s and %s: one uses a copy of the other's data directory", nameOf(member), member.Address, node.Address).
-		WithHint("stop one of the two processes permanently and empty its data directory; the cluster keeps using the node at %s", member.Address)
+		WithHint("stop one of the two processes permanently and move the contents of its data directory aside; the cluster keeps using the node at %s", member.Address)
 	if m.copied.Changed(refusal) {
 		m.Log.Warn("two processes are running as the same member; keeping the member's old address", "name", nameOf(member), "at", member.Address, "and_at", node.Address, "hint", refusal.Hint)
 	}

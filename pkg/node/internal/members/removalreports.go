@@ -131,7 +131,7 @@ func (m *Membership) HandleRefusal(by cluster.Member, err error) {
 		before := m.revoked.Swap(&err)
 		if before == nil || (*before).Error() != err.Error() {
 			m.Log.Error("the other members reject this node's connections", "error", err,
-				"hint", "remove this node from the cluster (cpctl cluster remove "+store.ShellWord(m.Identity.Name)+"), and join again with an empty data directory")
+				"hint", "remove this node from the cluster (cpctl cluster remove "+store.ShellWord(m.Identity.Name)+"), move the contents of its data directory aside, and join it again")
 		}
 	}
 }

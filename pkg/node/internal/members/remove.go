@@ -116,7 +116,7 @@ func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluste
 		return nil
 	case q.left() == 0:
 		return store.Errorf(store.CodeRefused, "node %q is the only voter and cannot be removed", nameOf(gone)).
-			WithHint("to shut down the cluster, stop the node and keep or delete its data directory")
+			WithHint("to shut down the cluster, stop the node; its data directory may hold backups")
 	case !q.holds():
 		return store.Errorf(store.CodeRefused, "node %q was not removed: %s", nameOf(gone), q).
 			WithHint("first restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")

@@ -197,7 +197,7 @@ func Advice(name, dir string, others int) string {
 		"(cpctl restore FILE --offline --data-dir DIR --cluster-key-file cluster.key --require-authentic); without that key\n" +
 		"the private keys in the archive cannot be decrypted"
 	rejoin := "to recover this node: stop it, remove it using another member (cpctl cluster remove " + store.ShellWord(name) + "),\n" +
-		"empty its data directory and join it again"
+		"move the contents of its data directory aside, and join it again"
 
 	switch {
 	case others < 0:

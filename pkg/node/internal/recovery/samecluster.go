@@ -47,7 +47,7 @@ func checkOneCluster(all []*Survivor) error {
 				WithHint("%s is not part of the recovered cluster; omit this directory, and never start a node on it again", older.Dir)
 		case s.Recovery != first.Recovery:
 			return store.Errorf(store.CodeInvalid, "%s and %s come from two separate recoveries of the same cluster (both are generation %d)", first.Dir, s.Dir, s.Generation).
-				WithHint("only one can remain the cluster: stop the other node, empty its data directory, and join it to the cluster that you keep")
+				WithHint("only one can remain the cluster: stop the other node, move the contents of its data directory aside, and join it to the cluster that you keep")
 		}
 	}
 

@@ -19,7 +19,7 @@ const (
 
 // noMajorityHint is the hint if no majority of the voters has the same state.
 const noMajorityHint = "this cannot be repaired automatically. If a voter is down, start it: it may break the tie. Otherwise save an archive from a node with the correct state\n" +
-	"(cpctl snapshot save FILE --server ADDRESS), remove the nodes whose state differs, and join them again with empty data directories"
+	"(cpctl snapshot save FILE --server ADDRESS), then remove each node whose state differs, move the contents of its data directory aside, and join it again"
 
 // compareDigests compares the members' digests at an index and adds a fault to each entry of nodes that
 // differs from the majority. The digest of a member that did not respond is "".

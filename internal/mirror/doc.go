@@ -10,11 +10,14 @@
 //  3. Remove the key files that the new state does not allow.
 //  4. Publish the files.
 //  5. Write new key files. A signer therefore never has a key that the published key set lacks.
-//  6. Acknowledge the state to the member.
+//  6. Call [Config.Enforce]. A gate aborts the requests that it would now refuse, and waits for their
+//     handlers. If that takes too long, the mirror tries again at the next heartbeat.
+//  7. Acknowledge the state to the member.
 //
 // A failed step is retried. It prevents the acknowledgment but not the other steps, because a
 // revoked secret must stop working even if the disk is full. The exception is step 5, which waits for
-// step 4.
+// step 4. If the copy cannot be written, the outdated one is deleted. If it is damaged at the start,
+// the mirror serves nothing until it has fetched a new one.
 //
 // Other programs may damage the files. Before each batch and at each heartbeat, files.go checks
 // data/.applied, and from time to time it compares all files with the state.

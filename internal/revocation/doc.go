@@ -16,7 +16,12 @@
 //
 // Deleting a client or a tenant revokes nothing, and neither does a restore that drops a secret.
 //
-// sessions.go keeps a tenant's session revocations in effect in a similar way.
+// When the record is full, it forgets expired secrets first, and then the entries of the tenant that
+// has the most.
+//
+// sessions.go keeps a tenant's session revocations in effect in a similar way. They depend on no
+// clock: each has a random ID, a session stores the IDs that matched it at the login, and any other
+// matching revocation ends it.
 //
 // The package runs inside the state machine: it reads no clock and depends on no map order.
 package revocation

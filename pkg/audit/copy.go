@@ -4,6 +4,8 @@ import "time"
 
 // TypeHandover is logged by a node that has copied the log of a removed member. The message holds
 // the copy's last sequence number and hash, so the node's own hash chain also protects the copy.
+// To detect a truncated copy, compare them with its copy.json. Even a complete copy may lack the few
+// records that the member wrote after it was taken.
 const TypeHandover = "audit.handover"
 
 // Copy describes a node's copy of another member's log. The audit records are stored verbatim, so

@@ -38,7 +38,9 @@
 //     [Reader.Changed] reports it within the polling interval.
 //
 // If a node leaves its cluster or cannot write its files, the last published state stays readable.
-// [Reader.Age] reports how old that state may be, and [Reader.MaxAge] sets a limit.
+// [Reader.Age] reports how old that state may be, and [Reader.MaxAge] sets a limit. On a full
+// copy-on-write file system, even the marker file cannot be written, so a [Cache] without that limit
+// can miss removals.
 //
 // In a container, mount the parent directory of data/. The node sometimes replaces data/ as a whole,
 // and reads through a mount of data/ itself fail with [ErrNotReady] from then on.

@@ -15,10 +15,15 @@
 // The feed keeps a digest for each tenant and updates it in every round, so a mirror that reconnects
 // costs one comparison per tenant. While no mirror is connected, the feed does no work at all.
 //
+// A mirror gets its certificate without a log entry, so starting many mirrors causes no writes. They
+// share a queue with joins and logins, though, and a flood of one kind delays the others.
+//
 // Access is decided by the token's record in the image that is being sent (token.go). A gate is a
 // mirror whose token entitles it only to redacted documents, which have their own digests (redact.go).
 //
-// The node remembers its mirrors in a file (departed.go).
+// The node remembers its mirrors in a file (departed.go). It saves a mirror there before it sends
+// anything, so that --wait-all still counts that mirror after a crash. A node whose disk is full
+// therefore accepts only the mirrors that it already lists.
 //
 // Locks are taken in the order mirrorFile.mu, Feed.mu, then inbox.mu or session.mu. Only the first is
 // held during I/O.

@@ -6,6 +6,9 @@
 // the node's address. Reads use this node's local state and work without the rest of the cluster.
 // The node never fetches a URL from a request.
 //
+// /t/SLUG selects a tenant only on a host that belongs to no issuer, so that one tenant's domain never
+// serves another's keys. The port counts as part of that host only for an IP address or localhost.
+//
 // Start with [Handler.ServeHTTP]. The function route maps paths to endpoints.
 package public
 

@@ -106,6 +106,20 @@ func TestEveryCommandHasAValidExample(t *testing.T) {
 	}
 }
 
+// A zero duration turns a flag off, so "(default 0s)" would mislead.
+func TestHelpShowsNoZeroDuration(t *testing.T) {
+	root := newRoot(new(cli.Env))
+	for _, path := range commandPaths() {
+		command, _, err := root.Find(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(command.Flags().FlagUsages(), "(default 0s)") {
+			t.Errorf("the help of %q has (default 0s)", command.CommandPath())
+		}
+	}
+}
+
 // cpctlInvocations returns the arguments of each call to cpctl in a shell script.
 func cpctlInvocations(script string) (invocations [][]string) {
 	var words []string

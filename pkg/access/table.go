@@ -15,7 +15,7 @@ const (
 	Renew    Action = "renew"    // renew the caller's own certificate
 	Read     Action = "read"     // read clients, scopes, public keys and the tenant
 	Verify   Action = "verify"   // verify a client secret
-	Write    Action = "write"    // change clients, scopes and signing keys
+	Write    Action = "write"    // change clients, scopes and signing keys, and revoke sessions
 	Register Action = "register" // register a client over HTTP
 	Tenants  Action = "tenants"  // create, update and delete tenants
 	Status   Action = "status"   // view the members and their status
@@ -23,7 +23,7 @@ const (
 	Restore  Action = "restore"  // restore an archive
 	Export   Action = "export"   // export private keys
 	Inspect  Action = "inspect"  // check and repair the members' files
-	Members  Action = "members"  // add, remove and promote members, and transfer leadership
+	Members  Action = "members"  // add, remove and promote members, transfer leadership, and dismiss mirrors
 	Tokens   Action = "tokens"   // create, list and revoke tokens
 	Certs    Action = "certs"    // list and revoke certificates
 	Rotate   Action = "rotate"   // rotate the cluster key or the CA
@@ -56,7 +56,7 @@ var table = []Row{
 	{Renew, "renew its certificate", []Role{Node, Admin, Operator, Reader, Verifier, Backup, Auditor}, true, nil},
 	{Read, "read clients, scopes, public keys or the tenant", []Role{Admin, Operator, Reader, Verifier}, true, nil},
 	{Verify, "verify client secrets", []Role{Admin, Operator, Verifier}, true, nil},
-	{Write, "change clients, scopes or signing keys", []Role{Admin, Operator}, true, nil},
+	{Write, "change clients, scopes or signing keys, or revoke sessions", []Role{Admin, Operator}, true, nil},
 	{Register, "register clients over HTTP", []Role{Admin, Operator, Registrar}, true, nil},
 	{Tenants, "create, change or delete tenants", []Role{Admin, Operator}, false, nil},
 	{Status, "view members or their status", []Role{Admin, Operator, Reader, Verifier}, false, nil},
@@ -64,7 +64,7 @@ var table = []Row{
 	{Restore, "restore an archive", []Role{Admin}, false, nil},
 	{Inspect, "check or repair the members' files", []Role{Admin}, false, nil},
 	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
-	{Members, "add, remove or promote members, or transfer leadership", []Role{Admin}, false, nil},
+	{Members, "add, remove or promote members, transfer leadership, or dismiss mirrors or gates", []Role{Admin}, false, nil},
 	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
 	{Trusts, "list, test or delete trusts", []Role{Admin}, false, nil},
 	{Grant, "create tokens or trusts, or admit nodes", []Role{Admin}, false, nil},

@@ -99,7 +99,7 @@ func (f *mirrorOptions) role() string {
 
 // addFlags adds the flags that mirrors and gates have in common.
 func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread on each reconnect")
+	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread when it changes")
 	f.trust.Add(fs)
 	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this "+f.role()+" (default: the host name)")
 	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")

@@ -173,6 +173,7 @@ func (a *ListFlags) Print(e *cli.Env, l cli.Listing, plural string, objects []Li
 func (a *ListFlags) AddExpiring(cmd *cobra.Command, plural string) {
 	cmd.Flags().Var(&a.Within, "expiring", "list only "+plural+" that expire within `DURATION`, such as 30d")
 	a.expiring = cmd.Flags().Lookup("expiring")
+	a.expiring.DefValue = "" // without the flag, nothing is filtered
 }
 
 // Keeps reports whether an item with the expiration time end passes the --expiring filter. The filter

@@ -35,6 +35,7 @@ func NewDemo(env *cli.Env) *cobra.Command {
 	}
 	var every cli.Duration
 	cmd.Flags().Var(&every, "kill-leader-every", "kill and restart the leader every `DURATION`")
+	cmd.Flags().Lookup("kill-leader-every").DefValue = "" // zero means off
 	once := cmd.Flags().Bool("once", false, "clean up and exit after the tour, with 0 only if every step worked")
 	cmd.MarkFlagsMutuallyExclusive("once", "kill-leader-every")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -42,6 +42,7 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs.StringVar(&f.alg, "alg", "", "signing algorithm `ALG`, if the file does not specify one")
 	fs.BoolVar(&f.active, "active", false, "start signing with the key immediately")
 	fs.Var(&f.until, "verify-until", "use the key only for verification, for `DURATION` from now, such as 30d")
+	fs.Lookup("verify-until").DefValue = "" // zero means off
 	cmd.MarkFlagsMutuallyExclusive("active", "verify-until")
 	f.write = writing.NewFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), args[0]) }

@@ -58,7 +58,7 @@ func newTrustCreate(env *cli.Env) *cobra.Command {
 			"that is a list must contain the value. Use . or / to name a nested claim.\n\n" +
 			"Use -t SLUG to bind an operator, verifier, reader or auditor to one tenant. A trust for mirrors\n" +
 			"or gates is for the tenants given by -t, which can be repeated, or for --all-tenants.",
-		Example: "  cpctl trust create shop-ci --issuer github --claim repository_id=456789 --role operator -t acme\n" +
+		Example: "  cpctl trust create shop-ci --issuer github --claim repository_id=456789 --claim ref=refs/heads/main --role operator -t acme\n" +
 			"  cpctl trust create staff --issuer https://sso.example.com --client-id cpctl --claim groups=ops --role admin",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
 	}

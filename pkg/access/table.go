@@ -64,7 +64,7 @@ var table = []Row{
 	{Restore, "restore an archive", []Role{Admin}, false, nil},
 	{Inspect, "check or repair the members' files", []Role{Admin}, false, nil},
 	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
-	{Members, "add, remove or promote members, transfer leadership, or dismiss mirrors or gates", []Role{Admin}, false, nil},
+	{Members, "add, remove or promote members, transfer leadership, or dismiss mirrors", []Role{Admin}, false, nil},
 	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
 	{Trusts, "list, test or delete trusts", []Role{Admin}, false, nil},
 	{Grant, "create tokens or trusts, or admit nodes", []Role{Admin}, false, nil},

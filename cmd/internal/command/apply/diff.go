@@ -32,7 +32,12 @@ func NewDiff(env *cli.Env) *cobra.Command {
 			"objects without an owner, and non-default values in fields that no manifest sets. Drift\n" +
 			"affects --exit-code only with --strict.\n\n" +
 			"Use --out to save a plan that you can review and then apply with \"cpctl apply --plan FILE\".\n" +
-			"A plan contains no secrets. Use -o markdown to format the diff for a pull request comment.",
+			"A plan contains no secrets. Use -o markdown to format the diff for a pull request comment.\n\n" +
+			"In JSON output, \"drift\" has up to 256 KiB of \"objects\", and their \"total\". Drift does not\n" +
+			"affect -o name, plans or fingerprints. \"left\" lists the objects that remain after their\n" +
+			"manifests were deleted (up to 100 clients and scopes, and 100 tenants), and \"left_total\"\n" +
+			"counts them all. Under the default owner, \"updated_by\" names who last changed an object that\n" +
+			"would be deleted, unless it was you.",
 		Example: "  cpctl diff -f tenants/\n  cpctl diff -f tenants/ --exit-code >/dev/null || echo 'differs from Git'\n" +
 			"  cpctl diff -f tenants/ --prune --exit-code --strict --ignore-label managed-by=portal\n" +
 			"  cpctl diff -f tenants/ --prune --out plan.json\n  cpctl diff -f tenants/ -o markdown > comment.md",

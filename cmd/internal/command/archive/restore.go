@@ -45,7 +45,7 @@ func NewRestore(env *cli.Env) *cobra.Command {
 			"The signing keys in an archive can be decrypted only with the cluster.key that encrypted them,\n" +
 			"so an archive from another cluster is rejected (exit 11). Use --without-keys to restore only\n" +
 			"its tenants, clients and scopes. Existing tenants then keep their current keys, and restored\n" +
-			"tenants that had keys get new ones.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp,
+			"tenants that had keys get new ones.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp + "\n\n" + restoreJSONHelp,
 		Example: "  cpctl restore friday.tgz client/acme/web\n  cpctl restore friday.tgz -t acme --dry-run\n" +
 			"  cpctl restore backup.tgz --dry-run\n  cpctl restore backup.tgz --expect-revision 4711\n" + offlineExample,
 		Args: cli.SeveralArgs("FILE"),
@@ -279,3 +279,10 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 
 	return e.Pairs(effectLines(r, most))
 }
+
+const restoreJSONHelp = `In JSON output, "authenticity" is authentic, forged or unauthenticated, and "tenants" counts the added,
+changed and removed objects of each tenant. "gone" lists up to ten objects that are lost, and
+"gone_total" counts them all. "still_revoked" and "reinstated" list the credentials that stay revoked
+or become valid again, and "revoked_access" the certificates and tokens that are revoked with their
+tenant. "inherited" lists the tenants that get another tenant's signing keys. "saved" has the node
+and path of the archive of the previous state.`

@@ -43,13 +43,19 @@ func TestOldGateIsAwaitedAndReturns(t *testing.T) {
 			t.Skip("this version has no gates")
 		}
 		n := r.start("gated")
+		n.Name = r.Status().Nodes[0].Name // a node keeps the name in its data directory
 		update := []string{"tenant", "update", "acme", "--set", "display_name=Renamed", "--wait-all"}
 		if got := r.Cpctl(n.Server(), nil, append(update, "--timeout", "5s")...); got.Exit != 10 || !strings.Contains(got.Stderr, "ledger") {
 			t.Errorf("without the gate, --wait-all exits with %d:\n%s", got.Exit, got.Stderr)
 		}
 
+		// A gate always uses the real clock, and would reject the node's certificate.
+		n.Stop()
+		n.Clock = 0
+		n.Start()
+		r.Await(n)
 		gate := r.AddGate("ledger", filepath.Join(r.Dir, "gate.token"), "--listen", "127.0.0.1:0", "-t", "acme", "--resource", "https://ledger.acme.example")
-		gate.Dir, gate.Clock = filepath.Join(r.Dir, "gate"), n.Clock
+		gate.Dir = filepath.Join(r.Dir, "gate")
 		gate.Start()
 		gate.Ready()
 		r.Must(n.Server(), update...)

@@ -187,7 +187,8 @@ func (r *recorded) repeated(n *live.Node, then invocation) {
 	if is["replayed"] != true || is["revision"] != was["revision"] {
 		r.t.Errorf("cpctl %s was done again: %v", strings.Join(then.args, " "), is)
 	}
-	delete(was, "client_secret")
+	delete(was, "client_secret") // no version stores these two for a replay
+	delete(was, "warnings")
 	for _, response := range []map[string]any{was, is} {
 		if saved, ok := response["saved"].(map[string]any); ok { // the data directory has moved since
 			saved["path"] = filepath.Base(saved["path"].(string))

@@ -121,13 +121,18 @@ func TestStateDirOnAFullDiskStillServesServices(t *testing.T) {
 
 func TestStateDirLimitsTheOpaqueTokensOfAService(t *testing.T) {
 	t.Parallel()
+	disk := t.TempDir() // a small one, because the quota grows with the free space
+	if err := unix.Mount("cpctl-test", disk, "tmpfs", 0, "mode=700,size=256m"); err != nil {
+		t.Skipf("needs to mount a tmpfs: %v", err)
+	}
+	t.Cleanup(func() { must(t, unix.Unmount(disk, unix.MNT_DETACH)) })
 	w := newWorld(t, 1)
 	var audience []string
 	for i := range 50 {
 		audience = append(audience, fmt.Sprintf("https://api%d.test/%s", i, strings.Repeat("x", 230)))
 	}
 	w.cpctl("client", "update", "batch", "-t", "acme", "--set", "access_token_format=opaque", "--set", "audience="+toJSON(t, audience))
-	p := startReplica(t, append(w.newMirror(), "--state-dir", t.TempDir())...)
+	p := startReplica(t, append(w.newMirror(), "--state-dir", disk)...)
 	request := url.Values{"grant_type": {"client_credentials"}, "client_id": {"batch"}, "client_secret": {w.batchSecret}, "resource": audience}
 	u := newUser(t, p)
 	var callers sync.WaitGroup

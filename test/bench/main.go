@@ -8,7 +8,6 @@
 //	go run ./test/bench growth                   # costs that must not grow with the cluster
 //	go run ./test/bench tenants -tenants 10000   # common operations with many tenants and 20 mirrors
 //	go run ./test/bench gates                    # one revocation at 1,000 gates
-//	go run ./test/bench dev -against BINARY      # the start of "cpctl dev", and what it costs the other commands
 //
 // Pass -h to a subcommand to list its flags.
 package main
@@ -35,7 +34,6 @@ var commands = map[string]func(*bench, *flag.FlagSet) func() error{
 	"growth":   (*bench).growth,
 	"tenants":  (*bench).tenants,
 	"gates":    (*bench).gates,
-	"dev":      (*bench).dev,
 }
 
 func main() {

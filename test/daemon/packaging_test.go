@@ -83,6 +83,22 @@ func TestSystemdUnitsAreValidAndSandboxed(t *testing.T) {
 	}
 }
 
+// A target waits for the units that it wants, unless they have no default dependencies. Units stop in the
+// reverse of their start order.
+func TestSystemdUnitsStopInOrderAndDoNotDelayTheBoot(t *testing.T) {
+	for name, stopsBefore := range map[string]string{"cpctl-gate": "cpctl", "cpctl-mirror": "cpctl", "cpctl-provider": "cpctl-mirror"} {
+		unit := read(t, "../../packaging/systemd/"+name+".service")
+		for _, want := range []string{
+			"Type=notify", `WatchdogSec=\d+`, "After=.* " + stopsBefore + ".service",
+			"DefaultDependencies=no", "After=.*basic.target", "Conflicts=shutdown.target", "Before=shutdown.target",
+		} {
+			if !regexp.MustCompile("(?m)^" + want + "$").MatchString(unit) {
+				t.Errorf("%s lacks %s", name, want)
+			}
+		}
+	}
+}
+
 // If an operator has edited a configuration file and the packaged one changes, dpkg stops the upgrade
 // with a prompt. These are the SHA-256 sums in 0.7.0.
 func TestPackagedEnvFilesNeverChange(t *testing.T) {

@@ -388,7 +388,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 			}
 			g.server.LogProblems()
 			fmt.Fprintln(env.Out, listeners.readyLine(scheme))
-			manager.ready(running)
+			manager.Ready(running)
 		case <-ctx.Done():
 		}
 	}
@@ -396,7 +396,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 
 	// 3. Stop. The mirror goes last, so that changes are enforced for as long as requests are served.
 	config.Log.Info("stopping")
-	manager.notify("STOPPING=1")
+	manager.Stopping()
 	defer forceExitAfter(f.shutdownDelay+stopLimit, config.Log, streams)()
 	g.draining.Store(true)
 	g.server.Drain()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -130,14 +131,14 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 }
 
 // setUpProcess prepares the process for running a mirror until ctx is done.
-func setUpProcess(ctx context.Context, log *slog.Logger) *serviceManager {
+func setUpProcess(ctx context.Context, log *slog.Logger) *sdnotify.Manager {
 	unix.Umask(0o077)
 	slog.SetDefault(log)
 	go returnMemory(ctx, mirrorMemoryInterval)
 	if err := relaxTimers(); err != nil {
 		log.Debug("cannot set the timer slack; the process will use more CPU", "error", err)
 	}
-	return findServiceManager(log)
+	return sdnotify.Find(log)
 }
 
 // run runs a mirror until ctx is done.
@@ -153,7 +154,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 
 	config.Ready = func(s mirror.Status) {
 		fmt.Fprintf(env.Out, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
-		manager.ready(running)
+		manager.Ready(running)
 	}
 	m, err := mirror.Open(config)
 	if err != nil {
@@ -169,7 +170,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 	select {
 	case <-ctx.Done():
 		config.Log.Info("stopping")
-		manager.notify("STOPPING=1")
+		manager.Stopping()
 		defer forceExitAfter(stopLimit, config.Log, streams)()
 		stopListening() // first, so that the mirror forwards every report that it has accepted
 		stopped()

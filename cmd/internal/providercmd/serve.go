@@ -11,9 +11,11 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
+	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 	"github.com/cpctl/cpctl/internal/statedir"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
@@ -80,10 +82,17 @@ const (
 	// idleTimeout exceeds the 600 seconds for which Google's load balancers keep a connection. If the provider
 	// closed it first, a request could get lost.
 	idleTimeout = 620 * time.Second
+	// startPatience is how long "systemctl start" waits for the mirror's first files. It is limited because
+	// a script may start the provider before the mirror.
+	startPatience = 30 * time.Second
 )
 
 // serve serves requests until ctx is done or a listener fails.
 func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.Writer) error {
+	manager := sdnotify.Find(slog.Default())
+	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopped()
+
 	failed := make(chan error, 2)
 	var servers []*http.Server
 	defer func() {
@@ -125,9 +134,14 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 		slog.Info("serving health checks and metrics", "url", monitorURL)
 	}
 	go p.WatchReplicas(ctx)
+	manager.Status("waiting for the mirror's files")
+	started := sync.OnceFunc(func() { manager.Ready(running) })
+	defer time.AfterFunc(startPatience, started).Stop()
 	go func() {
 		if p.WaitForFiles(ctx) == nil {
 			fmt.Fprintln(stdout, "ready:", url)
+			manager.Status("")
+			started()
 			p.LogProblems(ctx)
 		}
 	}()
@@ -137,6 +151,7 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 		return err
 	case <-ctx.Done():
 	}
+	manager.Stopping()
 	p.Drain()
 	if c.shutdownDelay > 0 {
 		slog.Info("stopping after --shutdown-delay", "delay", c.shutdownDelay)

@@ -1,4 +1,6 @@
-package daemon
+// Package sdnotify sends sd_notify(3) messages to systemd, or to another supervisor that has set
+// NOTIFY_SOCKET.
+package sdnotify
 
 import (
 	"context"
@@ -9,47 +11,52 @@ import (
 	"time"
 )
 
-// serviceManager sends sd_notify(3) messages to systemd, or to another supervisor that has set
-// NOTIFY_SOCKET. The zero value does nothing.
-type serviceManager struct {
+// Manager is a connection to the service manager. The zero value does nothing.
+type Manager struct {
 	conn     net.Conn
 	watchdog time.Duration // watchdog timeout; 0 if the watchdog is disabled
 }
 
-// findServiceManager connects to the service manager that started this process, if any. It unsets
+// Find connects to the service manager that started this process, if any. It unsets
 // the environment variables so that child processes do not inherit them.
-func findServiceManager(log *slog.Logger) *serviceManager {
+func Find(log *slog.Logger) *Manager {
 	address, interval, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
 	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"} {
 		os.Unsetenv(name)
 	}
 	if address == "" {
-		return new(serviceManager)
+		return new(Manager)
 	}
 
 	conn, err := net.Dial("unixgram", address) // package net treats a leading @ as an abstract socket
 	if err != nil {
 		log.Warn("cannot connect to the service manager to report readiness", "error", err)
-		return new(serviceManager)
+		return new(Manager)
 	}
-	m := &serviceManager{conn: conn}
+	m := &Manager{conn: conn}
 	if us, err := strconv.ParseInt(interval, 10, 64); err == nil && us > 0 && (pid == "" || pid == strconv.Itoa(os.Getpid())) {
 		m.watchdog = time.Duration(us) * time.Microsecond
 	}
 	return m
 }
 
+// Status sets the text that "systemctl status" shows. An empty text removes it.
+func (m *Manager) Status(text string) { m.notify("STATUS=" + text) }
+
+// Stopping reports that the service has begun to shut down.
+func (m *Manager) Stopping() { m.notify("STOPPING=1") }
+
 // notify sends a message, with a short deadline in case the service manager is not reading. Errors
 // are ignored: a lost message shows up as a timeout in the service manager.
-func (m *serviceManager) notify(state string) {
+func (m *Manager) notify(state string) {
 	if m.conn != nil && m.conn.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
 		_, _ = m.conn.Write([]byte(state))
 	}
 }
 
-// ready reports that the node is serving, and then sends watchdog pings until ctx is done. The pings
+// Ready reports that the service has started, and then sends watchdog pings until ctx is done. The pings
 // do not depend on the cluster's health, because a restart would not help a node without a leader.
-func (m *serviceManager) ready(ctx context.Context) {
+func (m *Manager) Ready(ctx context.Context) {
 	m.notify("READY=1")
 	if m.watchdog == 0 {
 		return

@@ -1,4 +1,4 @@
-package daemon
+package sdnotify
 
 import (
 	"errors"
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A hung service manager must not block the node.
+// A hung service manager must not block the service.
 func TestSystemdNotifyDoesNotBlockOnAFullSocket(t *testing.T) {
 	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
 	manager, err := net.ListenUnixgram("unixgram", address)
@@ -33,12 +33,12 @@ func TestSystemdNotifyDoesNotBlockOnAFullSocket(t *testing.T) {
 	conn.SetWriteDeadline(time.Time{})
 	returned := make(chan bool)
 	go func() {
-		(&serviceManager{conn: conn}).notify("READY=1")
+		(&Manager{conn: conn}).notify("READY=1")
 		close(returned)
 	}()
 	select {
 	case <-returned:
 	case <-time.After(time.Minute):
-		t.Error("the node waits for it")
+		t.Error("the service waits for it")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// SecretRef returns the value with which a service's token refers to the secret that obtained it. It includes
+// SecretRef returns the value with which a token refers to the secret that obtained it. It includes
 // the time of creation, because a restore can give a secret another ID, or lead to the reuse of one.
 func SecretRef(s *reader.Secret) string {
 	return s.ID + "." + strconv.FormatInt(s.CreatedAt.UnixMicro(), 36)
@@ -22,10 +22,12 @@ func CheckService(c *reader.Client, ref string) error {
 	case !slices.Contains(c.GrantTypes, "client_credentials"):
 		return errors.New("the client's grant_types no longer include client_credentials")
 	case secretRevoked(c, ref):
-		return errors.New("the secret that obtained the token has been revoked")
+		return errSecretRevoked
 	}
 	return nil
 }
+
+var errSecretRevoked = errors.New("the secret that obtained the token has been revoked")
 
 // secretRevoked reports whether the tokens with a [SecretRef] have ended. They outlive a secret that expired
 // after a rotation, but not one that was revoked or that the client has no record of. An empty ref is not

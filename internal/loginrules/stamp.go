@@ -22,7 +22,7 @@ type Stamp struct {
 	// Revision is that of the newest document on which the token is based. It never grants anything.
 	Revision uint64 `json:"rev"`
 
-	// Secret is the [SecretRef] of a service that authenticated with a secret.
+	// Secret is the [SecretRef] of the secret that obtained a service's token or an exchanged one.
 	Secret string `json:"secret,omitempty"`
 
 	// A person's token has [facts], or if there are too many, a digest of the rules that admitted the person.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
@@ -37,6 +38,8 @@ func (p *Provider) logEvent(r *http.Request, e provider.Event) {
 		message = "a user logged in to a client"
 	case e.Endpoint == "end_session":
 		message = "a user logged out"
+	case e.GrantType == loginrules.GrantExchange:
+		message = "exchanged a token"
 	default:
 		level, message = slog.LevelDebug, "issued a token"
 	}
@@ -48,6 +51,7 @@ func (p *Provider) logEvent(r *http.Request, e provider.Event) {
 	for _, field := range [][2]string{
 		{"tenant", e.Tenant}, {"endpoint", e.Endpoint}, {"grant_type", e.GrantType}, {"client", e.Client}, {"subject", e.Subject},
 		{"email", e.Email}, {"session", e.SessionID}, {"scopes", e.Scopes}, {"audience", e.Audience}, {"removed", e.Removed},
+		{"subject_token_id", e.SubjectTokenID}, {"token_id", e.TokenID},
 		{"address", address}, {"error", e.Error}, {"reason", fmt.Sprintf("%.*s", maxReason, e.Reason)},
 	} {
 		if field[1] != "" {

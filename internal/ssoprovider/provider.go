@@ -166,7 +166,7 @@ func New(c Config) (p *Provider, err error) {
 			SecretKey: key, Store: p.sso.store, KeyDir: c.KeysDir, SessionClaims: p.sso.claims, Restrict: p.restrict, Observe: p.observe,
 			Handles: []string{loginrules.HandledField, "login"}, UserClaimsInAccessTokens: true,
 			AllowedNetworks: c.RegisteredNetworks, RestrictKeyURLs: true, KeyNetworks: c.JWKSNetworks,
-			StatelessMachineTokens: true, StoreID: storeID,
+			StatelessMachineTokens: true, StoreID: storeID, TokenExchange: true,
 			RefreshRetryPeriod: c.RefreshRetryPeriod,
 		},
 		Authenticate: p.sso.authenticate, HandleCallback: p.sso.callback,

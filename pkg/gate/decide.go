@@ -11,11 +11,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// step is a client's use of a token at a resource.
+// step is a client's use of a token: the presented one at this gate's resource, or one that was exchanged for it.
 type step struct {
-	clientID, clientUID string
-	secret              string // see [loginrules.Stamp.Secret]
-	resource            string
+	loginrules.Step
+	previous *loginrules.Step // nil for the original token
+
+	// stamp is the presented token's, with the facts of this step. Their key is the ID of the original token.
+	stamp      loginrules.Stamp
+	originalID string
 }
 
 // lostScope is a scope that a token has, but would no longer be granted.
@@ -34,10 +37,10 @@ func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (
 	case token.issuer != t.Issuer:
 		return nil, invalid("its issuer is %q, but the tenant's is %q", token.issuer, t.Issuer)
 	case i < 0:
-		return nil, invalid("its audience is %.200q; add the resource to the client's audience, or to the tenant's resources", token.audience)
+		return nil, invalid("its audience is %.200q; the caller must request a token for this resource, which needs it in the client's audience; a server does so by token exchange", token.audience)
 	}
 
-	lost, err := decideStep(files, t, token, step{token.ClientID, token.stamp.ClientUID, token.stamp.Secret, token.audience[i]})
+	lost, err := decideChain(files, t, token, token.audience[i])
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +77,36 @@ func withoutScopes(token Token, lost []lostScope, dependsOn func(string) []strin
 	return &token
 }
 
+// decideChain decides a token's use at a resource, and every step that led to it. All steps are decided with the
+// token's scopes, so a scope that one of them has lost affects only the tokens that have it.
+func decideChain(files *recorder, t *reader.Tenant, token *signedToken, resource string) (lost []lostScope, err error) {
+	chain := append(slices.Clip(token.earlier), loginrules.Step{
+		Client: token.ClientID, ClientUID: token.stamp.ClientUID, Secret: token.stamp.Secret, TokenID: token.ID, Audience: []string{resource},
+	})
+	s := step{stamp: token.stamp, originalID: chain[0].TokenID}
+	for i := len(chain) - 1; i >= 0; i-- {
+		s.Step, s.previous = chain[i], nil
+		if i > 0 {
+			s.previous = &chain[i-1]
+		}
+		if len(s.Facts) > 0 {
+			s.stamp.Facts = s.Facts
+		}
+		var where string
+		if i < len(token.earlier) {
+			where = " (at the earlier client " + s.Client + ")"
+		}
+		lostHere, err := decideStep(files, t, token, s)
+		if err != nil {
+			return nil, fmt.Errorf("%w%s", err, where)
+		}
+		for _, l := range lostHere {
+			lost = append(lost, lostScope{l.name, l.reason + where})
+		}
+	}
+	return lost, nil
+}
+
 // decideStep returns an error if a step is no longer allowed, and otherwise the scopes that it has lost.
 func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (lost []lostScope, err error) {
 	c, err := stepClient(files, t, s)
@@ -82,19 +115,25 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 		return nil, err
 	case !c.Enabled:
 		return nil, invalid("the client is disabled")
-	case c.UID != s.clientUID:
+	case c.UID != s.ClientUID:
 		return nil, invalid("the client has been deleted and created again")
-	case !slices.Contains(loginrules.Resources(t, c), s.resource):
+	case missing(s.Audience, loginrules.Resources(t, c)) != "":
 		return nil, invalid("the client may no longer use this resource")
+	case s.KeyID != "" && !token.verifiedBy.has(s.KeyID):
+		return nil, errSignature
+	case s.previous != nil:
+		err = loginrules.CheckExchange(t, c, s.Secret, *s.previous)
+	case token.IsService:
+		err = loginrules.CheckService(c, s.Secret)
+	}
+	if err != nil {
+		return nil, invalid("%v", err)
 	}
 
 	scopes := strings.Fields(token.Scope)
 	var allowed []string
 	if token.IsService {
-		allowed, err = c.EffectiveScopes(t), loginrules.CheckService(c, s.secret)
-		if err != nil {
-			return nil, invalid("%v", err)
-		}
+		allowed = c.EffectiveScopes(t)
 	} else {
 		allowed = c.LoginScopes(t, func(name string) bool {
 			if !slices.Contains(scopes, name) { // the verdict must not depend on other scopes
@@ -103,8 +142,7 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 			_, err := files.Scope(t.Slug, name)
 			return err == nil
 		})
-		request := loginrules.Request{Client: c.ClientID, Scopes: scopes, Named: []string{s.resource}, Resources: t.Resources}
-		if lost, err = decidePerson(files, t, c, token, request); err != nil {
+		if lost, err = decidePerson(files, t, c, token, s); err != nil {
 			return nil, err
 		}
 	}
@@ -118,22 +156,22 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 
 // stepClient returns a step's client. One that comes from a metadata document has only what the tenant gives it.
 func stepClient(files *recorder, t *reader.Tenant, s step) (*reader.Client, error) {
-	c, err := files.Client(t.Slug, s.clientID)
+	c, err := files.Client(t.Slug, s.Client)
 	if !errors.Is(err, reader.ErrNotFound) {
 		return c, err
 	}
-	metadata, err := url.Parse(s.clientID)
+	metadata, err := url.Parse(s.Client)
 	switch {
 	case err != nil || metadata.Scheme != "https":
 		return nil, invalid("the client has been deleted")
 	case !loginrules.TrustsHost(t, metadata.Hostname()):
 		return nil, invalid("the client's host is no longer in the tenant's client_metadata_hosts")
 	}
-	return &reader.Client{ClientID: s.clientID, UID: s.clientUID, Enabled: true, Registered: true, Scopes: t.RegistrationScopes}, nil
+	return &reader.Client{ClientID: s.Client, UID: s.ClientUID, Enabled: true, Registered: true, Scopes: t.RegistrationScopes}, nil
 }
 
 // decidePerson applies the tenant's login, and returns the scopes that its restrictions take away.
-func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *signedToken, request loginrules.Request) (lost []lostScope, err error) {
+func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *signedToken, s step) (lost []lostScope, err error) {
 	if t.Login == nil {
 		return nil, invalid("the tenant no longer has a login")
 	}
@@ -143,8 +181,10 @@ func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *si
 	if err := loginrules.CheckUpstream(c, t.Login.Upstream); err != nil {
 		return nil, invalid("%v", err)
 	}
-	request.DependsOn = loginrules.Dependencies(files, t, &files.err)
-	dropped, err := token.stamp.CheckPerson(t, token.id, request)
+	dropped, err := s.stamp.CheckPerson(t, s.originalID, loginrules.Request{
+		Client: c.ClientID, Scopes: strings.Fields(token.Scope), Named: s.Audience, Resources: t.Resources,
+		DependsOn: loginrules.Dependencies(files, t, &files.err),
+	})
 	if refusal, ok := errors.AsType[*loginrules.Refusal](err); ok && refusal.Kind == loginrules.KindUnsupported {
 		return nil, err
 	} else if err != nil {

@@ -21,6 +21,9 @@
 // that token and no other. No clock is involved, so a revocation also ends a token that a lagging provider
 // issues after it.
 //
+// A token that comes from an exchange (RFC 8693) lists the tokens before it, and the gate decides each of them in
+// the same way. A change that ends one token therefore ends all that came from it.
+//
 // A gate does not see what only the provider's store knows: /revoke, logouts, the reuse of a refresh token,
 // and sessions that a recheck has ended. It also ignores the fields that only govern how a client obtains
 // tokens, such as its redirect URIs or its authentication method.

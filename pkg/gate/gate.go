@@ -61,9 +61,16 @@ type Options struct {
 
 // Token is an access token that a gate has accepted. Callers share it, and must not modify it.
 type Token struct {
-	// Subject is the person, or for a service, the client.
+	// Subject is the person, or for a service, the client that obtained the original token.
 	Subject, ClientID string
 	IsService         bool
+
+	// EarlierClients is a space-separated list of the clients whose tokens were exchanged for this one (RFC 8693),
+	// starting with the original's. It is empty for a token that does not come from an exchange.
+	EarlierClients string
+
+	// ID is the claim jti.
+	ID string
 
 	// Scope is a space-separated list.
 	Scope string

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,10 +30,11 @@ type signedToken struct {
 	Token
 	verifiedBy *keySet
 
-	issuer, id string
-	audience   []string
-	notBefore  time.Time
-	stamp      loginrules.Stamp
+	issuer    string
+	audience  []string
+	notBefore time.Time
+	stamp     loginrules.Stamp
+	earlier   []loginrules.Step // the tokens that were exchanged for this one, starting with the original
 }
 
 // keySet is one version of the tenant's JWKS.
@@ -59,6 +61,10 @@ func (g *Gate) currentKeys() (*keySet, error) {
 	return set, nil
 }
 
+func (s *keySet) has(keyID string) bool {
+	return slices.ContainsFunc(s.keys, func(key jose.JSONWebKey) bool { return key.KeyID == keyID })
+}
+
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
@@ -73,23 +79,25 @@ func (s *keySet) verify(token string) (*signedToken, error) {
 		return nil, errMalformed
 	}
 	header := jws.Signatures[0].Protected
-	switch marker := header.ExtraHeaders["cpctl"]; {
+	marker := header.ExtraHeaders["cpctl"]
+	exchanged := marker == float64(loginrules.ChainVersion)
+	switch {
 	case marker == nil && header.ExtraHeaders[jose.HeaderType] != "at+jwt":
 		return nil, errIDToken
-	case marker != float64(loginrules.StampVersion):
+	case marker != float64(loginrules.StampVersion) && !exchanged:
 		return nil, errNotGated
 	}
 	for _, key := range s.keys {
 		if key.KeyID == header.KeyID && key.Algorithm == header.Algorithm {
 			if payload, err := jws.Verify(key.Key); err == nil {
-				return s.parseClaims(payload)
+				return s.parseClaims(payload, exchanged)
 			}
 		}
 	}
 	return nil, errSignature
 }
 
-func (s *keySet) parseClaims(payload []byte) (*signedToken, error) {
+func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, error) {
 	var claims struct {
 		Issuer    string            `json:"iss"`
 		Subject   string            `json:"sub"`
@@ -100,6 +108,9 @@ func (s *keySet) parseClaims(payload []byte) (*signedToken, error) {
 		ID        string            `json:"jti"`
 		Scope     string            `json:"scope"`
 		Stamp     *loginrules.Stamp `json:"cpctl"`
+
+		// Chain may come from the upstream unless the header marks the token as exchanged.
+		Chain json.RawMessage `json:"cpctl_chain"`
 
 		// These come from the upstream, and can have any type.
 		Email         any `json:"email"`
@@ -112,8 +123,19 @@ func (s *keySet) parseClaims(payload []byte) (*signedToken, error) {
 	t := &signedToken{
 		Token: Token{
 			Subject: claims.Subject, ClientID: claims.ClientID, IsService: !claims.Stamp.IsPerson(), Scope: claims.Scope, Expiry: time.Unix(claims.Expiry, 0),
+			ID: claims.ID,
 		},
-		verifiedBy: s, issuer: claims.Issuer, id: claims.ID, audience: claims.Audience, notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+		verifiedBy: s, issuer: claims.Issuer, audience: claims.Audience, notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+	}
+	if exchanged {
+		var chain []loginrules.Step
+		if json.Unmarshal(claims.Chain, &chain) != nil || len(chain) < 2 {
+			return nil, errMalformed
+		}
+		t.earlier = chain[:len(chain)-1]
+		for _, step := range t.earlier {
+			t.EarlierClients = strings.TrimSpace(t.EarlierClients + " " + step.Client)
+		}
 	}
 	if claims.EmailVerified == true {
 		t.Email, _ = claims.Email.(string)

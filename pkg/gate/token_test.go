@@ -30,6 +30,8 @@ func signed(t testing.TB, header map[jose.HeaderKey]any, payload string) string 
 
 var gatedHeader = map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 1}
 
+var chainHeader = map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 2}
+
 const stamped = `{"sub":"batch","cpctl":{"uid":"u"}}`
 
 func TestVerifyNeedsTheMarkerAndTheClaim(t *testing.T) {
@@ -40,7 +42,12 @@ func TestVerifyNeedsTheMarkerAndTheClaim(t *testing.T) {
 		signed(t, gatedHeader, `{}`): errNotGated,
 		signed(t, gatedHeader, `{"CPCTL":{"uid":"u"}}`):                                           errNotGated,
 		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt"}, stamped):                  errNotGated, // 0.6.0 copies an SSO's claim
-		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 2}, stamped):      errNotGated,
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 3}, stamped):      errNotGated,
+		signed(t, chainHeader, stamped):                                                           errMalformed,
+		signed(t, chainHeader, `{"cpctl":{},"cpctl_chain":[{}]}`):                                 errMalformed,
+		signed(t, chainHeader, `{"cpctl_chain":[{},{}]}`):                                         errNotGated,
+		signed(t, chainHeader, `{"cpctl":{},"cpctl_chain":[{},{}]}`):                              nil,
+		signed(t, gatedHeader, `{"cpctl":{},"cpctl_chain":"the SSO's"}`):                          nil,
 		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": []int{}, "cpctl": []int{}}, stamped): errNotGated,
 		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "JWT"}, stamped):                     errIDToken,
 		signed(t, map[jose.HeaderKey]any{"kid": "k2", "cpctl": 1}, stamped):                       errSignature,
@@ -96,7 +103,7 @@ func TestCacheSizeLimitsTheHeap(t *testing.T) {
 		before := heap()
 		g, _ := New(nil, Options{Tenant: "acme", Resource: "https://api.example", CacheSize: limit})
 		for i := range 2 * limit / len(text) {
-			token, err := testKeys.parseClaims([]byte(payload))
+			token, err := testKeys.parseClaims([]byte(payload), false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -114,12 +121,13 @@ func TestCacheSizeLimitsTheHeap(t *testing.T) {
 func FuzzVerify(f *testing.F) {
 	f.Add(signed(f, gatedHeader, stamped), []byte(stamped))
 	f.Add("a.b.c", []byte(`{"cpctl":{"facts":"AAAA"},"aud":"x","email":7}`))
+	f.Add("", []byte(`{"cpctl":{},"cpctl_chain":[{"client":"app","aud":["x"],"facts":"AAAA"},{}]}`))
 	f.Fuzz(func(t *testing.T, text string, payload []byte) {
 		token, err := testKeys.verify(text)
 		if (err == nil && token.Subject != "batch") || (err != nil && !errors.Is(err, ErrInvalid)) {
 			t.Errorf("got %+v, %v", token, err)
 		}
-		if _, err := testKeys.parseClaims(payload); err != nil && !errors.Is(err, ErrInvalid) {
+		if _, err := testKeys.parseClaims(payload, len(text)%2 == 0); err != nil && !errors.Is(err, ErrInvalid) {
 			t.Error(err)
 		}
 	})

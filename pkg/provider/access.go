@@ -20,22 +20,48 @@ type accessToken struct {
 	id        string
 	stateless bool   // the grant comes from the token's claims instead of the store
 	owner     client // set by lookUpAccessToken
+
+	// issuedFor is the claim aud, or the resources in the entry of an opaque token.
+	issuedFor []string
+
+	signed *tokenClaims      // nil for an opaque token
+	stamp  *loginrules.Stamp // nil unless the token is for gates
 }
 
 // readAccessToken returns an unexpired opaque or JWT access token, without checking its client.
 func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessToken, err error) {
 	if id, ok := p.openTokenID(token); ok {
 		t.id = id
-	} else {
-		claims, err := p.verifyToken(ctx, token)
-		if err != nil {
+		if t.grant, err = p.read(ctx, kindAccess, id); err == nil {
+			t.issuedFor = t.Resources
+		}
+		return t, err
+	}
+	if t.signed, err = p.verifyToken(ctx, token); err != nil {
+		return t, err
+	}
+
+	// Older versions copied user claims of any name and type into tokens. Their ID tokens always have azp.
+	var claims accessClaims
+	wellFormed := json.Unmarshal(t.signed.payload, &claims) == nil && t.signed.AuthorizedParty == ""
+	t.id, t.issuedFor = t.signed.JWTID, claims.Audience
+	if t.signed.marker != 0 {
+		t.stamp = claims.Stamp
+	}
+	switch {
+	case wellFormed && t.signed.marker == loginrules.ChainVersion:
+		if t.grant, err = p.exchangedGrant(ctx, &claims); err != nil {
 			return t, err
 		}
-		t.id, t.grant = claims.JWTID, claims.statelessGrant()
-	}
-	if t.stateless = t.grant != nil; !t.stateless {
+	case wellFormed && claims.ClientUID != "" && claims.ID != "" && claims.Subject == claims.ClientID:
+		t.grant = claims.grant(claims.ClientUID, claims.SecretRef)
+	default:
 		t.grant, err = p.read(ctx, kindAccess, t.id)
-	} else if !time.Now().Before(t.Until) {
+		return t, err
+	}
+
+	t.stateless = true
+	if !time.Now().Before(t.Until) {
 		err = because(oauth.InvalidGrant, "the access token has expired")
 	} else if _, storeID, _ := strings.Cut(t.id, "-"); storeID != p.options.StoreID {
 		err = because(oauth.InvalidGrant, "the access token was issued before the store was replaced")
@@ -43,19 +69,11 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 	return t, err
 }
 
-// statelessGrant returns the grant of a machine token that is not stored, or nil for any other token.
-// Older versions copied user claims of any name into ID tokens, but those always have azp.
-func (t *tokenClaims) statelessGrant() *grant {
-	var claims accessClaims
-	if t.AuthorizedParty != "" || json.Unmarshal(t.payload, &claims) != nil {
-		return nil
-	}
-	if claims.ClientUID == "" || claims.ID == "" || claims.Subject != claims.ClientID {
-		return nil
-	}
+// grant returns the grant of a token that is not stored.
+func (claims *accessClaims) grant(clientUID, secretRef string) *grant {
 	return &grant{
-		Client: claims.ClientID, UID: claims.ClientUID, Subject: claims.Subject, Scopes: strings.Fields(claims.Scope),
-		Resources: claims.Audience, SecretRef: claims.SecretRef, Until: time.Unix(claims.Expiry, 0),
+		Client: claims.ClientID, UID: clientUID, Subject: claims.Subject, Scopes: strings.Fields(claims.Scope),
+		Resources: claims.Audience, SecretRef: secretRef, Until: time.Unix(claims.Expiry, 0),
 	}
 }
 
@@ -70,20 +88,34 @@ func (p *Provider) lookUpAccessToken(ctx context.Context, token string) (accessT
 		return t, err
 	}
 	if t.stateless {
-		if slices.Equal(t.Resources, []string{t.Client}) && !slices.Contains(t.owner.resources(), t.Client) {
+		isOwnAudience := slices.Equal(t.Resources, []string{t.Client}) && !slices.Contains(t.owner.resources(), t.Client)
+		if isOwnAudience && !t.isExchanged() {
 			t.Resources = nil // the aud of a client that has no audience
 		}
 		if err := p.checkNotRevoked(ctx, t.id); err != nil {
 			return t, err
 		}
 	}
-	if err := p.validate(ctx, t.owner, t.grant); err != nil || !t.isMachine() {
+	if err := p.validate(ctx, t.owner, t.grant); err != nil {
 		return t, err
 	}
-	if err := loginrules.CheckService(t.owner.Client, t.SecretRef); err != nil {
-		return t, because(oauth.InvalidGrant, "%v", err)
+	if err := t.owner.checkOrigin(t.grant); err != nil {
+		return t, err
 	}
-	return t, nil
+	return t, p.checkEarlierSteps(ctx, t)
+}
+
+// checkOrigin checks the grant type and the secret with which c obtained a service's token or an exchanged one.
+func (c client) checkOrigin(g *grant) (err error) {
+	if g.isExchanged() {
+		err = loginrules.CheckExchange(c.tenant, c.Client, g.SecretRef, g.earlier[len(g.earlier)-1])
+	} else if g.isMachine() {
+		err = loginrules.CheckService(c.Client, g.SecretRef)
+	}
+	if err != nil {
+		return because(oauth.InvalidGrant, "%v", err)
+	}
+	return nil
 }
 
 // userinfo serves the UserInfo endpoint (OpenID Connect Core section 5.3).
@@ -215,6 +247,9 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	}
 	if audience := t.owner.audience(t.grant); len(audience) > 0 {
 		response["aud"] = audience
+	}
+	if t.isExchanged() {
+		response["act"] = t.actor()
 	}
 	maps.Copy(response, claims) // accessTokenUserClaims omits the names above
 	return response, err

@@ -100,7 +100,7 @@ func (u account) limit(expiry time.Time) time.Time {
 // Names that a user's claims cannot have, because recipients take them as statements of the provider.
 var (
 	tokenClaimNames = []string{
-		"iss", "sub", "aud", "exp", "iat", "nbf", "jti", "scope", "scp", "client_id", "client_uid", "cpctl",
+		"iss", "sub", "aud", "exp", "iat", "nbf", "jti", "scope", "scp", "client_id", "client_uid", "cpctl", "cpctl_chain",
 		"azp", "cnf", "act", "may_act", "nonce", "at_hash", "c_hash", "s_hash", "events",
 	}
 	loginClaimNames         = []string{"auth_time", "acr", "amr", "sid"}

@@ -38,9 +38,9 @@
 // after the issuer's path and before it. If the tenant allows registration, the metadata names
 // /register, which a proxy must send to a node.
 //
-// The supported grant types are authorization_code, refresh_token, client_credentials and the device
-// grant. Clients come from the published files, or from Client ID Metadata Documents on hosts that
-// the tenant trusts. A client that requires an unsupported feature, such as DPoP, is rejected; see
+// The supported grant types are authorization_code, refresh_token, client_credentials, the device grant and,
+// with [Options.TokenExchange], token exchange. Clients come from the published files, or from Client ID Metadata
+// Documents on hosts that the tenant trusts. A client that requires an unsupported feature, such as DPoP, is rejected; see
 // [reader.Client.Requirements] and [Options.Strict].
 //
 // A client with a [reader.Workload] has no credentials of its own. It sends its client_id, and a JWT from
@@ -61,6 +61,10 @@
 // With [Options.StatelessMachineTokens], services get tokens while the store is down, unless they
 // authenticate with a single-use JWT. Introspection reads the grant from the token, and checks it
 // against the current client and the stored revocations.
+//
+// An exchanged token is not stored either. It lists the tokens from which it comes, and each of them is checked
+// like a plain token, with the scopes of the last. So whatever ends one token ends all later ones, and a scope
+// that one loses affects only those that have it. A gate does the same without the provider.
 //
 // An error has two texts: the description that the caller gets, and a reason that only
 // [Options.Observe] gets. The functions that send an error also report it, so each request is reported once.

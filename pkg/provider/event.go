@@ -34,9 +34,13 @@ type Event struct {
 	// Email is the user's email claim, and SessionID the ID of the user's session, if they are known.
 	Email, SessionID string
 
-	// Scopes and Audience are what a finished login was granted, as space-separated lists. Removed explains
-	// what [Options.Restrict] left out. The last two reflect restrictions only after [Provider.Restrict].
+	// Scopes and Audience are what a finished login or an exchange was granted, as space-separated lists. Removed
+	// explains what [Options.Restrict] left out. For a login, the last two reflect restrictions only after
+	// [Provider.Restrict].
 	Scopes, Audience, Removed string
+
+	// SubjectTokenID is the jti of the token that an exchange presented, and TokenID that of the new one.
+	SubjectTokenID, TokenID string
 
 	// Error is the OAuth error code, or empty on success. Every internal failure is temporarily_unavailable.
 	Error string
@@ -102,6 +106,8 @@ func note(ctx context.Context, known Event) {
 		c.event.Scopes = cmp.Or(c.event.Scopes, known.Scopes)
 		c.event.Audience = cmp.Or(c.event.Audience, known.Audience)
 		c.event.Removed = cmp.Or(c.event.Removed, known.Removed)
+		c.event.SubjectTokenID = cmp.Or(c.event.SubjectTokenID, known.SubjectTokenID)
+		c.event.TokenID = cmp.Or(c.event.TokenID, known.TokenID)
 		c.event.ClientFault = c.event.ClientFault || known.ClientFault
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -20,7 +21,7 @@ type grant struct {
 	Scopes    []string `json:"scopes"`
 	Resources []string `json:"resources,omitempty"` // empty for the client's whole audience
 
-	// SecretRef identifies the secret with which a service obtained its token.
+	// SecretRef identifies the secret that obtained a service's token or an exchanged one.
 	SecretRef string `json:"secret_ref,omitempty"`
 
 	// Requested is the scope parameter of the login, which can have more than Scopes.
@@ -46,6 +47,11 @@ type grant struct {
 
 	stored []byte // the value from which the grant was loaded
 	code   string // the authorization code that is being redeemed
+
+	// The remaining fields are for an exchanged token, which is never stored.
+	earlier  []loginrules.Step // the tokens from which it comes, starting with the original
+	revision uint64            // of the newest of their clients
+	previous *loginrules.Stamp // of the token that is being exchanged; may be nil
 }
 
 // authRequest has the parameters of an authorization request that are needed later.
@@ -111,9 +117,17 @@ func hash(s string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// isMachine reports whether an access token was issued to a client on its own behalf. The subject
-// alone does not tell, because a user may have the same name as a client.
-func (g *grant) isMachine() bool { return g.Family == "" && g.Subject == g.Client }
+// isMachine reports whether an access token, or the original of an exchanged one, was issued to a client on its
+// own behalf. The subject alone does not tell, because a user may have the same name as a client.
+func (g *grant) isMachine() bool {
+	client := g.Client
+	if g.isExchanged() {
+		client = g.earlier[0].Client
+	}
+	return g.Family == "" && g.Subject == client
+}
+
+func (g *grant) isExchanged() bool { return len(g.earlier) > 0 }
 
 func (p *Provider) put(ctx context.Context, kind, id string, g *grant) error {
 	return p.putJSON(ctx, kind, id, g, g.Until)
@@ -197,10 +211,20 @@ func (c client) owns(g *grant) bool { return g.Client == c.ClientID && g.UID == 
 // validate checks that a grant belongs to c and has not been revoked. It removes the scopes and
 // resources that the client is no longer allowed.
 func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
+	if c.owns(g) {
+		note(ctx, Event{Subject: g.Subject, SessionID: g.SessionID})
+	}
+	if err := c.narrow(g); err != nil || g.Family == "" {
+		return err
+	}
+	return p.checkNotRevoked(ctx, g.Family)
+}
+
+// narrow is the part of [Provider.validate] that does not need the store.
+func (c client) narrow(g *grant) error {
 	if !c.owns(g) {
 		return because(oauth.InvalidGrant, "the code or token belongs to another client")
 	}
-	note(ctx, Event{Subject: g.Subject, SessionID: g.SessionID})
 	if g.isMachine() {
 		c = c.asService()
 	}
@@ -211,10 +235,7 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 			return oauth.InvalidGrant.Describe("the client may no longer use the grant's resource")
 		}
 	}
-	if g.Family == "" {
-		return nil
-	}
-	return p.checkNotRevoked(ctx, g.Family)
+	return nil
 }
 
 // checkNotRevoked returns invalid_grant if a family, or the stateless token with that ID, has been revoked.

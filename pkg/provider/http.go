@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -17,14 +18,16 @@ func invalidRequest(description string) error {
 	return &oauth.Error{Code: oauth.InvalidRequest, Description: description}
 }
 
-// parseForm returns the parameters in a request's query and body. Only resource may have several
-// values (RFC 6749 section 3.1, RFC 8707 section 2). The form is usable even if there is an error.
+// parseForm returns the parameters in a request's query and body. Only resource, and the audience of an
+// exchange, may have several values (RFC 6749 section 3.1, RFC 8707 section 2, RFC 8693 section 2.1). The form
+// is usable even if there is an error.
 func parseForm(r *http.Request) (url.Values, error) {
 	if len(r.URL.RawQuery) > maxRequestSize || r.ParseForm() != nil {
 		return r.Form, invalidRequest("the parameters are malformed or larger than 64 KiB")
 	}
 	for name, values := range r.Form {
-		if name != "resource" && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
+		isList := name == "resource" || (name == "audience" && r.Form.Get("grant_type") == loginrules.GrantExchange)
+		if !isList && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
 			return r.Form, invalidRequest("a parameter has more than one value")
 		}
 	}

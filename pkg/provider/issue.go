@@ -24,6 +24,8 @@ type tokenResponse struct {
 	Scope        *string `json:"scope,omitempty"` // without it, the client assumes that it got what it requested
 	RefreshToken string  `json:"refresh_token,omitempty"`
 	IDToken      string  `json:"id_token,omitempty"`
+
+	IssuedTokenType string `json:"issued_token_type,omitempty"` // for an exchange
 }
 
 // accessClaims are the claims of a JWT access token (RFC 9068 section 2.2).
@@ -43,6 +45,11 @@ type accessClaims struct {
 	SecretRef string `json:"secret_ref,omitempty"` // of such a token's grant
 
 	Stamp *loginrules.Stamp `json:"cpctl,omitempty"`
+
+	// An exchanged token has these instead of ClientUID, so providers of version 0.7.0 look for it in the store,
+	// and report it as inactive.
+	Actor *actor            `json:"act,omitempty"`
+	Chain []loginrules.Step `json:"cpctl_chain,omitempty"`
 }
 
 // issueAccessToken creates an access token for g, and stores it unless it is stateless. The account is
@@ -51,13 +58,17 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	lifetime, _, _ := c.Lifetimes(c.tenant)
 	now, id := time.Now(), rand.Text()
 	until := u.limit(now.Add(lifetime))
-	response := &tokenResponse{TokenType: oauth.BearerToken, ExpiresIn: int64(until.Sub(now).Seconds())}
+	if g.isExchanged() && g.Until.Before(until) {
+		until = g.Until
+	}
+	// Some clients take an expires_in of 0 to mean that a token never expires.
+	response := &tokenResponse{TokenType: oauth.BearerToken, ExpiresIn: max(1, int64(until.Sub(now).Seconds()))}
 	scope := strings.Join(g.Scopes, " ")
 	if scope != "" || g.Requested != "" {
 		response.Scope = &scope
 	}
-	opaque := c.AccessTokenFormat == "opaque"
-	stateless := p.options.StatelessMachineTokens && g.isMachine() && !opaque
+	opaque := c.AccessTokenFormat == "opaque" && !g.isExchanged()
+	stateless := g.isExchanged() || (p.options.StatelessMachineTokens && g.isMachine() && !opaque)
 	if stateless && p.options.StoreID != "" {
 		id += "-" + p.options.StoreID
 	}
@@ -73,11 +84,14 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 			Issuer: c.tenant.Issuer, Subject: g.Subject, Audience: c.tokenAudience(&g), ClientID: c.ClientID, ID: id,
 			Expiry: until.Unix(), IssuedAt: now.Unix(), NotBefore: now.Unix(), Scope: scope,
 		}
-		if stateless {
-			claims.ClientUID, claims.SecretRef = c.UID, g.SecretRef
-		}
 		if claims.Stamp, err = p.stamp(ctx, c, id, &g, u); err != nil {
 			return nil, err
+		}
+		if g.isExchanged() {
+			claims.Actor, response.IssuedTokenType = g.actor(), accessTokenType
+			claims.Chain = append(g.earlier, loginrules.Step{Client: c.ClientID, ClientUID: c.UID, Secret: g.SecretRef})
+		} else if stateless {
+			claims.ClientUID, claims.SecretRef = c.UID, g.SecretRef
 		}
 		typ := typeJWT
 		if p.options.TypedAccessTokens || len(g.Resources) > 0 {
@@ -87,6 +101,9 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	}
 	if err != nil {
 		return nil, unavailable(ctx, err)
+	}
+	if g.isExchanged() {
+		note(ctx, Event{TokenID: id})
 	}
 	if stateless {
 		return response, nil
@@ -105,12 +122,19 @@ func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant
 	if !t.Gated || !(g.isMachine() || enforcesLogin) {
 		return nil, nil
 	}
-	s := &loginrules.Stamp{ClientUID: c.UID, Revision: max(c.Revision, t.Revision), Secret: g.SecretRef}
+	s := &loginrules.Stamp{ClientUID: c.UID, Revision: max(c.Revision, t.Revision, g.revision), Secret: g.SecretRef}
 	if g.isMachine() {
 		return s, nil
 	}
+	if g.isExchanged() {
+		tokenID = g.earlier[0].TokenID
+	}
 	var readErr error
-	s.SetPerson(t, tokenID, loginrules.User{Claims: u.claims}, loginrules.Request{Scopes: g.Scopes, DependsOn: loginrules.Dependencies(p.files, t, &readErr)})
+	granted := loginrules.Request{Scopes: g.Scopes, DependsOn: loginrules.Dependencies(p.files, t, &readErr)}
+	s.SetPerson(t, tokenID, loginrules.User{Claims: u.claims}, granted)
+	if g.previous != nil {
+		s.Inherit(t, g.previous, &g.earlier[len(g.earlier)-1], granted)
+	}
 	if readErr != nil {
 		return nil, unavailable(ctx, readErr)
 	}
@@ -135,7 +159,9 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 		return "", err
 	}
 	header := jwtHeader{Type: typ}
-	if claims.Stamp != nil {
+	if claims.Chain != nil {
+		header.Gated = loginrules.ChainVersion
+	} else if claims.Stamp != nil {
 		header.Gated = loginrules.StampVersion
 	}
 	if len(userClaims) == 0 {

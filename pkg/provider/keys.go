@@ -92,6 +92,9 @@ type tokenClaims struct {
 	SessionID       string `json:"sid"`
 
 	payload []byte
+	keyID   string
+	marker  float64           // see jwtHeader.Gated
+	keys    []jose.JSONWebKey // the tenant's keys when the token was verified
 }
 
 var errForeignToken = because(oauth.InvalidGrant, "the token is malformed, or not signed with one of the tenant's keys")
@@ -120,7 +123,9 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*tokenClaims,
 	if !ok || json.Unmarshal(payload, &claims) != nil || claims.Issuer != t.Issuer {
 		return nil, errForeignToken
 	}
-	claims.payload = payload
+	header := jws.Signatures[0].Protected
+	claims.payload, claims.keyID, claims.keys = payload, header.KeyID, keys
+	claims.marker, _ = header.ExtraHeaders["cpctl"].(float64)
 	return &claims, nil
 }
 

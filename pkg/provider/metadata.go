@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -46,6 +47,9 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 	grantTypes := []string{string(oauth.GrantTypeCode), string(oauth.GrantTypeRefreshToken), string(oauth.GrantTypeClientCredentials)}
 	if p.options.DevicePage != "" {
 		grantTypes = append(grantTypes, string(oauth.GrantTypeDeviceCode))
+	}
+	if p.options.TokenExchange {
+		grantTypes = append(grantTypes, loginrules.GrantExchange)
 	}
 	grantTypes = intersect(grantTypes, t.OAuthPolicy.GrantTypesAllowed)
 	confidential := []string{string(oauth.AuthMethodBasic), string(oauth.AuthMethodPost), string(oauth.AuthMethodPrivateKeyJWT)}

@@ -119,6 +119,11 @@ type Options struct {
 	// its revocation may have been lost.
 	StoreID string
 
+	// TokenExchange lets a confidential client that has the grant exchange an access token that it has received
+	// for a token to another service (RFC 8693). The new token is a JWT, and is not stored, so set StoreID if
+	// the Store can lose its contents. Replicas without this option report such a token as inactive.
+	TokenExchange bool
+
 	// UserClaimsInAccessTokens adds the claims of the granted scopes to a user's JWT access token and to
 	// the introspection response. The client and every service that gets the token can read them.
 	UserClaimsInAccessTokens bool

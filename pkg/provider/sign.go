@@ -22,7 +22,8 @@ type jwtHeader struct {
 	KID  string           `json:"kid"`
 	Type jose.ContentType `json:"typ"`
 
-	// Gated is [loginrules.StampVersion] in an access token that has the claim for gates.
+	// Gated is [loginrules.StampVersion] in an access token that has the claim for gates, and
+	// [loginrules.ChainVersion] in an exchanged one.
 	Gated int `json:"cpctl,omitempty"`
 }
 

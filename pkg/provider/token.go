@@ -49,6 +49,8 @@ func (p *Provider) exchange(w http.ResponseWriter, r *http.Request) (*tokenRespo
 		serve = (*Provider).exchangeRefreshToken
 	case grantType == oauth.GrantTypeDeviceCode && p.options.DevicePage != "":
 		serve = (*Provider).exchangeDeviceCode
+	case grantType == loginrules.GrantExchange && p.options.TokenExchange:
+		serve = (*Provider).exchangeAccessToken
 	default:
 		return nil, oauth.UnsupportedGrantType
 	}

@@ -1,0 +1,303 @@
+//go:build linux
+
+package provider
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/pkg/gate"
+	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/support/long"
+)
+
+const (
+	exchangeGrant   = "urn:ietf:params:oauth:grant-type:token-exchange"
+	accessTokenType = "urn:ietf:params:oauth:token-type:access_token"
+
+	wiki     = "https://wiki.acme.test/mcp"
+	innerAPI = "https://api.acme.test"
+	database = "https://db.acme.test"
+)
+
+// exchangeWorld has two MCP servers, ledger-mcp and wiki-mcp. Both call innerAPI, whose client is inner, and
+// which calls database.
+type exchangeWorld struct {
+	middlewareWorld
+	secrets map[string]string
+	gates   map[string]*gate.Gate // by resource; they drop lost scopes
+}
+
+func newExchangeWorld(t *testing.T) exchangeWorld {
+	w := exchangeWorld{middlewareWorld: newMiddlewareWorld(t), secrets: map[string]string{}, gates: map[string]*gate.Gate{}}
+	w.cpctl("tenant", "update", "acme", "--add", "oauth_policy.grant_types_allowed="+exchangeGrant)
+	for id, audience := range map[string]string{"ledger-mcp": innerAPI + `","inner`, "wiki-mcp": innerAPI + `","inner`, "inner": database} {
+		file := w.Dir + "/" + id + ".secret"
+		w.cpctl("client", "create", id, "-t", "acme", "--grant-type", exchangeGrant, "--scope", "api", "--scope", "admin",
+			"--set", `audience=["`+audience+`"]`, "--secret-out", file)
+		w.secrets[id] = strings.TrimSpace(readFile(t, file))
+	}
+	w.cpctl("client", "update", "app", "-t", "acme", "--add", "audience="+wiki)
+	w.change("tenant update acme --set resources=" + servedBy("ledger-mcp"))
+
+	files, err := reader.Open(w.Dir + "/mirror1")
+	must(t, err)
+	for _, resource := range []string{ledger, wiki, innerAPI, database} {
+		w.gates[resource], err = gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: resource, Scopes: []string{"api"}, DropLostScopes: true})
+		must(t, err)
+	}
+	return w
+}
+
+// servedBy returns the tenant's resources, with an introspection client for ledger.
+func servedBy(client string) string {
+	return fmt.Sprintf(`[{"uri":%q,"introspection_client":%q},{"uri":%q,"introspection_client":"wiki-mcp"}]`, ledger, client, wiki)
+}
+
+func (w exchangeWorld) as(client, path string, pairs ...string) page {
+	w.t.Helper()
+	return newUser(w.t, w.p).post(strings.Replace(issuer, "://", "://"+client+":"+w.secrets[client]+"@", 1)+path, pairs...)
+}
+
+// exchange returns a token for the client's whole audience.
+func (w exchangeWorld) exchange(client, token string, pairs ...string) string {
+	w.t.Helper()
+	pairs = append(pairs, "grant_type", exchangeGrant, "subject_token_type", accessTokenType, "subject_token", token)
+	if client != "inner" {
+		pairs = append(pairs, "resource", innerAPI, "audience", "inner")
+	}
+	return w.as(client, "/oauth/token", pairs...).want(http.StatusOK).field("access_token")
+}
+
+// chain returns an original token, and the tokens for innerAPI and database that come from it.
+func (w exchangeWorld) chain(server, original string) []string {
+	w.t.Helper()
+	second := w.exchange(server, original)
+	return []string{original, second, w.exchange("inner", second)}
+}
+
+// atGate returns the scopes with which a resource's gate admits a token, or "".
+func (w exchangeWorld) atGate(resource, token string) string {
+	w.t.Helper()
+	granted, err := w.gates[resource].Check(token)
+	if err == nil {
+		return granted.Scope
+	}
+	if !errors.Is(err, gate.ErrInvalid) {
+		w.t.Fatal(err)
+	}
+	return ""
+}
+
+// wantAtDatabase checks the scopes that a token has left, at the gates and at introspection.
+func (w exchangeWorld) wantAtDatabase(after, token, scopes string) {
+	w.t.Helper()
+	if got := w.atGate(database, token); got != scopes {
+		w.t.Errorf("after %s, the gate grants %q, want %q", after, got, scopes)
+	}
+	if got := w.as("inner", "/oauth/introspect", "token", token).want(http.StatusOK); got.field("scope") != scopes {
+		w.t.Errorf("after %s, introspection returns %s, want %q", after, got.text, scopes)
+	}
+	if w.process == nil {
+		return
+	}
+	intact := scopes == payload(w.t, token).field("scope") // a gate that answers subrequests drops no scopes
+	if got := w.process.send("GET", "/check", token); (got.status == http.StatusOK) != intact {
+		w.t.Errorf("after %s, the gate's process returns %d %s, want %q", after, got.status, got.text, scopes)
+	}
+}
+
+func TestExchangedTokensFollowEveryStep(t *testing.T) {
+	t.Parallel()
+	w := newExchangeWorld(t)
+	w.process = w.startGate("gate", w.GateToken("db", "-t", "acme"), "-t", "acme", "--resource", database, "--scope", "api")
+	chain := w.chain("ledger-mcp", w.personToken(allScopes, person("ana", "sre")))
+	ana, batch := chain[2], w.chain("ledger-mcp", w.serviceToken())[2]
+	reading := w.exchange("inner", chain[1], "scope", "api")
+	ben := w.chain("wiki-mcp", w.personToken("", person("ben")))[2]
+
+	id := func(token string) string { return payload(t, token).field("jti") }
+	w.p.wantLog(t, "exchanged a token", "inner", "corp|ana", "subject_token_id", id(chain[1]), id(ana))
+	got, err := w.gates[database].Check(ana)
+	if err != nil || got.Subject != "corp|ana" || got.ClientID != "inner" || got.EarlierClients != "app ledger-mcp" || got.ID != id(ana) || got.IsService {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	if got, err := w.gates[database].Check(batch); err != nil || got.Subject != "batch" || !got.IsService {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	if _, err := w.gates[innerAPI].Check(chain[0]); err == nil || !strings.Contains(err.Error(), "token exchange") || strings.Contains(err.Error(), "resources") {
+		t.Errorf("the original at the inner API: %v", err)
+	}
+
+	const tenant, app, server, all = "tenant update acme ", "client update app -t acme ", "client update ledger-mcp -t acme ", "api admin"
+	check := func(after string, want ...string) {
+		t.Helper()
+		for i, token := range []string{ana, reading, batch, ben} {
+			w.wantAtDatabase(fmt.Sprint(after, ", for token ", i), token, want[i])
+		}
+	}
+	restrict := func(target string) string { return tenant + `--set login.restrict=[{` + target + `,"allow":[]}]` }
+	const unrestrict = tenant + "--set login.restrict=null"
+	for _, c := range []struct {
+		change, undo string
+		want         []string
+	}{
+		{"client disable app -t acme", "client enable app -t acme", []string{"", "", "api", ""}},
+		{"client disable ledger-mcp -t acme", "client enable ledger-mcp -t acme", []string{"", "", "", "api"}},
+		{"client update batch -t acme --set grant_types=[]", "client update batch -t acme --add grant_types=client_credentials", []string{all, "api", "", "api"}},
+		{app + "--remove audience=" + ledger, app + "--add audience=" + ledger, []string{"", "", "api", "api"}},
+		{app + "--remove scopes=root", app + "--add scopes=root", []string{all, "api", "api", "api"}},
+		{server + "--remove scopes=admin", server + "--add scopes=admin", []string{"api", "api", "api", "api"}},
+		{server + "--remove audience=" + innerAPI, server + "--add audience=" + innerAPI, []string{"", "", "", "api"}},
+		{server + "--set grant_types=[]", server + "--add grant_types=" + exchangeGrant, []string{"", "", "", "api"}},
+		{tenant + "--set resources=" + servedBy("batch"), tenant + "--set resources=" + servedBy("ledger-mcp"), []string{"", "", "", "api"}},
+		{restrict(`"scope":"admin"`), unrestrict, []string{"api", "api", "api", "api"}},
+		{restrict(`"resource":"` + ledger + `"`), unrestrict, []string{"", "", "api", "api"}},
+		{restrict(`"resource":"` + innerAPI + `"`), unrestrict, []string{"", "", "api", ""}},
+	} {
+		w.change(c.change)
+		check(c.change, c.want...)
+		w.change(c.undo)
+		check(c.undo, all, "api", "api", "api")
+	}
+
+	w.change("session revoke -t acme --claim groups=sre --yes")
+	check("a revocation", "", "", "api", "api")
+	w.change("client secret rotate ledger-mcp -t acme --secret-out " + w.Dir + "/second.secret")
+	check("a rotation", "", "", "api", "api")
+	w.change("client secret revoke ledger-mcp s1 -t acme --yes")
+	check("revoking the secret", "", "", "", "api")
+
+	original := w.personToken("", person("ben"))
+	w.change("key rotate -t acme --emergency --reason test")
+	ben = w.chain("wiki-mcp", original)[2]
+	bystander := w.chain("wiki-mcp", w.personToken("", person("ben")))[2]
+	w.wantAtDatabase("a key rotation", ben, "api")
+	signed, err := jose.ParseSignedCompact(original, []jose.SignatureAlgorithm{jose.ES256})
+	must(t, err)
+	w.change("key revoke -t acme --yes " + signed.Signatures[0].Header.KeyID)
+	w.wantAtDatabase("revoking the original's key", ben, "")
+	w.wantAtDatabase("revoking another key", bystander, "api")
+
+	stream := w.startGate("proxy", w.GateToken("proxy", "-t", "acme"), "-t", "acme", "--resource", database, "--to", startTestAPI(t)).open(bystander)
+	w.p.Kill()
+	w.cpctl("client", "disable", "app", "-t", "acme", "--wait-all")
+	w.process.send("GET", "/check", bystander).want(http.StatusUnauthorized)
+	if !stream.isClosed() {
+		t.Error("the stream of an exchanged token is open after --wait-all")
+	}
+}
+
+func startTestAPI(t *testing.T) string {
+	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
+	t.Cleanup(api.Close)
+	return api.URL
+}
+
+// Random changes accumulate, and are undone one at a time. A token ends if, and only if, it or an earlier token of
+// its chain depends on something that has changed.
+func TestExchangeChainsEndAfterTheStepThatAChangeEnds(t *testing.T) {
+	t.Parallel()
+	w := newExchangeWorld(t)
+	type chain struct {
+		tokens, resources []string
+		uses              [][]string // what each step depends on
+	}
+	var chains []chain
+	for server, resource := range map[string]string{"ledger-mcp": ledger, "wiki-mcp": wiki} {
+		for _, name := range []string{"ana", "ben"} {
+			chains = append(chains, chain{
+				w.chain(server, w.personToken("resource="+resource, person(name))), []string{resource, innerAPI, database},
+				[][]string{
+					{"deny " + name, "disable app", "app for " + resource, "keep " + name + " from " + resource},
+					{"disable " + server, "grant of " + server, server + " for " + innerAPI, "keep " + name + " from " + innerAPI},
+					{"disable inner", "grant of inner", "inner for " + database, "keep " + name + " from " + database},
+				},
+			})
+		}
+	}
+	chains = append(chains, chain{
+		w.chain("ledger-mcp", w.serviceToken()), []string{ledger, innerAPI, database},
+		[][]string{
+			{"disable batch", "batch for " + ledger},
+			{"disable ledger-mcp", "grant of ledger-mcp", "ledger-mcp for " + innerAPI},
+			{"disable inner", "grant of inner", "inner for " + database},
+		},
+	})
+	var changes []string
+	for _, c := range chains {
+		changes = append(changes, slices.Concat(c.uses...)...)
+	}
+	slices.Sort(changes)
+	changes = slices.Compact(changes)
+
+	var applied []string
+	toggle := func(change string) {
+		verb, flag := "disable", "--remove"
+		if i := slices.Index(applied, change); i >= 0 {
+			applied, verb, flag = slices.Delete(applied, i, i+1), "enable", "--add"
+		} else {
+			applied = append(applied, change)
+		}
+		switch words := strings.Fields(change); {
+		case words[0] == "disable":
+			w.change("client " + verb + " " + words[1] + " -t acme")
+		case words[0] == "grant":
+			w.change("client update " + words[2] + " -t acme " + flag + " grant_types=" + exchangeGrant)
+		case words[1] == "for":
+			w.change("client update " + words[0] + " -t acme " + flag + " audience=" + words[2])
+		default:
+			var deny, restrict []string
+			for _, resource := range []string{ledger, wiki, innerAPI, database} {
+				var allow []string
+				for _, name := range []string{"ana", "ben"} {
+					if !slices.Contains(applied, "keep "+name+" from "+resource) {
+						allow = append(allow, `{"sub":"`+name+`"}`)
+					}
+				}
+				restrict = append(restrict, `{"resource":"`+resource+`","allow":[`+strings.Join(allow, ",")+`]}`)
+			}
+			for _, change := range applied {
+				if name, ok := strings.CutPrefix(change, "deny "); ok {
+					deny = append(deny, `{"sub":"`+name+`"}`)
+				}
+			}
+			w.change("tenant update acme --set login.deny=[" + strings.Join(deny, ",") + "] --set login.restrict=[" + strings.Join(restrict, ",") + "]")
+		}
+	}
+
+	rounds := 40
+	if long.Run() {
+		rounds = 150
+	}
+	random, endedAt := rand.New(rand.NewPCG(1, 0)), map[int]int{}
+	for round := range rounds {
+		if random.IntN(4) < len(applied) {
+			toggle(applied[random.IntN(len(applied))])
+		} else {
+			toggle(changes[random.IntN(len(changes))])
+		}
+		for _, c := range chains {
+			firstEnded := slices.IndexFunc(c.uses, func(uses []string) bool {
+				return slices.ContainsFunc(uses, func(use string) bool { return slices.Contains(applied, use) })
+			})
+			endedAt[firstEnded]++
+			for i, token := range c.tokens {
+				if got, want := w.atGate(c.resources[i], token) == "", firstEnded >= 0 && i >= firstEnded; got != want {
+					t.Fatalf("round %d, with %q: step %d of the chain %q has ended: %v, want %v", round, applied, i, c.uses, got, want)
+				}
+			}
+		}
+	}
+	if len(endedAt) < 4 {
+		t.Errorf("the first steps to end were only %v", endedAt)
+	}
+}

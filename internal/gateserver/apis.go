@@ -27,6 +27,7 @@ var errCount = fmt.Errorf("the file must list between 1 and %d APIs, as in: ledg
 type entry struct {
 	Tenant, Resource string
 	Scopes           yaml.Node // a []string would hide blank values
+	OptionalScopes   yaml.Node `yaml:"optional_scopes"`
 	Listen, To       string
 	PassToken        bool     `yaml:"pass_token"`
 	StreamGrace      string   `yaml:"stream_grace"`
@@ -50,6 +51,11 @@ func (e entry) parse() (a API, blankFields []string, err error) {
 		return a, nil, err
 	} else if blank {
 		blankFields = append(blankFields, "scopes")
+	}
+	if a.OptionalScopes, blank, err = parseScopes(e.OptionalScopes); err != nil {
+		return a, nil, err
+	} else if blank {
+		blankFields = append(blankFields, "optional_scopes")
 	}
 	if _, port, err := net.SplitHostPort(e.Listen); e.Listen != "" && (err != nil || port == "") {
 		return a, nil, fmt.Errorf("listen: %q is not HOST:PORT, such as 127.0.0.1:8081", e.Listen)
@@ -95,7 +101,7 @@ var apiName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 // yamlWording replaces the Go types in the YAML library's errors.
 var yamlWording = strings.NewReplacer(
 	"yaml: unmarshal errors:\n  ", "", "yaml: ", "", "cannot unmarshal !!", "got a ",
-	"not found in type gateserver.entry", "is unknown; the fields are tenant, resource, scopes, listen, to, pass_token, stream_grace and cors_origins",
+	"not found in type gateserver.entry", "is unknown; the fields are tenant, resource, scopes, optional_scopes, listen, to, pass_token, stream_grace and cors_origins",
 	" into []*string", ", want a list such as [a, b]", " into []string", ", want a list such as [a, b]",
 	" into string", ", want text", " into bool", ", want true or false",
 	" into map[string]gateserver.entry", `, want "NAME:" followed by the API's fields`, " into gateserver.entry", `, want "NAME:" followed by the API's fields`,

@@ -50,6 +50,14 @@ func (e *endpoint) add(name string, a *api) {
 
 // ServeHTTP forwards a request, or answers a subrequest.
 func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if log := e.server.config.AccessLog; log != nil {
+		log.serve(w, r, e.serve)
+	} else {
+		e.serve(w, r)
+	}
+}
+
+func (e *endpoint) serve(w http.ResponseWriter, r *http.Request) {
 	switch a := e.apis[0]; {
 	case a.forward != nil:
 		e.serveProxy(w, r, a)
@@ -61,6 +69,7 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e *endpoint) serveProxy(w http.ResponseWriter, r *http.Request, a *api) {
+	noteAPI(w, a)
 	// After an upgrade to h2c, the caller could send requests with any headers.
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		delete(r.Header, "Upgrade")
@@ -69,20 +78,23 @@ func (e *endpoint) serveProxy(w http.ResponseWriter, r *http.Request, a *api) {
 		return
 	}
 	if err := a.Serve(w, r, a.forward); err != nil {
-		e.server.count(err)
+		e.server.count(w, nil, err)
 	}
 }
 
 func (e *endpoint) serveCheck(w http.ResponseWriter, r *http.Request) {
+	noteSubrequest(w)
 	name, ok := checkedName(r.URL)
 	a := e.byName[name]
 	if !ok || a == nil {
 		e.server.warn("refused a subrequest for an unknown API", "path", fmt.Sprintf("%.100s", r.URL.Path))
+		noteReason(w, "the path names no API")
 		e.notFound(w, r)
 		return
 	}
+	noteAPI(w, a)
 	token, err := a.Authorize(w, r)
-	if e.server.count(err); err == nil {
+	if e.server.count(w, token, err); err == nil {
 		setIdentity(w.Header(), token)
 	}
 }
@@ -107,7 +119,13 @@ func checkedName(u *url.URL) (name string, ok bool) {
 // servePublic serves metadata and preflights for the API that fits the host and the path best.
 func (e *endpoint) servePublic(w http.ResponseWriter, r *http.Request) {
 	serve := func(fits func(*api) bool) bool {
-		return slices.ContainsFunc(e.apis, func(a *api) bool { return fits(a) && a.ServePublic(w, r) })
+		for _, a := range e.apis {
+			if fits(a) && a.ServePublic(w, r) {
+				noteAPI(w, a)
+				return true
+			}
+		}
+		return false
 	}
 	path := strings.TrimPrefix(r.URL.Path, "/.well-known/oauth-protected-resource") + "/"
 	hasHost := func(a *api) bool { return strings.EqualFold(a.resource.Host, r.Host) }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"reflect"
 	"slices"
@@ -57,13 +58,16 @@ func withFields(fields string) string { return strings.Replace(ledger, "}", ", "
 func TestParseAPIsEntriesInheritNothing(t *testing.T) {
 	plain := API{Options: gate.Options{Tenant: "acme", Resource: "https://ledger.test", Scopes: []string{"a", "b"}}}
 	full := plain
-	full.StreamGrace, full.CORSOrigins = 12*time.Hour, []string{"https://app.test"}
+	full.OptionalScopes, full.StreamGrace, full.CORSOrigins = []string{"c"}, 12*time.Hour, []string{"https://app.test"}
 	full.Listen, full.To, full.Socket, full.PassToken = ":8081", &url.URL{Scheme: "http", Host: "localhost"}, "/run/a b%.sock", true
 
-	text := withFields("listen: ':8081', to: 'unix:/run/a b%.sock', pass_token: true, stream_grace: 12h, cors_origins: [https://App.test/]")
-	got, _, err := ParseAPIs([]byte(text + "x" + ledger))
+	text := withFields("listen: ':8081', to: 'unix:/run/a b%.sock', pass_token: true, optional_scopes: [c, ~], stream_grace: 12h, cors_origins: [https://App.test/]")
+	got, warnings, err := ParseAPIs([]byte(text + "x" + ledger))
 	if err != nil || !reflect.DeepEqual(got, map[string]API{"ledger": full, "xledger": plain}) {
 		t.Errorf("got %+v, %v", got, err)
+	}
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "optional_scopes of the API ledger") {
+		t.Errorf("got the warnings %q", warnings)
 	}
 }
 
@@ -116,6 +120,7 @@ func TestParseAPIsNamesTheMistake(t *testing.T) {
 		withFields("listen: ':1', to: 'unix:a', stream_grace: 0"):     "not a positive duration",
 		withFields("cors_origins: https://app.test"):                  "want a list",
 		withFields("cors_origins: ['*']"):                             "cors_origins: ",
+		withFields("optional_scopes: ['']"):                           "not the name of one scope",
 		withFields("listen: ':1'") + "x" + withFields("listen: ':1'"): "give each its own port",
 	} {
 		if _, _, err := ParseAPIs([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -155,6 +160,28 @@ func TestParseCORSOrigins(t *testing.T) {
 	for _, text := range []string{"*", "null", "app.test", "localhost:3000", "https://*.test", "https://app.test/a", "https://app.test?", "https://u@app.test", "https://bücher.test"} {
 		if got, err := ParseCORSOrigins([]string{text}); err == nil {
 			t.Errorf("%q is accepted as %q", text, got)
+		}
+	}
+}
+
+func TestPreflightsUseTheOriginsOfTheirOwnAPI(t *testing.T) {
+	apis, _, err := ParseAPIs([]byte(`
+a: {tenant: acme, resource: https://one.test, cors_origins: [https://app.test]}
+b: {tenant: acme, resource: https://one.test/b}
+c: {tenant: acme, resource: https://two.test/c, cors_origins: [https://app.test]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ := New(nil, Config{APIs: apis})
+	for target, want := range map[string]bool{
+		"one.test/": true, "one.test/bc": true, "two.test/c/d": true, "two.test/d": true,
+		"one.test/b": false, "one.test/b/c": false, "one.test/.well-known/oauth-protected-resource/b": false, "other.test/c": false,
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("OPTIONS", "https://"+target, nil)
+		r.Header = http.Header{"Origin": {"https://app.test"}, "Access-Control-Request-Method": {"POST"}}
+		s.endpoints[""].ServeHTTP(w, r)
+		if got := w.Header().Get("Access-Control-Allow-Credentials") != ""; got != want || w.Code != http.StatusNoContent {
+			t.Errorf("%s: got status %d with %v", target, w.Code, w.Header())
 		}
 	}
 }
@@ -226,7 +253,7 @@ func TestSocketsCloseOnlyUnusedConnections(t *testing.T) {
 
 func FuzzParseAPIs(f *testing.F) {
 	f.Add([]byte(ledger))
-	f.Add([]byte(withFields("listen: ':1', to: 'unix:a', pass_token: true, stream_grace: 1h, cors_origins: [https://a]")))
+	f.Add([]byte(withFields("listen: ':1', to: 'unix:a', pass_token: true, optional_scopes: [c], stream_grace: 1h, cors_origins: [https://a]")))
 	f.Fuzz(func(t *testing.T, content []byte) {
 		apis, _, err := ParseAPIs(content)
 		if err != nil {

@@ -95,22 +95,26 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 			switch context.Cause(r.Context()) {
 			case errStopping: // a browser reconnects after a broken connection, but not after a 502
 				panic(http.ErrAbortHandler)
-			case nil: // otherwise the caller has left, or a sweep has aborted the request
+			case nil:
+				noteReason(w, "the API did not respond")
 				s.apiErrors.Add(1)
 				s.warnOnce(a.Resource, "the API did not respond", "resource", a.Resource, "error", err)
+			default:
+				noteReason(w, "the caller has left, or the gate has aborted the request")
 			}
 			a.AllowOrigin(w.Header(), r)
 			http.Error(w, "The API did not respond. Please try again later.", http.StatusBadGateway)
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.count(nil)
+		s.count(w, gate.From(r.Context()), nil)
 		descriptors := 1
 		if r.Header["Upgrade"] != nil {
 			descriptors++ // for the caller's connection, which the server stops tracking
 		}
 		if !s.sockets.acquire(descriptors) {
 			s.warnOfLimit()
+			noteReason(w, "there are too many connections")
 			a.AllowOrigin(w.Header(), r)
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "There are too many connections. Please try again later.", http.StatusServiceUnavailable)

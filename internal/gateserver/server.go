@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/internal/reload"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -47,6 +48,9 @@ type Config struct {
 
 	// Certificate is nil for a server without TLS.
 	Certificate *reload.Value[*tls.Certificate]
+
+	// AccessLog is nil if requests are not logged.
+	AccessLog *AccessLog
 }
 
 // API holds the settings of one API.
@@ -181,8 +185,9 @@ const (
 	undecided
 )
 
-// count records the result of checking a request's token.
-func (s *Server) count(err error) {
+// count records the result of checking a request's token, for the metrics and the access log.
+func (s *Server) count(w http.ResponseWriter, token *gate.Token, err error) {
+	noteVerdict(w, token, err)
 	result := undecided
 	switch {
 	case err == nil:
@@ -200,13 +205,14 @@ type Figures struct {
 	Requests       [len(Results)]uint64
 	APIErrors      uint64
 	Open           int64
+	DroppedLines   int             // of the access log
 	CertificateEnd time.Time       // zero without TLS
 	Gated          map[string]bool // by tenant; those that cannot be read are missing
 }
 
 // Figures returns the current statistics.
 func (s *Server) Figures() Figures {
-	f := Figures{APIErrors: s.apiErrors.Load(), Open: s.open.Load(), Gated: map[string]bool{}}
+	f := Figures{APIErrors: s.apiErrors.Load(), Open: s.open.Load(), DroppedLines: s.config.AccessLog.droppedLines(), Gated: map[string]bool{}}
 	for _, a := range s.apis {
 		if t, err := s.files.Tenant(a.Tenant); err == nil {
 			f.Gated[a.Tenant] = t.Gated
@@ -247,7 +253,7 @@ func (s *Server) Reach() error {
 	return nil
 }
 
-// LogProblems warns about the APIs for which every token would be refused.
+// LogProblems warns about the APIs for which every token would be refused, or would lack an optional scope.
 func (s *Server) LogProblems() {
 	for _, a := range s.apis {
 		log := slog.With("tenant", a.Tenant, "resource", a.Resource)
@@ -270,6 +276,16 @@ func (s *Server) logScopeProblems(log *slog.Logger, a *api, t *reader.Tenant) {
 	for _, scope := range a.Scopes {
 		if isMissing(scope) {
 			log.Warn("the tenant lacks a required scope, so every token is refused", "scope", scope)
+		}
+	}
+
+	// A gate does not receive the field registration, but only a listed resource is open to self-registered clients.
+	isOpen := slices.ContainsFunc(t.Resources, func(r reader.Resource) bool { return loginrules.SameAudience(r.URI, a.Resource) })
+	for _, scope := range a.OptionalScopes {
+		if isMissing(scope) {
+			log.Warn("the tenant lacks an optional scope, so no token has it", "scope", scope)
+		} else if isOpen && !slices.Contains(t.RegistrationScopes, scope) {
+			log.Warn("self-registered clients cannot get an optional scope; add it to the tenant's registration_scopes", "scope", scope)
 		}
 	}
 }

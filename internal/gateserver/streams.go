@@ -32,10 +32,14 @@ func (s *Server) cancelOnStop(r *http.Request) (_ *http.Request, finished func()
 	return r.WithContext(ctx), func() { forget(); cancel(nil) }
 }
 
+func isEventStream(status int, h http.Header) bool {
+	mediaType, _, _ := strings.Cut(h.Get("Content-Type"), ";")
+	return status == http.StatusOK && strings.EqualFold(strings.TrimSpace(mediaType), eventStream)
+}
+
 // endOnStop makes a stream of notifications end when the listener closes.
 func (s *Server) endOnStop(response *http.Response) {
-	mediaType, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
-	isStream := response.StatusCode == http.StatusOK && strings.EqualFold(strings.TrimSpace(mediaType), eventStream)
+	isStream := isEventStream(response.StatusCode, response.Header)
 	if r, body := response.Request, response.Body; isStream && (r.Method == http.MethodGet || isSubscription(r)) {
 		response.Body = &stoppableBody{body, s.stopping, context.AfterFunc(s.stopping, func() { body.Close() })}
 	}

@@ -8,8 +8,8 @@ import (
 	"errors"
 	"strconv"
 	"time"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // Line is one line of a log file. Fields are written in this order; only TenantUID may be omitted.
@@ -60,7 +60,7 @@ func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev s
 		b = append(b, ',', '"')
 		b = append(b, name...)
 		b = append(b, '"', ':')
-		b = appendQuoted(b, s, maxLen)
+		b = jsontree.AppendPrintable(b, s, maxLen)
 	}
 	number := func(name string, n uint64) {
 		b = append(b, ',', '"')
@@ -98,41 +98,6 @@ func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev s
 	b = append(b[:len(b)-1], `,"hash":"`...)
 	b = append(b, hash...)
 	return append(b, "\"}\n"...), hash
-}
-
-const ellipsis = "…"
-
-// appendQuoted appends a JSON string of at most maxLen bytes of s. It escapes control
-// characters, so that a file can safely be shown on a terminal.
-func appendQuoted(b []byte, s string, maxLen int) []byte {
-	if len(s) > maxLen {
-		s = s[:maxLen-len(ellipsis)]
-		for len(s) > 0 && !utf8.RuneStart(s[len(s)-1]) {
-			s = s[:len(s)-1]
-		}
-		if len(s) > 0 && s[len(s)-1] >= utf8.RuneSelf { // the string now ends with the first byte of a multibyte character
-			s = s[:len(s)-1]
-		}
-		s += ellipsis
-	}
-
-	b = append(b, '"')
-	for _, r := range s { // invalid bytes arrive as U+FFFD
-		switch {
-		case r == '"' || r == '\\':
-			b = append(b, '\\', byte(r))
-		case !unicode.IsPrint(r):
-			if r > 0xffff {
-				r = utf8.RuneError // too rare to be worth encoding as a surrogate pair
-			}
-			const digits = "0123456789abcdef"
-			b = append(b, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
-		default:
-			b = utf8.AppendRune(b, r)
-		}
-	}
-
-	return append(b, '"')
 }
 
 // Errors for invalid lines.

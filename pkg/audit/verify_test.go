@@ -171,7 +171,7 @@ func TestRecordEscapesAndTruncatesFields(t *testing.T) {
 		if len(want) <= maxShort && line.RequestID != want {
 			t.Errorf("got %q, want %q", line.RequestID, want)
 		}
-		if len(want) > maxShort && !strings.HasSuffix(line.RequestID, "ü"+ellipsis) {
+		if len(want) > maxShort && !strings.HasSuffix(line.RequestID, "ü…") {
 			t.Errorf("%q is not cut between two characters", line.RequestID)
 		}
 	}

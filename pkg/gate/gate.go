@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,10 @@ type Options struct {
 
 	// Scopes lists the scopes that every token needs.
 	Scopes []string
+
+	// OptionalScopes lists further scopes that clients are told to request, in the challenge and the metadata.
+	// A token without them is admitted, so the API must read [Token.Scope].
+	OptionalScopes []string
 
 	// DropLostScopes admits a token that has lost scopes since it was issued, if Scopes is not empty and all
 	// of them remain. [Token.Scope] then lacks the lost scopes and those that depend on them. Set it only if
@@ -86,6 +91,7 @@ type Gate struct {
 	options  Options
 	files    *reader.Cache
 	metadata *url.URL // of the resource's metadata
+	scopes   []string // the required and the optional ones
 	keys     atomic.Pointer[keySet]
 	tenant   atomic.Pointer[hashedTenant]
 	leeway   time.Duration // how long after its expiry a token is admitted
@@ -106,9 +112,13 @@ func New(files *reader.Cache, o Options) (*Gate, error) {
 	if o.Tenant == "" {
 		return nil, errors.New("the tenant is missing")
 	}
-	for _, scope := range o.Scopes {
+	var scopes []string
+	for _, scope := range slices.Concat(o.Scopes, o.OptionalScopes) {
 		if !isSafe(scope) {
 			return nil, fmt.Errorf("%q is not the name of one scope", scope)
+		}
+		if !slices.Contains(scopes, scope) {
+			scopes = append(scopes, scope)
 		}
 	}
 	if o.StreamGrace < 0 {
@@ -119,7 +129,7 @@ func New(files *reader.Cache, o Options) (*Gate, error) {
 		o.Cache = NewCache(o.CacheSize)
 	}
 	metadata := &url.URL{Scheme: resource.Scheme, Host: resource.Host, Path: metadataPath + strings.TrimSuffix(resource.Path, "/")}
-	g := &Gate{options: o, files: files, metadata: metadata}
+	g := &Gate{options: o, files: files, metadata: metadata, scopes: scopes}
 	if !o.StrictExpiry {
 		g.leeway = expiryLeeway
 	}

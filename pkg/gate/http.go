@@ -52,7 +52,7 @@ func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, next http.Handler) 
 	}
 	if err != nil {
 		g.refuse(w, r, v, err)
-		return err
+		return withToken(v, err)
 	}
 	admitted := r.WithContext(context.WithValue(ctx, tokenKey{}, v.granted))
 	admitted.Body = body
@@ -93,9 +93,27 @@ func (g *Gate) Authorize(w http.ResponseWriter, r *http.Request) (*Token, error)
 	}
 	if err != nil {
 		g.refuse(w, r, v, err)
-		return nil, err
+		return nil, withToken(v, err)
 	}
 	return v.granted, nil
+}
+
+// A TokenError is an error of [Gate.Serve] or [Gate.Authorize] for a token whose signature is valid.
+type TokenError struct {
+	// Token names the caller, for a log. It has been refused, so it must grant nothing.
+	Token *Token
+	Err   error
+}
+
+func (e *TokenError) Error() string { return e.Err.Error() }
+func (e *TokenError) Unwrap() error { return e.Err }
+
+// withToken returns a [TokenError], unless the verdict is nil.
+func withToken(v *verdict, err error) error {
+	if v == nil {
+		return err
+	}
+	return &TokenError{&v.Token, err}
 }
 
 // refuse responds with an error, and logs it. The verdict may be nil.
@@ -125,8 +143,8 @@ func (g *Gate) challenge(w http.ResponseWriter, status int, code string) {
 	if code != "" {
 		text += `error="` + code + `", `
 	}
-	if len(g.options.Scopes) > 0 {
-		text += `scope="` + strings.Join(g.options.Scopes, " ") + `", `
+	if len(g.scopes) > 0 {
+		text += `scope="` + strings.Join(g.scopes, " ") + `", `
 	}
 	w.Header().Set("WWW-Authenticate", text+`resource_metadata="`+g.metadata.String()+`"`)
 	http.Error(w, http.StatusText(status), status)
@@ -199,8 +217,8 @@ func (g *Gate) serveMetadata(w http.ResponseWriter) {
 		return
 	}
 	document := map[string]any{"resource": g.options.Resource, "authorization_servers": []string{t.Issuer}, "bearer_methods_supported": []string{"header"}}
-	if len(g.options.Scopes) > 0 {
-		document["scopes_supported"] = g.options.Scopes
+	if len(g.scopes) > 0 {
+		document["scopes_supported"] = g.scopes
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(document)

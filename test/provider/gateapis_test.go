@@ -54,7 +54,7 @@ func TestGateKeepsTheSettingsOfItsAPIsApart(t *testing.T) {
 	w := newGateWorld(t)
 	socket, ana := socketPath(t), w.personToken("", person("ana"))
 	gates := w.startAPIs(map[string]string{
-		"a":      proxyTo(w.api.URL) + ", pass_token: true, cors_origins: [https://app.test]",
+		"a":      proxyTo(w.api.URL) + ", pass_token: true, cors_origins: [https://app.test], optional_scopes: [admin]",
 		"admin":  "scopes: [admin], cors_origins: [https://app.test]",
 		"own":    "listen: '127.0.0.1:0'",
 		"shared": "scopes: [api]",
@@ -77,8 +77,8 @@ func TestGateKeepsTheSettingsOfItsAPIsApart(t *testing.T) {
 	z.send("GET", "/redirect?rest=/b", ana).want(http.StatusCreated, "Location: https://ledger.acme.test/b\r")
 
 	origin := []string{"Origin", "https://app.test", "Access-Control-Request-Method", "POST"}
-	a.send("GET", "/", "", origin...).want(http.StatusUnauthorized, "Allow-Credentials")
-	z.send("GET", "/", "", origin...).want(http.StatusUnauthorized).lacks("Allow-Credentials")
+	a.send("GET", "/", "", origin...).want(http.StatusUnauthorized, `scope="admin"`, "Allow-Credentials")
+	z.send("GET", "/", "", origin...).want(http.StatusUnauthorized).lacks("scope=").lacks("Allow-Credentials")
 	shared.send("GET", "/check/admin", "", origin...).want(http.StatusUnauthorized, "Allow-Credentials")
 	shared.send("GET", "/check/shared", "", origin...).want(http.StatusUnauthorized).lacks("Allow-Credentials")
 	shared.send("OPTIONS", "/mcp", "", origin...).want(http.StatusNoContent).lacks("Allow-Credentials") // Host names no API
@@ -132,4 +132,24 @@ func TestGateClosesTheStreamsOfEveryAPI(t *testing.T) {
 		poll.Until(t, live.Patience, "the stream ends", events.isClosed)
 		z.send("GET", "/", ben).want(http.StatusServiceUnavailable)
 	})
+}
+
+func TestGateAdvertisesOptionalScopesWithoutRequiringThem(t *testing.T) {
+	t.Parallel()
+	w := newGateWorld(t)
+	w.cpctl("tenant", "update", "acme", "--set", `registration_scopes=["api", "admin"]`, "--set", `resources=[{"uri": "`+ledger+`"}]`)
+	w.restrict(`{"scope": "admin", "allow": [{"groups": "owners"}]}`)
+	g := w.startProxy("gate", "--optional-scope", "admin,api", "--optional-scope", "root typo")
+
+	g.send("GET", "/", "").want(http.StatusUnauthorized, `scope="api admin root typo"`)
+	g.send("GET", "/.well-known/oauth-protected-resource/mcp", "").want(http.StatusOK, `"scopes_supported":["api","admin","root","typo"]`)
+	g.send("GET", "/", w.personToken("scope=api+admin", person("ana", "owners"))).want(http.StatusOK, "X-Auth-Scope: api admin\r")
+	g.send("GET", "/", w.personToken("scope=api+admin", person("ben"))).want(http.StatusOK, "X-Auth-Scope: api\r")
+	g.send("GET", "/", w.personToken("scope=admin", person("ida", "owners"))).want(http.StatusForbidden)
+
+	g.Logs("self-registered clients cannot get an optional scope.* scope=root")
+	g.Logs("lacks an optional scope.* scope=typo")
+	if strings.Contains(g.Output(), "scope=admin") {
+		t.Errorf("the gate warns about a scope that clients can get:\n%s", g.Output())
+	}
 }

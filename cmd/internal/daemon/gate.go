@@ -41,18 +41,19 @@ const (
 
 // GateFlagNames lists the flags of "cpctl gate" that environment variables can set.
 var GateFlagNames = []string{
-	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "apis", "to",
-	"pass-token", "stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "http", "log-level", "log-format",
+	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "optional-scope", "apis", "to",
+	"pass-token", "stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "access-log",
+	"http", "log-level", "log-format",
 }
 
 // gateOptions holds the flags of "cpctl gate".
 type gateOptions struct {
 	mirrorOptions
 	resource, apisFile, to    string
-	scopes                    []string
+	scopes, optionalScopes    []string
 	corsOrigins               []string
 	streamGrace               time.Duration
-	passToken                 bool
+	passToken, accessLog      bool
 	listen, certFile, keyFile string
 	maxAge, shutdownDelay     time.Duration
 }
@@ -76,7 +77,7 @@ headers X-Auth-Subject, X-Auth-Type, X-Auth-Client, X-Auth-Scope and X-Auth-Emai
 reachable only through the gate, for example on a Unix socket.
 
 For several APIs, --apis names a file that maps each NAME to the fields tenant, resource, scopes,
-listen, to, pass_token, stream_grace and cors_origins. They work like the flags,
+optional_scopes, listen, to, pass_token, stream_grace and cors_origins. They work like the flags,
 and an entry inherits nothing. Entries without listen are checked at /check/NAME on --listen. The
 file has at most 1 MiB, and is read at startup. The TLS flags apply to all listeners.
 
@@ -88,10 +89,17 @@ The gate keeps a copy of the state in --data-dir (by default, a node's data dire
 appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
 seconds for the cluster.
 
-The gate logs to stderr, and prints one line to stdout when it is ready. After Ctrl-C or SIGTERM,
-streams of notifications end, and other requests have ten seconds to finish. --wait-all then fails
-for ten minutes unless the gate returns. With --withdraw-on-stop, --wait-all does not wait for it,
-but its next start needs the cluster. A second signal stops the gate at once, without withdrawing.`,
+The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, a line
+of JSON follows for each request, with those of these fields that apply: time, event, resource,
+subject, client, earlier_clients, token_id, address, method, path, status, duration_ms and reason.
+The event is "request" when a response has ended, "stream" when an event stream or a WebSocket
+begins, or "subrequest", which has only the caller and the verdict. The address is that of the
+connection, which may be your proxy's.
+
+After Ctrl-C or SIGTERM, GET event streams and MCP's subscriptions/listen end, and other requests
+have ten seconds to finish. --wait-all then fails for ten minutes unless the gate returns. With
+--withdraw-on-stop, --wait-all does not wait for it, but its next start needs the cluster. A second
+signal stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml`,
@@ -105,6 +113,7 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "delete the copy of the state when stopping, so that --wait-all does not wait for this gate")
 	fs.StringVar(&f.resource, "resource", "", "accept tokens for the API's public `URL`")
 	fs.StringArrayVar(&f.scopes, "scope", nil, "require `SCOPE` (repeatable)")
+	fs.StringArrayVar(&f.optionalScopes, "optional-scope", nil, "tell clients to request `SCOPE` too, but admit tokens without it (repeatable)")
 	fs.StringVar(&f.apisFile, "apis", "", "read the settings of several APIs from the YAML `FILE`")
 	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` or unix:PATH (default: answer subrequests)")
 	fs.BoolVar(&f.passToken, "pass-token", false, "forward the Authorization header to the API too")
@@ -114,11 +123,12 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 	fs.StringVar(&f.certFile, "tls-cert-file", "", "serve TLS with the certificate chain in the PEM `FILE`; it is reloaded when it changes")
 	fs.StringVar(&f.keyFile, "tls-key-file", "", "read the certificate's private key from the PEM `FILE`")
 	fs.DurationVar(&f.shutdownDelay, "shutdown-delay", 0, "after SIGTERM, fail /readyz but keep serving for `DURATION`, until a load balancer has noticed")
+	fs.BoolVar(&f.accessLog, "access-log", false, "write a line of JSON to stdout for each request")
 
-	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "apis", "to", "pass-token", "stream-grace", "cors-origin")
+	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "optional-scope", "apis", "to", "pass-token", "stream-grace", "cors-origin")
 	cli.AddFlagGroup(c, "Listener Flags", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay")
 	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "max-age", "withdraw-on-stop")
-	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
+	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "access-log", "http", "log-level", "log-format")
 	return c
 }
 
@@ -126,9 +136,10 @@ but its next start needs the cluster. A second signal stops the gate at once, wi
 // It returns the warnings, because the log is not open yet.
 func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings []string, err error) {
 	scopes, blank := gateserver.SplitScopes(f.scopes)
+	optionalScopes, blankOptional := gateserver.SplitScopes(f.optionalScopes)
 	api := gateserver.API{
 		Options: gate.Options{
-			Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: scopes, StreamGrace: f.streamGrace,
+			Tenant: env.GivenFlag("tenant").Value, Resource: f.resource, Scopes: scopes, OptionalScopes: optionalScopes, StreamGrace: f.streamGrace,
 		},
 		PassToken: f.passToken,
 	}
@@ -151,10 +162,10 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 		}
 		return withoutTo
 	}
-	describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.to != "" || f.corsOrigins != nil
+	describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.optionalScopes != nil || f.to != "" || f.corsOrigins != nil
 	switch {
 	case f.apisFile != "" && describesOne:
-		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --to or --cors-origin").WithHint("set them in each API's entry")
+		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --optional-scope, --to or --cors-origin").WithHint("set them in each API's entry")
 	case f.passToken && f.to == "":
 		return c, nil, cli.Usagef("--pass-token requires --to").WithHint("%s", hint("with subrequests, the proxy decides which headers the API receives"))
 	case f.streamGrace <= 0:
@@ -180,6 +191,9 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 	c.APIs, warnings = map[string]gateserver.API{"": api}, f.variableWarnings()
 	if blank {
 		warnings = append(warnings, "--scope has a blank item, which requires nothing")
+	}
+	if blankOptional {
+		warnings = append(warnings, "--optional-scope has a blank item, which has no effect")
 	}
 	if f.apisFile != "" {
 		content, err := reload.ReadText(f.apisFile)
@@ -223,6 +237,12 @@ func (f *gateOptions) variableWarnings() (warnings []string) {
 	}
 	if _, set := os.LookupEnv("CPCTL_SCOPES"); set {
 		warnings = append(warnings, "CPCTL_SCOPES is ignored; the variable for --scope is CPCTL_SCOPE")
+	}
+	if isBlank("CPCTL_OPTIONAL_SCOPE") && f.optionalScopes == nil && f.apisFile == "" {
+		warnings = append(warnings, "CPCTL_OPTIONAL_SCOPE is blank, so the gate advertises no optional scope; fill it in or remove it")
+	}
+	if _, set := os.LookupEnv("CPCTL_OPTIONAL_SCOPES"); set {
+		warnings = append(warnings, "CPCTL_OPTIONAL_SCOPES is ignored; the variable for --optional-scope is CPCTL_OPTIONAL_SCOPE")
 	}
 	if isBlank("CPCTL_MAX_AGE") && f.maxAge == 0 {
 		warnings = append(warnings, "CPCTL_MAX_AGE is blank, so the gate accepts a state of any age; fill it in or remove it")
@@ -336,6 +356,10 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	if err != nil {
 		return err
 	}
+	if f.accessLog {
+		serverConfig.AccessLog = gateserver.NewAccessLog(streams.out)
+		defer serverConfig.AccessLog.Flush()
+	}
 	config, err := f.mirrorConfig(env)
 	if err != nil {
 		return err
@@ -388,6 +412,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 			}
 			g.server.LogProblems()
 			fmt.Fprintln(env.Out, listeners.readyLine(scheme))
+			serverConfig.AccessLog.Flush() // it has held back its lines until now
 			manager.Ready(running)
 		case <-ctx.Done():
 		}

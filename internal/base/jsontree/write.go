@@ -2,6 +2,7 @@ package jsontree
 
 import (
 	"fmt"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -88,6 +89,41 @@ func AppendString(b []byte, s string) []byte {
 			b = append(b, `\f`...)
 		case r < ' ' || r == '\u2028' || r == '\u2029':
 			b = fmt.Appendf(b, `\u%04x`, r)
+		default:
+			b = utf8.AppendRune(b, r)
+		}
+	}
+
+	return append(b, '"')
+}
+
+const ellipsis = "…"
+
+// AppendPrintable appends a JSON string of at most maxLen bytes of s. It escapes all control
+// characters, so that a log can safely be shown on a terminal.
+func AppendPrintable(b []byte, s string, maxLen int) []byte {
+	if len(s) > maxLen {
+		s = s[:maxLen-len(ellipsis)]
+		for len(s) > 0 && !utf8.RuneStart(s[len(s)-1]) {
+			s = s[:len(s)-1]
+		}
+		if len(s) > 0 && s[len(s)-1] >= utf8.RuneSelf { // the string now ends with the first byte of a multibyte character
+			s = s[:len(s)-1]
+		}
+		s += ellipsis
+	}
+
+	b = append(b, '"')
+	for _, r := range s { // invalid bytes arrive as U+FFFD
+		switch {
+		case r == '"' || r == '\\':
+			b = append(b, '\\', byte(r))
+		case !unicode.IsPrint(r):
+			if r > 0xffff {
+				r = utf8.RuneError // too rare to be worth encoding as a surrogate pair
+			}
+			const digits = "0123456789abcdef"
+			b = append(b, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 		default:
 			b = utf8.AppendRune(b, r)
 		}

@@ -39,6 +39,7 @@ type Writer struct {
 	waiting  []byte     // lines that are not written yet
 	missing  int        // lines lost before those in waiting, and not yet reported
 	overflow int        // lines dropped after those in waiting, because the buffer was full
+	lost     int        // all lines that were dropped or could not be written
 	pieces   int        // number of writes to out, including failed ones
 	closed   bool
 }
@@ -65,6 +66,7 @@ func (w *Writer) Write(lines []byte) (int, error) {
 
 	if w.closed || w.overflow > 0 || len(w.waiting)+len(lines) > w.size {
 		w.overflow += countLines(lines)
+		w.lost += countLines(lines)
 		return len(lines), nil
 	}
 
@@ -96,6 +98,13 @@ func (w *Writer) Close() error {
 			}
 		}
 	}
+}
+
+// Dropped returns the number of lines that did not fit into the buffer, or that the stream rejected.
+func (w *Writer) Dropped() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lost
 }
 
 func (w *Writer) written() int {
@@ -157,6 +166,7 @@ func (w *Writer) done(lines []byte, err error, reported bool) {
 	}
 	if err != nil {
 		w.missing += countLines(lines)
+		w.lost += countLines(lines)
 	}
 }
 

@@ -120,8 +120,8 @@ func TestFailedWritesAreReportedAsDropped(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if got := f.text.String(); got != "3 dropped\nkept\n" {
-		t.Errorf("got %q", got)
+	if got := f.text.String(); got != "3 dropped\nkept\n" || w.Dropped() != 3 {
+		t.Errorf("got %q, and a count of %d", got, w.Dropped())
 	}
 }
 

@@ -50,6 +50,7 @@ func writeGateMetrics(g families, f gateserver.Figures) {
 		g.sample(requests, float64(count), []string{"result", gateserver.Results[result]})
 	}
 	g.sample(g.begin("gate_api_errors_total", "counter", "Number of admitted requests to which the API did not respond."), float64(f.APIErrors), nil)
+	g.sample(g.begin("gate_access_log_dropped_total", "counter", "Number of lines of --access-log that were dropped because stdout was blocked or failed."), float64(f.DroppedLines), nil)
 	g.gauge("gate_open_requests", "Number of requests and streams that the gate is forwarding.")(float64(f.Open))
 	gated := g.gauge("gate_tenant_gated", "Whether a tenant of the gate's APIs has gated=true. If not, its new tokens are refused.")
 	for _, tenant := range slices.Sorted(maps.Keys(f.Gated)) {

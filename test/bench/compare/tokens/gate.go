@@ -158,6 +158,7 @@ func (h *gateHost) measureRequests(t *tenant, issued func() ([]string, error)) e
 		{"subrequest, oauth2-proxy", h.startOAuth2Proxy, true, false, ""},
 		{"subrequest, HAProxy", h.startHAProxy, true, false, ""},
 		{"proxied, cpctl gate", h.gateServer("--to", h.api.URL), true, true, apiBody},
+		{"proxied, cpctl gate --access-log", h.gateServer("--to", h.api.URL, "--access-log"), true, false, apiBody},
 		{"proxied, ReverseProxy", h.baseline(kindProxy), false, false, apiBody},
 		{"proxied, ReverseProxy with BufferPool", h.baseline(kindPooledProxy), false, false, apiBody},
 	}

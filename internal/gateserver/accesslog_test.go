@@ -1,0 +1,84 @@
+package gateserver
+
+import (
+	"bytes"
+	"encoding/json"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unicode"
+
+	"github.com/cpctl/cpctl/internal/base/logbuffer"
+	"github.com/cpctl/cpctl/pkg/gate"
+)
+
+func logToken(l *AccessLog, token *gate.Token) {
+	l.serve(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil), func(w http.ResponseWriter, _ *http.Request) {
+		noteVerdict(w, token, nil)
+		w.WriteHeader(http.StatusEarlyHints)
+		w.WriteHeader(http.StatusAccepted)
+	})
+}
+
+// A subject cannot add a field or a line, or send commands to a terminal.
+func TestAccessLogKeepsTextAsText(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	pieces := []string{"ana", " ", "\n", `","status":200`, `\`, "\x1b[2J", "\x7f", "\u009b", "\u202e", "\u2028", "é", "\xff"}
+	var output bytes.Buffer
+	out := logbuffer.New(&output, logbuffer.DefaultSize, nil)
+	log := NewAccessLog(out)
+	log.Flush()
+	subjects := make([]string, 500)
+	for i := range subjects {
+		for range random.IntN(6) {
+			subjects[i] += pieces[random.IntN(len(pieces))]
+		}
+		logToken(log, &gate.Token{Subject: subjects[i], EarlierClients: "app mcp"})
+	}
+	log.Flush()
+	if err := out.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, subject := range subjects {
+		line, _ := output.ReadString('\n')
+		var got struct {
+			Subject string
+			Earlier []string `json:"earlier_clients"`
+			Status  int
+		}
+		err := json.Unmarshal([]byte(line), &got)
+		isRight := got.Subject == string([]rune(subject)) && slices.Equal(got.Earlier, []string{"app", "mcp"}) && got.Status == http.StatusAccepted
+		if err != nil || !isRight || strings.ContainsFunc(line, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
+			t.Fatalf("%q is logged as %q, %v", subject, line, err)
+		}
+	}
+}
+
+func TestAccessLogWaitsForTheReadyLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var output bytes.Buffer
+		out := logbuffer.New(&output, logbuffer.DefaultSize, nil)
+		log := NewAccessLog(out)
+		const requests = 1000
+		for range requests {
+			logToken(log, nil)
+		}
+		time.Sleep(time.Minute)
+		out.Write([]byte("ready\n"))
+		log.Flush()
+		logToken(log, nil) // which needs no further call
+		time.Sleep(time.Minute)
+		out.Close()
+
+		lines, dropped := strings.Count(output.String(), "}\n"), log.droppedLines()
+		if !strings.HasPrefix(output.String(), "ready\n{") || dropped == 0 || lines+dropped != requests+1 {
+			t.Errorf("got %d lines and %d dropped ones, starting with %.20q", lines, dropped, output.String())
+		}
+	})
+}

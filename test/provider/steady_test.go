@@ -38,7 +38,7 @@ type steadySite struct {
 }
 
 // No call of someone who has access fails during routine operations. Neither the callers nor the load balancers
-// retry, and no caller can log in a second time.
+// retry, and no caller can log in a second time. Only a call that loses a scope while it runs is aborted.
 func TestNoWrongRefusals(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -85,10 +85,16 @@ func TestNoWrongRefusals(t *testing.T) {
 			s.awaitRenewals()
 		},
 	}
+	var rotations int
 	changes := map[string]func(step int){
 		"rotate the keys": func(int) { s.confirm(change{args: strings.Fields("key rotate -t acme")}) },
 		"rotate the secret": func(int) {
-			s.confirm(change{args: strings.Fields("client secret rotate batch -t acme --overlap 1m --secret-out -"),
+			if rotations++; rotations > 1 { // end the previous overlap, once no token of that secret is in use
+				s.awaitRenewals()
+				s.awaitRenewals()
+				s.confirm(change{args: strings.Fields(fmt.Sprintf("client secret revoke batch s%d -t acme --yes", rotations-1))})
+			}
+			s.confirm(change{args: strings.Fields("client secret rotate batch -t acme --overlap 24h --secret-out -"),
 				apply: func(state *confirmed, stdout string) { state.secret = strings.TrimSpace(stdout) }})
 		},
 		"apply another client": func(step int) {
@@ -99,7 +105,7 @@ func TestNoWrongRefusals(t *testing.T) {
 		"remove a scope that the gates do not require": func(int) {
 			s.confirm(change{args: strings.Fields("client update batch -t acme --add scopes=reports")})
 			s.awaitRenewals()
-			s.confirm(change{args: strings.Fields("client update batch -t acme --remove scopes=reports")})
+			s.confirm(change{args: strings.Fields("client update batch -t acme --remove scopes=reports"), events: []string{"batch"}})
 		},
 		"revoke another person": func(int) { s.confirm(revokeSessions(&employee{email: "eve@acme.test"})) },
 	}
@@ -194,8 +200,11 @@ func (s *steadySite) startCaller(subject string, renew tokenFunc) {
 	})
 	client := &http.Client{Transport: &oauth2.Transport{Source: oauth2.ReuseTokenSourceWithExpiry(nil, source, time.Nanosecond)}}
 	s.traffic.repeat(func() {
+		start := time.Now()
 		response := s.callTool(client)
-		s.traffic.check("call of "+subject, response, strings.Contains(response.text, "X-Auth-Subject:["+subject+"]"), expectation{})
+		// The API was told of the scopes of a call in progress, so the gate must abort it if one is removed.
+		aborted := response.status == http.StatusBadGateway && s.traffic.happened(start, subject)
+		s.traffic.check("call of "+subject, response, strings.Contains(response.text, "X-Auth-Subject:["+subject+"]"), expectation{mayFail: aborted})
 	})
 }
 

@@ -31,6 +31,7 @@ contents:
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
   - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
+  - {src: packaging/kubernetes/sso/*.yaml, dst: /usr/share/cpctl/kubernetes/sso/}
   # Never change these four files: where an operator has edited one, dpkg would stop the upgrade with a prompt.
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
   - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}

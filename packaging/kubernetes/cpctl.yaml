@@ -57,6 +57,7 @@ spec:
           ports:
             - {name: node, containerPort: 7700}
             - {name: http, containerPort: 7780}
+          resources: {requests: {cpu: 100m, memory: 256Mi}} # docs/reference/performance.md has the needs of a large state
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, failureThreshold: 6}
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5}

@@ -23,6 +23,7 @@ spec:
   template:
     metadata:
       labels: {app: ledger}
+      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data} # a new pod fetches its own copy
     spec:
       serviceAccountName: ledger
       automountServiceAccountToken: false
@@ -38,9 +39,14 @@ spec:
           image: registry.acme.example/ledger:1
           restartPolicy: Always
           args: ["--listen=127.0.0.1:3000"] # on another address, other pods could bypass the gate
+          resources: {requests: {cpu: 100m, memory: 128Mi}}
+          securityContext:
+            runAsUser: 65533
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
       containers:
         - name: gate
-          image: ghcr.io/cpctl/cpctl:latest
+          image: ghcr.io/cpctl/cpctl:0.7.0
           args:
             - gate
             - --server=cpctl:7700
@@ -61,6 +67,7 @@ spec:
           ports:
             - {name: http, containerPort: 8081}
             - {name: gate-http, containerPort: 7783}
+          resources: {requests: {cpu: 50m, memory: 96Mi}}
           securityContext:
             runAsUser: 65532
             runAsGroup: 65532
@@ -78,5 +85,5 @@ spec:
           projected:
             sources:
               - serviceAccountToken: {path: jwt, audience: cpctl-gate, expirationSeconds: 3600}
-        - name: data
-          emptyDir: {medium: Memory}
+        - name: data # on disk, so that the cluster recognizes this gate after a reboot of the machine
+          emptyDir: {}

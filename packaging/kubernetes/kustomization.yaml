@@ -4,6 +4,7 @@ kind: Kustomization
 resources:
   - cpctl.yaml # the nodes
   - mirror.yaml # cpctl-provider and its mirror
+# components: [sso] # logins through an SSO, and client registration
 images:
   - {name: ghcr.io/cpctl/cpctl, newTag: 0.7.0}
 patches:

@@ -35,6 +35,7 @@ spec:
   template:
     metadata:
       labels: {app: cpctl-provider}
+      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data} # a new pod fetches its own copy
     spec:
       serviceAccountName: cpctl-provider
       automountServiceAccountToken: false
@@ -48,7 +49,7 @@ spec:
         - name: mirror
           image: ghcr.io/cpctl/cpctl:latest
           restartPolicy: Always # makes this a sidecar, which starts before the provider and stops after it
-          # A memory volume is writable by all users, so the mirror creates private subdirectories.
+          # An emptyDir is writable by all users, so the mirror creates private subdirectories.
           args:
             - mirror
             - --server=cpctl:7700
@@ -66,6 +67,7 @@ spec:
               valueFrom: {configMapKeyRef: {name: cpctl-mirror, key: ca-fingerprint}}
           ports:
             - {name: mirror-http, containerPort: 7780}
+          resources: {requests: {cpu: 25m, memory: 64Mi}}
           securityContext:
             runAsUser: 65532
             runAsGroup: 65532
@@ -91,6 +93,7 @@ spec:
           ports:
             - {name: http, containerPort: 8080}
             - {name: provider-http, containerPort: 7782}
+          resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext:
             runAsUser: 65533
             runAsGroup: 65532
@@ -107,7 +110,7 @@ spec:
           projected:
             sources:
               - serviceAccountToken: {path: jwt, audience: cpctl-mirror, expirationSeconds: 3600}
-        - name: data
-          emptyDir: {medium: Memory}
-        - name: published
+        - name: data # on disk, so that the cluster recognizes this mirror after a reboot of the machine
+          emptyDir: {}
+        - name: published # in memory, because it has the private keys
           emptyDir: {medium: Memory}

@@ -6,16 +6,19 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/earlier"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -23,7 +26,11 @@ import (
 // the restricted Pod Security Standard. There is no kubelet, so no pod runs.
 func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	long.Test(t)
-	kubectl := startAPIServer(t)
+	output := startAPIServer(t)
+	kubectl := func(stdin string, args ...string) error {
+		_, err := output(stdin, args...)
+		return err
+	}
 	for _, args := range [][]string{
 		{"create", "namespace", "trial"},
 		{"label", "namespace", "trial", "pod-security.kubernetes.io/warn=restricted"},
@@ -33,8 +40,16 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 		}
 	}
 
+	// The manifests go over those of 0.7.0, as in an upgrade. Its gate.yaml violates the standard.
+	old := filepath.Join(earlier.CheckOut(t, "f61a4bb0"), "packaging/kubernetes")
+	for _, args := range [][]string{{"--kustomize", old}, {"--filename", old + "/gate.yaml"}} {
+		if err := kubectl("", append([]string{"apply", "--namespace=trial"}, args...)...); err != nil {
+			t.Fatal(err)
+		}
+	}
+
 	apply := []string{"apply", "--namespace=trial", "--validate=strict", "--warnings-as-errors", "--filename=-"}
-	for _, name := range []string{"cpctl.yaml", "mirror.yaml"} {
+	for _, name := range []string{"cpctl.yaml", "mirror.yaml", "gate.yaml"} {
 		manifest := read(t, "../../packaging/kubernetes/"+name)
 		if err := kubectl(manifest, apply...); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -49,6 +64,15 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 		}
 	}
 
+	withSSO := t.TempDir()
+	kustomization := strings.Replace(read(t, "../../packaging/kubernetes/kustomization.yaml"), "# components:", "components:", 1)
+	err := errors.Join(
+		os.CopyFS(withSSO, os.DirFS("../../packaging/kubernetes")),
+		os.WriteFile(filepath.Join(withSSO, "kustomization.yaml"), []byte(kustomization), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	// An upgrade or a rebuild applies the kustomization again, which must keep the added nodes and their settings.
 	const waitForNode = "wait statefulset/cpctl --for=jsonpath={.spec.template.spec.containers[0]"
 	for _, command := range []string{
@@ -56,21 +80,36 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 		"patch statefulset cpctl --warnings-as-errors --patch-file ../../packaging/kubernetes/three-nodes.yaml",
 		"patch statefulset cpctl --warnings-as-errors --patch-file ../../packaging/kubernetes/offline.yaml",
 		waitForNode + ".args[0]}=cluster",
-		"apply -k ../../packaging/kubernetes",
+		"apply --warnings-as-errors -k " + withSSO,
 		"wait statefulset/cpctl --for=jsonpath={.spec.replicas}=3",
 		waitForNode + `.env[?(@.name=="CPCTL_TOKEN_FILE")].value}=/tokens/$(POD)`,
 		waitForNode + ".args[0]}=node",
 		waitForNode + ".readinessProbe.httpGet.path}=/readyz",
+		waitForNode + `.env[?(@.name=="CPCTL_PUBLIC")].value}=0.0.0.0:7790`,
+		`wait deployment/cpctl-provider --for=jsonpath={.spec.template.spec.volumes[?(@.name=="sso")].secret.secretName}=cpctl-sso`,
+		"wait service/cpctl-registration --for=jsonpath={.spec.ports[0].port}=7790",
 	} {
 		if err := kubectl("", strings.Fields(command+" --namespace=trial")...); err != nil {
 			t.Fatal(err)
+		}
+	}
+
+	const dataVolume = `.volumes[?(@.name=="data")].emptyDir}`
+	for _, c := range []struct{ object, path, want string }{
+		{"statefulset/cpctl", ".containers[0].env[*].name}", `\bPOD\b.*CPCTL_TOKEN_FILE`}, // a variable must precede its uses
+		{"deployment/cpctl-provider", dataVolume, `^\{\}$`},
+		{"deployment/ledger", dataVolume, `^\{\}$`},
+	} {
+		got, err := output("", "get", "--namespace=trial", c.object, "--output=jsonpath={.spec.template.spec"+c.path)
+		if err != nil || !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%s has %q, want %s: %v", c.object, got, c.want, err)
 		}
 	}
 }
 
 // startAPIServer starts etcd and kube-apiserver on the loopback interface, or skips the test. It
 // returns a function that runs kubectl against that server.
-func startAPIServer(t *testing.T) (kubectl func(stdin string, args ...string) error) {
+func startAPIServer(t *testing.T) (kubectl func(stdin string, args ...string) (string, error)) {
 	t.Helper()
 	etcd, apiserver, client := need(t, "etcd"), need(t, "kube-apiserver"), need(t, "kubectl")
 	dir := t.TempDir()
@@ -116,15 +155,20 @@ users: [{name: admin, user: {token: %q}}]
 contexts: [{name: trial, context: {cluster: trial, user: admin}}]
 current-context: trial
 `, address, token))
-	kubectl = func(stdin string, args ...string) error {
+	kubectl = func(stdin string, args ...string) (string, error) {
 		c := exec.Command(client, append([]string{"--kubeconfig=" + config}, args...)...)
 		c.Env, c.Stdin = environ, strings.NewReader(stdin)
-		if out, err := c.CombinedOutput(); err != nil {
-			return fmt.Errorf("kubectl %s: %w\n%s", strings.Join(args, " "), err, out)
+		out, err := c.CombinedOutput()
+		if err != nil {
+			return "", fmt.Errorf("kubectl %s: %w\n%s", strings.Join(args, " "), err, out)
 		}
-		return nil
+		return string(out), nil
 	}
-	if err := poll.Retry(5*time.Minute, func() error { return kubectl("", "get", "--raw=/readyz") }); err != nil {
+	err = poll.Retry(5*time.Minute, func() error {
+		_, err := kubectl("", "get", "--raw=/readyz")
+		return err
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	return kubectl

@@ -66,8 +66,9 @@ type podSecurity struct {
 }
 
 type podContainer struct {
-	Name          string
+	Name, Image   string
 	Command, Args []string
+	Resources     struct{ Requests map[string]string }
 	Env           []struct {
 		Name, Value string
 		From        struct {
@@ -181,7 +182,7 @@ func (k *kubelet) allocate(pods ...string) {
 	hosts := kubeletAddress + " " + apiServerHost + "\n"
 	for name, address := range k.addresses {
 		if name != "cpctl-provider" {
-			hosts += address + " " + name + ".cpctl cpctl\n"
+			hosts += address + " " + name + ".cpctl cpctl cpctl-registration\n"
 		}
 	}
 	k.must(os.WriteFile(filepath.Join(k.dir, "hosts"), []byte(hosts), 0o644))

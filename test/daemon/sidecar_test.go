@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -97,9 +99,6 @@ func mountVolumes(t *testing.T, c *live.Cluster, kubernetes *issuer.Issuer, pod 
 			t.Fatal(err)
 		}
 		if volume.EmptyDir != nil {
-			if volume.EmptyDir.Medium != "Memory" {
-				t.Errorf("volume %s is not in memory", volume.Name)
-			}
 			continue
 		}
 		// Projected files are symbolic links to files that the pod's group can read.
@@ -119,6 +118,67 @@ func mountVolumes(t *testing.T, c *live.Cluster, kubernetes *issuer.Issuer, pod 
 	return mounts
 }
 
+// reboot kills a container and starts it again, as when its machine loses power. Volumes in memory are emptied,
+// and the others must have no private key. Kubernetes gives the pod's group access to those again.
+func reboot(t *testing.T, c *live.Cluster, pod podSpec, running *container) {
+	t.Helper()
+	running.kill(t)
+	for _, volume := range pod.Volumes {
+		if volume.EmptyDir == nil {
+			continue
+		}
+		contents, _ := filepath.Glob(filepath.Join(c.Dir, volume.Name, "*"))
+		for _, path := range contents {
+			var err error
+			if volume.EmptyDir.Medium == "Memory" {
+				err = os.RemoveAll(path)
+			} else {
+				err = filepath.Walk(path, remountFile)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	running.start(t)
+}
+
+var privateKey = regexp.MustCompile(`PRIVATE KEY|"d": ?"`)
+
+// remountFile checks a file of a volume on disk, and changes its mode as fsGroup does.
+func remountFile(path string, info fs.FileInfo, err error) error {
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		return os.Chmod(path, info.Mode()|0o770|fs.ModeSetgid)
+	}
+	content, err := os.ReadFile(path)
+	if privateKey.Match(content) {
+		return fmt.Errorf("%s has a private key, and is not in memory", path)
+	}
+	return errors.Join(err, os.Chmod(path, info.Mode()|0o660))
+}
+
+func TestKubernetesContainersRequestResources(t *testing.T) {
+	for file, kind := range map[string]string{"cpctl.yaml": "StatefulSet", "mirror.yaml": "Deployment", "gate.yaml": "Deployment"} {
+		pod := readManifest(t, file, kind).Spec.Template.Spec
+		for _, c := range slices.Concat(pod.Sidecars, pod.Containers) {
+			if requests := c.Resources.Requests; requests["cpu"] == "" || requests["memory"] == "" {
+				t.Errorf("%s in %s requests %v", c.Name, file, requests)
+			}
+		}
+	}
+}
+
+// The example is applied without the kustomization, which pins the other images.
+func TestKubernetesGateHasTheVersionOfTheNodes(t *testing.T) {
+	name, tag, _ := strings.Cut(readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec.Containers[0].Image, ":")
+	if want := fmt.Sprintf("{name: %s, newTag: %s}", name, tag); !strings.Contains(read(t, "../../packaging/kubernetes/kustomization.yaml"), want) {
+		t.Errorf("gate.yaml has the image %s:%s, which differs from that in kustomization.yaml", name, tag)
+	}
+}
+
 func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
 	t.Parallel()
 	pod, c := readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec, clusterForMirror(t)
@@ -133,14 +193,19 @@ func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
 	}
 	gate.start(t)
 	defer gate.kill(t)
-	for url, want := range map[string]int{probeAddress + spec.Readiness.Get.Path: 200, probeAddress + spec.Liveness.Get.Path: 200, address + "/mcp": 401} {
-		poll.Until(t, live.Patience, fmt.Sprint(url, " responds with ", want), func() bool {
-			res, err := http.Get("http://" + url)
-			return err == nil && res.Body.Close() == nil && res.StatusCode == want
-		})
+	awaitGate := func() {
+		for url, want := range map[string]int{probeAddress + spec.Readiness.Get.Path: 200, probeAddress + spec.Liveness.Get.Path: 200, address + "/mcp": 401} {
+			poll.Until(t, live.Patience, fmt.Sprint(url, " responds with ", want), func() bool {
+				res, err := http.Get("http://" + url)
+				return err == nil && res.Body.Close() == nil && res.StatusCode == want
+			})
+		}
 	}
+	awaitGate()
+	reboot(t, c, pod, gate)
+	awaitGate()
 	if out := c.Must(c.Servers(0), "tenant", "update", "acme", "--set", "gated=true", "--wait-all").Stdout; !strings.Contains(string(out), "1 of 1 gate") {
-		t.Errorf("the gate does not count: %s", out)
+		t.Errorf("the gate does not count exactly once: %s", out)
 	}
 }
 
@@ -183,6 +248,15 @@ func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
 	poll.Until(t, live.Patience, "the startup probe passes", func() bool { return passes(sidecar.Startup) })
 	if err := checkServerVolume(filepath.Join(c.Dir, server.Mounts[0].Name)); err != nil {
 		t.Errorf("when the server starts: %v", err)
+	}
+
+	reboot(t, c, pod, mirror)
+	poll.Until(t, live.Patience, "the startup probe passes after a reboot", func() bool { return passes(sidecar.Startup) })
+	if err := checkServerVolume(filepath.Join(c.Dir, server.Mounts[0].Name)); err != nil {
+		t.Errorf("after a reboot: %v", err)
+	}
+	if out := c.Must(c.Servers(0), "scope", "create", "read", "-t", "acme", "--wait-all").Stdout; !strings.Contains(string(out), "1 of 1 mirror") {
+		t.Errorf("the mirror does not count exactly once: %s", out)
 	}
 
 	c.Nodes[0].Kill()

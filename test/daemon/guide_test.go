@@ -7,7 +7,44 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
+
+const productionGuide = "guide/4-production.md"
+
+// prepareHost gives the first machine the files that the guide expects, and an rclone that copies to a
+// local directory.
+const prepareHost = `
+ssh root@10.0.0.1 'cd /root && mkdir -p /etc/caddy && touch rclone.conf && echo cpctl-dev-secret-not-for-production >corp.secret'
+ssh root@10.0.0.1 install /dev/stdin /usr/bin/rclone <<'END'
+#!/bin/sh
+test -r "$2" && install -D -t /var/lib/cpctl-backup/remote "$4"
+END
+`
+
+// onHost returns a command that runs commands as root on the first machine.
+func onHost(commands string) string {
+	return `ssh root@10.0.0.1 'cd /root && bash -exo pipefail -c "$(cat)"' <<'HOST'` + "\n" + commands + "\nHOST\n"
+}
+
+// productionCommands returns the commands in a section of the production guide.
+func productionCommands(t *testing.T, heading string) string {
+	t.Helper()
+	return strings.TrimSpace(strings.Join(providertest.ManualBlocks(t, productionGuide, heading, "sh"), ""))
+}
+
+// manualBlock returns the first sh block in a section of the manual that contains text.
+func manualBlock(t *testing.T, page, heading, text string) string {
+	t.Helper()
+	for _, b := range providertest.ManualBlocks(t, page, heading, "sh") {
+		if strings.Contains(b, text) {
+			return strings.TrimSpace(b)
+		}
+	}
+	t.Fatalf("%s has no block with %q under %q", page, text, heading)
+	return ""
+}
 
 // guideCommands returns the sh blocks of a section of the guide.
 func guideCommands(t *testing.T, page, heading string) (blocks []string) {
@@ -23,8 +60,9 @@ func guideCommands(t *testing.T, page, heading string) (blocks []string) {
 	return blocks
 }
 
-// TestProductionGuideWithSystemd runs the guide's commands unchanged: it installs the package on four
-// machines with real systemd, gets a token, saves a backup, upgrades, and replaces two nodes.
+// TestProductionGuideWithSystemd runs the guide's commands with real systemd: it sets up one host, grows it to
+// four machines, gets a token, saves a backup, upgrades, and replaces two nodes. The machines cannot download
+// Caddy, which [TestProductionGuideGrowsOneHost] covers.
 func TestProductionGuideWithSystemd(t *testing.T) {
 	unshare := need(t, "unshare")
 	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
@@ -34,8 +72,19 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		t.Skip("only root can start other systems")
 	}
 
-	install := guideCommands(t, "4-production.md", "systemd")
-	version := regexp.MustCompile(`cpctl_(\S+)_amd64.deb`).FindStringSubmatch(install[0])[1]
+	setUp, _, _ := strings.Cut(productionCommands(t, "One host"), "systemctl reload caddy")
+	setUp = strings.Replace(setUp, " caddy jq rclone", "", 1)
+	version := regexp.MustCompile(`cpctl_(\S+)_amd64.deb`).FindStringSubmatch(setUp)[1]
+	install := []string{
+		prepareHost + "scp cpctl_*_amd64.deb root@10.0.0.1:/root/",
+		onHost(setUp + productionCommands(t, "Upgrade the host")),
+		productionCommands(t, "Grow to three nodes"),
+		productionCommands(t, "Log in from your machine"),
+		"scp cpctl_*_amd64.deb root@10.0.0.10:/tmp/ && ssh root@10.0.0.10 'apt install /tmp/cpctl_*_amd64.deb'",
+		productionCommands(t, "Move the provider"),
+		"ssh root@10.0.0.1 systemctl disable --now cpctl-provider cpctl-mirror",
+		"cpctl client create probe -t acme --grant-type client_credentials --secret-out probe.secret --wait\n",
+	}
 	dir := filepath.Join(t.TempDir(), "dist")
 	t.Setenv("TARGETS", "linux/amd64")
 	run(t, "../..", "packaging/release", version, dir)
@@ -43,7 +92,7 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	upgrade := guideCommands(t, "6-back-up-and-upgrade.md", "Upgrade")
 	backUp := guideCommands(t, "6-back-up-and-upgrade.md", "Save a backup")[0] +
 		"cpctl snapshot save prod.tgz\ncpctl snapshot verify prod.tgz --cluster-key-file prod.key --require-authentic\n"
-	requestToken := install[slices.IndexFunc(install, func(block string) bool { return strings.HasPrefix(block, "curl ") })]
+	const requestToken = `curl -sS -u "probe:$(cat probe.secret)" -d grant_type=client_credentials https://id.acme.example/oauth/token` + "\n"
 	const troubleshooting = "7-troubleshooting.md"
 	check := "ssh root@10.0.0.10 " + strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) +
 		" || test $? = 20 # the SSO is down\n"
@@ -56,10 +105,7 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		export HOME=$PWD PATH=$PWD/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
 			-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
-		mkdir cpctl-guide
-		echo secret >cpctl-guide/corp.secret
-		echo 'corp: {issuer: "http://127.0.0.1:1", client_id: cpctl, client_secret: {file: corp.secret}, tenants: [acme]}' >cpctl-guide/upstreams.yaml
-		` + strings.Join(install, "") + backUp +
+		` + strings.Join(install, "\n") + requestToken + backUp +
 		upgrade[0] + forNode("2", upgrade[0]) + forNode("1", upgrade[0]) + upgrade[1] + check +
 		replaceNode + forNode("1", replaceNode) + requestToken
 

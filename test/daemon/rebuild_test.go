@@ -10,7 +10,6 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
-	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // rebuildScript has the steps between the manual's commands, which replace the words in braces.
@@ -19,7 +18,7 @@ gate_responds() { test "$(curl -s -o /dev/null -w '%{http_code}' -H "Authorizati
 check_token_and_revocation() {
 	await 'test $(cpctl cluster mirrors | grep -c " current ") = 2'
 	cpctl client enable probe -t acme --wait-all
-	token=$({request a token} | jq -er .access_token)
+	token=$(curl -fsS -u "probe:$(cat probe.secret)" -d grant_type=client_credentials https://id.acme.example/oauth/token | jq -er .access_token)
 	gate_responds 200
 	cpctl client disable probe -t acme --wait-all >confirmed
 	grep 'in effect on 3 of 3 nodes, 1 of 1 mirror and 1 of 1 gate' confirmed
@@ -28,14 +27,15 @@ check_token_and_revocation() {
 
 # 1. Follow the guide, and add a gate.
 for n in 1 2 3 10 20; do new_machine 10.0.0.$n; done
+echo 10.0.0.10 id.acme.example >>/etc/hosts
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
 	-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
 {start the nodes}
 {log in}
 {create the tenant}
-{start the provider}
-cpctl tenant update acme --set gated=true
-cpctl client update probe -t acme --add audience=https://ledger.acme.example/mcp
+ssh root@10.0.0.1 'echo CPCTL_SERVER=10.0.0.1:7700 >>/etc/cpctl/mirror.env'
+{move the provider}
+cpctl client create probe -t acme --grant-type client_credentials --add audience=https://ledger.acme.example/mcp --secret-out probe.secret
 cpctl token create --role gate --name ledger -t acme --quiet | ssh root@10.0.0.20 install -m 600 -o cpctl-gate /dev/stdin /etc/cpctl/gate.token
 ssh root@10.0.0.20 'cat >>/etc/cpctl/gate.env && systemctl enable --now cpctl-gate' <<END
 CPCTL_SERVER=10.0.0.1:7700,10.0.0.2:7700,10.0.0.3:7700
@@ -76,11 +76,9 @@ new_machine 10.0.0.1
 check_token_and_revocation
 `
 
-// TestRebuildAndFirstNodeReplacementFollowTheManual uses the package's paths, users and units. It needs no
-// systemd; see testdata/chroots.
-func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
-	long.Test(t)
-	t.Parallel()
+// runOnChroots runs a script on machines with the package's paths, users and units. It needs no systemd;
+// see testdata/chroots.
+func runOnChroots(t *testing.T, script string) {
 	for _, program := range []string{"unshare", "ip", "setpriv", "runuser", "useradd", "openssl", "curl", "jq"} {
 		need(t, program)
 	}
@@ -97,36 +95,31 @@ func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
 	installSelf(t, pkg+"/usr/bin/cpctl")
 	run(t, pkg+"/usr/bin", "ln", "cpctl", "cpctl-provider")
 
-	// block returns the first block in a section of the manual that contains text.
-	block := func(page, heading, text string) string {
-		for _, b := range providertest.ManualBlocks(t, page, heading, "sh") {
-			if strings.Contains(b, text) {
-				return strings.TrimSpace(b)
-			}
-		}
-		t.Fatalf("%s has no block with %q under %q", page, text, heading)
-		return ""
-	}
-	guide := func(text string) string { return block("guide/4-production.md", "systemd", text) }
-	rebuild := func(text string) string { return block("reference/recovery.md", "Rebuild from an archive", text) }
-	replace := block("guide/7-troubleshooting.md", "Replace a node", "cluster remove")
-	script := strings.NewReplacer(
-		"{start the nodes}", guide("CPCTL_NAME")+"\n"+guide("--role node"),
-		"{log in}", guide("cpctl login"),
-		"{create the tenant}", guide("tenant create"),
-		"{start the provider}", guide("--role mirror")+"\n"+guide("CPCTL_PROVIDER_LISTEN"),
-		"{request a token}", guide("curl"),
-		"{export the key}", block("guide/6-back-up-and-upgrade.md", "Save a backup", "export-key"),
-		"{restore}", rebuild("--offline"),
-		"{restore on n3}", strings.ReplaceAll(rebuild("--offline"), "10.0.0.1", "10.0.0.3"),
-		"{move mirrors and gates}", rebuild("--role gate"),
-		"{replace n1}", strings.NewReplacer("10.0.0.3", "10.0.0.1", "n3", "n1").Replace(replace),
-	).Replace(rebuildScript)
-
 	bash := exec.Command("unshare", slices.Concat(namespaces, []string{"bash", "-exo", "pipefail", "-c", ". package/chroots" + script})...)
 	bash.Dir = dir
 	bash.Env = live.Environ(dir, "PATH="+pkg+"/usr/bin:"+os.Getenv("PATH"), "CURL_CA_BUNDLE=tls.crt", "CPCTL_HEARTBEAT_TIMEOUT=2s", "CPCTL_TIMEOUT=2m")
 	if out, err := bash.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+}
+
+func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	rebuild := func(text string) string {
+		return manualBlock(t, "reference/recovery.md", "Rebuild from an archive", text)
+	}
+	replace := manualBlock(t, "guide/7-troubleshooting.md", "Replace a node", "cluster remove")
+	firstNode := prepareHost + onHost(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"))
+	runOnChroots(t, strings.NewReplacer(
+		"{start the nodes}", firstNode+productionCommands(t, "Grow to three nodes"),
+		"{log in}", productionCommands(t, "Log in from your machine"),
+		"{create the tenant}", onHost(manualBlock(t, productionGuide, "One host", "tenant create")),
+		"{move the provider}", productionCommands(t, "Move the provider"),
+		"{export the key}", manualBlock(t, "guide/6-back-up-and-upgrade.md", "Save a backup", "export-key"),
+		"{restore}", rebuild("--offline"),
+		"{restore on n3}", strings.ReplaceAll(rebuild("--offline"), "10.0.0.1", "10.0.0.3"),
+		"{move mirrors and gates}", rebuild("--role gate"),
+		"{replace n1}", strings.NewReplacer("10.0.0.3", "10.0.0.1", "n3", "n1").Replace(replace),
+	).Replace(rebuildScript))
 }

@@ -140,6 +140,23 @@ func TestRegistrationAcceptsOnlySupportedFeatures(t *testing.T) {
 	}
 }
 
+func TestRegistrationDropsTokenExchange(t *testing.T) {
+	const exchange = `"` + store.GrantTokenExchange + `"`
+	img, tenant := tenantWith(t, bothEndpoints+`, "registration_scopes": ["openid"], "oauth_policy": {"grant_types_allowed": ["authorization_code", `+exchange+`]}`)
+	read := func(grants string) (*registration, error) {
+		body := `{"redirect_uris": ["https://a.example/cb"], "grant_types": [` + grants + `]}`
+		return New(Options{}).read(httptest.NewRequest("POST", "/", strings.NewReader(body)), img, tenant, nil, true)
+	}
+	reg, err := read(exchange + `, "authorization_code"`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkFields(t, fieldsOf(reg.client), `{"grant_types": ["authorization_code"]}`)
+	if _, err := read(exchange); err == nil || !strings.Contains(err.Error(), "grant_types") {
+		t.Errorf("with only that grant: got %v", err)
+	}
+}
+
 func TestRegistrationChecksEveryRequirement(t *testing.T) {
 	for _, name := range sharedFields {
 		f, _ := fields.Lookup("client", name)

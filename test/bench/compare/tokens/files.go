@@ -73,7 +73,7 @@ func serviceClient(slug, id, hash string) *store.Client {
 }
 
 // publishTenants writes the files of count tenants on one host to dir, as a node would. They all have the same
-// key. It returns the last tenant, which is the only one with slowClient and webClient.
+// key. It returns the last tenant, which is the only one with slowClient, webClient and serverClient.
 func publishTenants(dir, alg string, count int) (*tenant, error) {
 	key, err := generateKey(alg)
 	if err != nil {
@@ -99,7 +99,8 @@ func publishTenants(dir, alg string, count int) (*tenant, error) {
 			FormatVersion: "1.0", Kind: "tenant", Slug: slug, UID: slug, State: "active", Issuer: issuerOf(slug),
 			TokenPolicy: store.TokenPolicy{AccessTokenTTL: store.Duration(lifetime), IDTokenTTL: store.Duration(lifetime), RefreshTokenTTL: store.Duration(time.Hour)},
 			KeyPolicy:   store.KeyPolicy{Alg: alg}, Meta: meta,
-			Login: &store.Login{Upstream: upstream, Allow: []map[string]string{{"groups": "eng"}}},
+			Login:     &store.Login{Upstream: upstream, Allow: []map[string]string{{"groups": "eng"}}},
+			Resources: []store.Resource{{URI: audience, IntrospectionClient: serverClient}},
 		})
 		load(store.ClientPath(slug, fastClient), serviceClient(slug, fastClient, fastHash))
 		load(store.ScopePath(slug, scope), &store.Scope{FormatVersion: "1.0", Kind: "scope", Tenant: slug, Name: scope, Meta: meta})
@@ -114,6 +115,9 @@ func publishTenants(dir, alg string, count int) (*tenant, error) {
 	web.GrantTypes, web.ResponseTypes = []string{"authorization_code", "refresh_token"}, []string{"code"}
 	web.RedirectURIs, web.Scopes = []string{redirectURI}, strings.Fields(loginScopes)
 	load(store.ClientPath(t.slug, webClient), web)
+	server := serviceClient(t.slug, serverClient, fastHash)
+	server.GrantTypes, server.Audience = []string{store.GrantTokenExchange}, []string{innerAudience}
+	load(store.ClientPath(t.slug, serverClient), server)
 	if err != nil {
 		return nil, err
 	}

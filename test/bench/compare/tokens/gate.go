@@ -86,6 +86,9 @@ func (b *bench) measureGate() error {
 		if err := h.measureRequests(t, tokens); err != nil {
 			return fmt.Errorf("%s: %w", t.alg, err)
 		}
+		if err := h.measureExchangedChecks(t); err != nil {
+			return fmt.Errorf("%s: %w", t.alg, err)
+		}
 	}
 	return h.measureMemory(gated["EdDSA"])
 }

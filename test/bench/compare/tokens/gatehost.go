@@ -105,7 +105,7 @@ func (h *gateHost) createTenants(algs ...string) (map[string]*tenant, error) {
 func (h *gateHost) newProvider() (*provider.Provider, error) {
 	return provider.New(h.files, provider.Options{
 		SecretKey: [32]byte{1}, Store: provider.NewMemory(), KeyDir: filepath.Join(h.dir, "keys"), Handles: []string{"login"},
-		TypedAccessTokens: true, UserClaimsInAccessTokens: true, DisableUseReports: true,
+		TypedAccessTokens: true, UserClaimsInAccessTokens: true, DisableUseReports: true, TokenExchange: true,
 		Claims: func(_ context.Context, _, subject string) (map[string]any, error) {
 			groups := []any{"eng", "staff", "emea", "on-call", "ledger"}
 			return object{"sub": subject, "email": subject + "@acme.example", "email_verified": true, "groups": groups}, nil

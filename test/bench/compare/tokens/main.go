@@ -139,5 +139,6 @@ func (b *bench) measureRates() error {
 		spread := fmt.Sprintf("%.0f-%.0f", slices.Min(s.rates), slices.Max(s.rates))
 		table.Line(s.tenant.alg, s.name, fmt.Sprintf("%.0f", nodes.Median(s.rates)), spread, share, factor, memory.Most>>20)
 	}
+	defer b.printExchangeCost()
 	return table.Print(os.Stdout)
 }

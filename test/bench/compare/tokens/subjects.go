@@ -17,6 +17,10 @@ import (
 const (
 	nameLimit    = "net/http and one signature"
 	nameProvider = "cpctl-provider"
+
+	nameIntrospection = "cpctl-provider, introspection"
+	nameRefresh       = "cpctl-provider, refresh"
+	nameExchange      = "cpctl-provider, exchange"
 )
 
 // bench owns the files and processes of a run.
@@ -80,8 +84,9 @@ func (b *bench) addSubjects() error {
 		b.add(&subject{name: "cpctl-provider, argon2id hash", tenant: t, credentials: slow}, provider),
 		b.add(&subject{name: "cpctl-provider, argon2id hash, wrong secret", tenant: t, credentials: wrong, manyAddresses: true, status: http.StatusUnauthorized}, behindProxy),
 		b.add(&subject{name: "cpctl-provider, unknown client ID", tenant: t, credentials: unknown, status: http.StatusUnauthorized}, provider),
-		b.add(&subject{name: "cpctl-provider, introspection", tenant: t}, b.startIntrospection),
-		b.add(&subject{name: "cpctl-provider, refresh", tenant: t}, b.refreshServer(b.redisFlags...)),
+		b.add(&subject{name: nameIntrospection, tenant: t}, b.startIntrospection),
+		b.add(&subject{name: nameRefresh, tenant: t}, b.refreshServer(b.redisFlags...)),
+		b.add(&subject{name: nameExchange, tenant: t}, b.startExchange),
 		b.add(&subject{name: "cpctl-provider, refresh, --state-dir", tenant: t}, b.refreshServer("--state-dir", filepath.Join(b.dir, "refresh-state"))),
 		b.add(&subject{name: "cpctl-provider, new TLS connection, ECDSA", tenant: t}, b.tlsServer("ES256")),
 		b.add(&subject{name: "cpctl-provider, new TLS connection, RSA", tenant: t}, b.tlsServer("RS256")),

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -10,7 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +38,7 @@ import (
 const imageVariable = "CPCTL_TEST_IMAGE"
 
 // TestKubernetesDeployment builds the image, and follows the manual from one node through a rebuild
-// to a token from the provider. [kubelet] stands in for Kubernetes.
+// to a token from the provider and the start of a login. [kubelet] stands in for Kubernetes.
 func TestKubernetesDeployment(t *testing.T) {
 	long.Test(t)
 	encoded, isolated := os.LookupEnv(imageVariable)
@@ -117,6 +121,9 @@ func followKubernetesManual(t *testing.T, k *kubelet) {
 	createTrust(t, set, page)
 
 	requestProviderToken(t, set, page)
+	if !k.localPath { // the kind of storage makes no difference
+		startLoginAtSSO(t, set, page)
+	}
 }
 
 var allVote = []string{"/cpctl", "cluster", "health", "--wait", "--can-lose", "1", "--timeout", "2m"}
@@ -130,8 +137,7 @@ func addNodes(t *testing.T, set *statefulSet, page string) {
 		tokens[name] = set.pods[0].exec(append(strings.Fields(create), name)...)
 	}
 	set.k.create(secret, tokens)
-	set.follow(findInManual(t, page, `(kubectl patch statefulset .*)`))
-	awaitReady(set.pods...)
+	set.follow(findInManual(t, page, `(kubectl patch statefulset .*\nkubectl rollout status .*)`))
 	set.pods[0].exec(allVote...)
 }
 
@@ -159,6 +165,76 @@ func requestProviderToken(t *testing.T, set *statefulSet, page string) {
 	defer res.Body.Close()
 	if body, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || !strings.Contains(string(body), `"access_token":"ey`) {
 		t.Errorf("the token endpoint responds with %s: %s", res.Status, body)
+	}
+}
+
+// startLoginAtSSO applies the component sso. A client then registers, and its user is sent to the SSO.
+func startLoginAtSSO(t *testing.T, set *statefulSet, page string) {
+	const issuerURL, sso, callback = "http://127.0.0.1:8080", "127.0.0.1:9000", "http://127.0.0.1:33418/callback"
+	k := set.k
+	k.create(findInManual(t, page, `kubectl create secret generic (\S+) --from-file=\S*upstreams.yaml --from-file=\S*corp.secret`), map[string]string{
+		"upstreams.yaml": `corp: {issuer: "http://` + sso + `", client_id: cpctl, client_secret: {file: corp.secret}, tenants: [acme]}`,
+		"corp.secret":    rand.Text(),
+	})
+	set.merge(readManifest(t, "sso/nodes.yaml", "StatefulSet"))
+	awaitReady(set.pods...)
+	set.pods[0].exec("/cpctl", "tenant", "update", "acme", "--set", "registration=open", "--add", "registration_scopes=openid",
+		"--set", `login={"upstream": "corp", "allow": [{"groups": "eng"}]}`)
+
+	deployment, patch := readManifest(t, "mirror.yaml", "Deployment"), readManifest(t, "sso/provider.yaml", "Deployment").Spec.Template.Spec
+	spec := &deployment.Spec.Template.Spec
+	spec.Volumes = append(spec.Volumes, patch.Volumes...)
+	spec.Containers[0].Env = append(spec.Containers[0].Env, patch.Containers[0].Env...)
+	spec.Containers[0].Mounts = append(spec.Containers[0].Mounts, patch.Containers[0].Mounts...)
+	k.allocate("cpctl-provider")
+	provider := k.startPod("cpctl-provider", deployment)
+
+	// An SSO without TLS must be on the pod's loopback interface.
+	var listener net.Listener
+	k.must(provider.inNetwork(func() (err error) {
+		listener, err = net.Listen("tcp", sso)
+		return err
+	}))
+	defer listener.Close()
+	go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"issuer": "%s", "authorization_endpoint": "%[1]s/authorize", "token_endpoint": "%[1]s/token", "jwks_uri": "%[1]s/keys"}`, "http://"+sso)
+	}))
+	awaitReady(provider)
+
+	// The browser is on that interface too, as with "kubectl port-forward".
+	jar, _ := cookiejar.New(nil)
+	browser := &http.Client{Jar: jar, Timeout: live.Patience, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(_ context.Context, network, address string) (conn net.Conn, err error) {
+			err = provider.inNetwork(func() (err error) {
+				conn, err = net.Dial(network, address)
+				return err
+			})
+			return conn, err
+		},
+	}}
+	res, err := browser.Post(issuerURL+"/register", "application/json",
+		strings.NewReader(`{"token_endpoint_auth_method": "none", "scope": "openid", "redirect_uris": ["`+callback+`"]}`))
+	k.must(err)
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	var client struct {
+		ID string `json:"client_id"`
+	}
+	if err := json.Unmarshal(body, &client); err != nil || res.StatusCode != http.StatusCreated {
+		t.Fatalf("the registration endpoint responds with %s: %s", res.Status, body)
+	}
+
+	query := url.Values{
+		"client_id": {client.ID}, "redirect_uri": {callback}, "response_type": {"code"}, "scope": {"openid"},
+		"code_challenge": {strings.Repeat("A", 43)}, "code_challenge_method": {"S256"},
+	}
+	res, err = browser.Get(issuerURL + "/authorize?" + query.Encode())
+	k.must(err)
+	defer res.Body.Close()
+	if at := res.Request.URL; at.Host != sso || at.Query().Get("client_id") != "cpctl" {
+		t.Errorf("the login ends at %s with %s, instead of at the SSO", at, res.Status)
 	}
 }
 

@@ -88,10 +88,10 @@ func sameKind(a, b store.Restriction) bool {
 	return (a.Client == "") == (b.Client == "") && (a.Scope == "") == (b.Scope == "")
 }
 
-// isService reports whether a client exists, and people cannot log in to it.
+// isService reports whether a client exists, and gets no tokens for people.
 func (t *Targets) isService(id string) bool {
 	c := t.clients[id]
-	return c != nil && !loginrules.LogsInPeople(c.GrantTypes)
+	return c != nil && !loginrules.LogsInPeople(c.GrantTypes) && !slices.Contains(c.GrantTypes, store.GrantTokenExchange)
 }
 
 func keyOf(r store.Restriction) string {

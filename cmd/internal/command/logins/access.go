@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -26,7 +27,8 @@ func NewAccess(env *cli.Env, resolve func(*cli.Env, string) (store.Ref, error)) 
 	cmd := &cobra.Command{
 		Use: "access SLUG", Short: "Show who may use each client, scope and resource",
 		Long: `Show which people may log in to a tenant through cpctl-provider, and who of them may use each
-client, scope and resource. Services are not affected by these rules.
+client, scope and resource. Services are not affected by these rules. For a client with the token
+exchange grant, also show which tokens it may exchange, and what it reaches with them.
 
 With --claim, show what a person with exactly those claims gets, and which rule decides. Repeat a
 name for a claim that is a list. An email address counts as verified, unless you also pass
@@ -101,12 +103,30 @@ type row struct {
 	Name string          `json:"name"`
 	Who  string          `json:"who"`
 
+	// Exchange is nil unless the row is a client that can exchange tokens; with --claim, the person's tokens.
+	Exchange *exchange `json:"exchange,omitempty"`
+
 	// The remaining fields are set only with --claim. For a client, Scopes and Audience are what the person
 	// gets if the client requests all its scopes and names no resource.
 	Allowed  *bool    `json:"allowed,omitempty"`
 	Reason   string   `json:"reason,omitempty"`
 	Scopes   []string `json:"scopes,omitempty"`
 	Audience []string `json:"audience,omitempty"`
+}
+
+// exchange is what a client reaches with the token exchange grant.
+type exchange struct {
+	From   []string `json:"from"` // the audiences of the tokens that it may exchange
+	To     []string `json:"to"`
+	Scopes []string `json:"scopes"`
+}
+
+// String returns a clause to append to a row's text. The receiver may be nil.
+func (x *exchange) String() string {
+	if x == nil {
+		return ""
+	}
+	return fmt.Sprintf("; exchanges tokens for %s to reach %s with %s", strings.Join(x.From, " or "), strings.Join(x.To, " and "), strings.Join(x.Scopes, " "))
 }
 
 // decodeTenant decodes a tenant with its clients, scopes and keys, and lists the rows of the output.
@@ -183,7 +203,7 @@ func (t *tenant) closedBecause(r row) string {
 		return "the client is unknown"
 	case !c.Enabled:
 		return "the client is disabled"
-	case !loginrules.LogsInPeople(c.GrantTypes):
+	case !loginrules.LogsInPeople(c.GrantTypes) && !slices.Contains(c.GrantTypes, store.GrantTokenExchange):
 		return "the client is a service"
 	case t.Issuer == "":
 		return "the tenant has no issuer"
@@ -199,7 +219,45 @@ func (t *tenant) closedBecause(r row) string {
 	if err := loginrules.CheckUpstream(c, t.Login.Upstream); err != nil {
 		return err.Error()
 	}
+	if !loginrules.LogsInPeople(c.GrantTypes) {
+		_, reason := t.reach(c, nil)
+		return reason
+	}
 	return ""
+}
+
+// reach returns what a client reaches by exchanging a person's tokens, or else why it reaches nothing. If user is nil,
+// it ignores the rules.
+func (t *tenant) reach(c *reader.Client, user *loginrules.User) (_ *exchange, reason string) {
+	if err := loginrules.CanExchange(c); err != nil {
+		return nil, err.Error()
+	}
+	x := &exchange{To: c.Audience, Scopes: c.EffectiveScopes(&t.Tenant)}
+	for _, r := range t.rows {
+		if r.Kind == loginrules.KindResource && len(loginrules.ExchangeAudience(&t.Tenant, c, []string{r.Name})) > 0 {
+			x.From = append(x.From, r.Name)
+		}
+	}
+	switch {
+	case len(x.From) == 0:
+		return nil, "the client is neither a resource's introspection_client nor in a client's audience"
+	case len(x.To) == 0:
+		return nil, "the client has no audience to exchange tokens for"
+	case len(x.Scopes) == 0:
+		return nil, "the client has no scopes"
+	case user == nil:
+		return x, ""
+	}
+
+	from := loginrules.Decide(t.Login, *user, loginrules.Request{Audience: x.From, Resources: t.Resources})
+	to := loginrules.Decide(t.Login, *user, loginrules.Request{Client: c.ClientID, Scopes: x.Scopes, DependsOn: t.dependencies, Audience: x.To, Resources: t.Resources})
+	if refusal := cmp.Or(to.Refusal, from.Refusal); refusal != nil {
+		return nil, refusal.Reason
+	}
+	if len(to.Scopes) == 0 {
+		return nil, "no scope remains: " + to.Dropped[0].Reason
+	}
+	return &exchange{From: from.Audience, To: to.Audience, Scopes: to.Scopes}, ""
 }
 
 // audience returns the audience of a client's tokens if its request names no resource.
@@ -239,6 +297,12 @@ func (t *tenant) who(r row) string {
 		} else if len(audience) == 0 && slices.ContainsFunc(t.Login.Restrict, coversID) {
 			conditions = append(conditions, "only those who may use resource "+c.ClientID)
 		}
+		addsNothing := func(resource string) bool { // a client's own restriction also closes its resources
+			return slices.Equal(t.restrictions(loginrules.KindResource, resource), t.restrictions(r.Kind, r.Name))
+		}
+		if !loginrules.LogsInPeople(c.GrantTypes) && !slices.ContainsFunc(r.Exchange.From, addsNothing) {
+			conditions = append(conditions, "only those who may use resource "+strings.Join(r.Exchange.From, " or "))
+		}
 	}
 	if len(conditions) == 0 {
 		return loginreview.Everyone
@@ -262,7 +326,7 @@ func (t *tenant) restrictions(kind loginrules.Kind, name string) (descriptions [
 
 // decide sets the fields of a row that say whether the person may use its target, and why.
 func (t *tenant) decide(r *row, user loginrules.User) {
-	r.Allowed = new(bool)
+	r.Allowed, r.Exchange = new(bool), nil
 	if r.Reason = t.closedBecause(*r); r.Reason != "" {
 		return
 	}
@@ -271,10 +335,15 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 		return
 	}
 	request := loginrules.Request{DependsOn: t.dependencies, Resources: t.Resources}
+	var noExchange string // why a client without logins cannot exchange the person's tokens
 	switch r.Kind {
 	case loginrules.KindClient:
 		c := t.clients[r.Name]
 		request.Client, request.Scopes, request.Audience = r.Name, c.LoginScopes(&t.Tenant, t.hasScope), t.audience(c)
+		var reason string
+		if r.Exchange, reason = t.reach(c, &user); !loginrules.LogsInPeople(c.GrantTypes) {
+			noExchange = reason
+		}
 	case loginrules.KindScope:
 		request.Scopes = []string{r.Name}
 	case loginrules.KindResource:
@@ -287,6 +356,9 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 		r.Reason = "may not log in"
 	case d.Refusal != nil:
 		r.Reason = d.Refusal.Reason
+	case noExchange != "":
+		r.Reason = noExchange
+		return
 	case r.Kind == loginrules.KindScope && len(d.Dropped) > 0:
 		r.Reason = d.Dropped[0].Reason
 	case r.Kind == loginrules.KindLogin:
@@ -312,11 +384,14 @@ func (t *tenant) show(e *cli.Env, user loginrules.User, index uint64) error {
 	}
 	var names []string // with --claim, only what the person may use
 	for _, r := range t.rows {
+		if r.Kind == loginrules.KindClient && t.closedBecause(r) == "" {
+			r.Exchange, _ = t.reach(t.clients[r.Name], nil)
+		}
 		r.Who = t.who(r)
-		cells := []string{string(r.Kind), r.Name, r.Who}
+		cells := []string{string(r.Kind), r.Name, r.Who + r.Exchange.String()}
 		if len(user.Claims) > 0 {
 			t.decide(&r, user)
-			cells = []string{string(r.Kind), r.Name, map[bool]string{true: "yes", false: "no"}[*r.Allowed], r.Reason}
+			cells = []string{string(r.Kind), r.Name, map[bool]string{true: "yes", false: "no"}[*r.Allowed], r.Reason + r.Exchange.String()}
 		}
 		item, err := output.JSON(r)
 		if err != nil {

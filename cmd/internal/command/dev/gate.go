@@ -85,8 +85,10 @@ func (g *localGate) join(env *cli.Env, m manifests) error {
 	}
 
 	resources := t.Resources
-	if !slices.ContainsFunc(resources, func(r store.Resource) bool { return loginrules.SameAudience(r.URI, g.api.Resource) }) {
+	if i := slices.IndexFunc(resources, func(r store.Resource) bool { return loginrules.SameAudience(r.URI, g.api.Resource) }); i < 0 {
 		resources = append(resources, store.Resource{URI: g.api.Resource})
+	} else {
+		g.api.PassToken = resources[i].IntrospectionClient != "" // that client exchanges or introspects the token
 	}
 	list, _ := output.JSON(resources)
 	edit(w, nil, output.Member{Name: "gated", Value: json.RawMessage("true")}, output.Member{Name: "resources", Value: list})

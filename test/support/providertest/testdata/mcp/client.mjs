@@ -1,4 +1,5 @@
 // An MCP client on the official TypeScript SDK. See runClient in client.go for its input and output.
+// Only here, a line of JSON names the tool and its arguments, and a tool error is printed as "error: TEXT".
 //
 //   node client.mjs SERVER_URL CONFIG_JSON
 import { createInterface } from 'node:readline';
@@ -34,7 +35,12 @@ try {
   await client.connect(new StreamableHTTPClientTransport(serverURL, { authProvider }));
 }
 
-while (!(await input.next()).done) {
+for await (const line of input) {
+  if (line.startsWith('{')) {
+    const result = await client.callTool(JSON.parse(line));
+    console.log(`${result.isError ? 'error' : 'result'}: ${result.content[0].text}`);
+    continue;
+  }
   // Agents call tools in parallel. The SDK then refreshes the token once for each call.
   const results = await Promise.all([1, 2, 3].map(() => client.callTool({ name: 'token', arguments: {} })));
   console.log(`result: ${results.map((result) => result.content[0].text).join(' ')}`);

@@ -1,0 +1,189 @@
+//go:build linux
+
+package provider
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
+)
+
+// tap is a reverse proxy that records bearer tokens.
+type tap struct {
+	*httptest.Server
+
+	mu       sync.Mutex
+	last     string
+	onRepeat func(token string) // runs once, before a request with the same token as the previous one is forwarded
+}
+
+func startTap(t *testing.T, address string) *tap {
+	p := new(tap)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		p.record(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(p.Close)
+	return p
+}
+
+func (p *tap) record(token string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.onRepeat != nil && token == p.last {
+		p.onRepeat(token)
+		p.onRepeat = nil
+	}
+	p.last = token
+}
+
+func (p *tap) lastToken() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.last
+}
+
+// The official TypeScript SDK calls examples/mcp, which the guide's commands set up, and which exchanges with openid-client.
+func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
+	long.Test(t) // it installs npm packages
+	t.Parallel()
+	repository := providertest.Repository(t)
+	example := providertest.InstallNPM(t, repository+"/examples/mcp")
+	sdk := providertest.InstallNPM(t, repository+"/test/support/providertest/testdata/mcp") + "/client.mjs"
+
+	w := newWorld(t, 1)
+	p := startReplica(t, append(w.newMirror(), "--register-node", w.Nodes[0].HTTP("public HTTP"))...)
+	w.cpctl("tenant", "update", "acme", "--set", "issuer="+p.url, "--set", "gated=true", "--set", "registration=open", "--add", "registration_scopes=api")
+	dir := t.TempDir()
+	must(t, os.Symlink(example, dir+"/mcp"))
+	must(t, os.Symlink(live.Self(), dir+"/cpctl")) // see TestMain
+
+	server, serverGate, apiGate := live.ReserveAddress(t), live.ReserveAddress(t), live.ReserveAddress(t)
+	toServer, toAPI := startTap(t, server), startTap(t, apiGate)
+	addresses := strings.NewReplacer(
+		"http://127.0.0.1:3002", toServer.URL, "http://127.0.0.1:8083", toAPI.URL, "http://127.0.0.1:8080", p.url,
+		"127.0.0.1:3002", server, "127.0.0.1:8082", serverGate, "127.0.0.1:3003", live.ReserveAddress(t), "127.0.0.1:8083", apiGate,
+		"127.0.0.1:7700", w.Address(w.Nodes[0]), "gate.token", w.GateToken("mcp", "-t", "acme"))
+	shell := func(script string) *exec.Cmd {
+		cmd := exec.Command("bash", "-ec", addresses.Replace(script))
+		cmd.Dir, cmd.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"), "CPCTL_SERVER="+w.Servers(0), "CPCTL_TIMEOUT=2m")
+		return cmd
+	}
+	blocks := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Call an API for the user", "sh")
+	if out, err := shell(blocks[0]).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for line := range strings.Lines(blocks[1]) {
+		providertest.Start(t, shell("exec "+strings.TrimSuffix(line, "&\n")+"> >(tee -a output)")).Next("ready")
+	}
+
+	const list, add = `{"name": "list_entries"}`, `{"name": "add_entry", "arguments": {"text": "rent"}}`
+	logIn := func(name string, groups ...string) *providertest.Process {
+		c := providertest.Start(t, exec.Command("node", sdk, "http://"+serverGate+"/mcp",
+			`{"metadata": {"redirect_uris": ["`+appCallback+`"], "token_endpoint_auth_method": "none", "grant_types": ["authorization_code", "refresh_token"]}}`))
+		fmt.Fprintln(c.Input, approveInBrowser(t, c.Next("open"), func(u *user, address string) page {
+			return u.get(w.sso.authenticate(u.get(address), person(name, groups...)))
+		}))
+		return c
+	}
+	call := func(c *providertest.Process, tool, label, want string) {
+		t.Helper()
+		fmt.Fprintln(c.Input, tool)
+		if got := c.Next(label); got != want {
+			t.Fatalf("%s returned %s, want %s", tool, got, want)
+		}
+	}
+	atAPI := &gateProcess{t: t, url: "http://" + apiGate, client: http.DefaultClient}
+	atServer := &gateProcess{t: t, url: "http://" + serverGate, client: http.DefaultClient}
+
+	// The admin's first token expires between the gate and the server, and the client repeats the call with a new one.
+	w.cpctl("tenant", "update", "acme", "--set", "token_policy.access_token_ttl=5s", "--wait")
+	admin := logIn("ana", "finance")
+	call(admin, list, "result", "[]")
+	held := make(chan struct{})
+	toServer.mu.Lock()
+	toServer.onRepeat = func(token string) {
+		var claims struct{ Exp int64 }
+		json.Unmarshal([]byte(payload(t, token).text), &claims)
+		w.cpctl("tenant", "update", "acme", "--set", "token_policy.access_token_ttl=15m", "--wait")
+		time.Sleep(time.Until(time.Unix(claims.Exp+1, 0)))
+		close(held)
+	}
+	toServer.mu.Unlock()
+	poll.Until(t, live.Patience, "a call has outlasted its token", func() bool {
+		call(admin, list, "result", "[]")
+		select {
+		case <-held:
+			return true
+		default:
+			return false
+		}
+	})
+
+	const entries = `[{"text":"rent","by":"corp|ana","via":"ledger-mcp"}]`
+	call(admin, add, "result", entries)
+	adminOwn, adminExchanged := toServer.lastToken(), toAPI.lastToken()
+	reader := logIn("ben")
+	call(reader, add, "error", "You may only read the ledger.")
+	call(reader, list, "result", entries)
+	readerClient, readerExchanged := payload(t, toServer.lastToken()).field("client_id"), toAPI.lastToken()
+	atAPI.send("POST", "/entries", readerExchanged).want(http.StatusForbidden)
+	atAPI.send("GET", "/entries", adminOwn).want(http.StatusUnauthorized)
+	atServer.send("POST", "/mcp", adminExchanged).want(http.StatusUnauthorized)
+	poll.Until(t, live.Patience, "the API's access log names the reader's client", func() bool {
+		return strings.Contains(readFile(t, filepath.Join(dir, "output")), readerClient)
+	})
+
+	p.Kill()
+	atAPI.send("GET", "/entries", adminExchanged).want(http.StatusOK)
+	w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub=ana", "--yes", "--wait-all")
+	atServer.send("POST", "/mcp", adminOwn).want(http.StatusUnauthorized)
+	atAPI.send("GET", "/entries", adminExchanged).want(http.StatusUnauthorized)
+	atAPI.send("GET", "/entries", readerExchanged).want(http.StatusOK)
+	w.cpctl("client", "disable", readerClient, "-t", "acme", "--wait-all") // it concerns only the first step
+	atAPI.send("GET", "/entries", readerExchanged).want(http.StatusUnauthorized)
+}
+
+func TestDevGatePassesTheTokenForAnExchange(t *testing.T) {
+	t.Parallel()
+	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
+	defer api.Close()
+	const grant = "urn:ietf:params:oauth:grant-type:token-exchange"
+	host := fmt.Sprintf("127.61.%d.%d", rand.IntN(256), 1+rand.IntN(254)) // the gate needs the next port too
+	const resource = "http://localhost:18081/mcp"
+	dir := t.TempDir()
+	manifests := writeFile(t, dir, "acme.yaml", `
+{kind: tenant, slug: acme, key_policy: {alg: ES256}, oauth_policy: {grant_types_allowed: [client_credentials, "`+grant+`"]},
+  resources: [{uri: "`+resource+`", introspection_client: server}]}
+---
+{kind: scope, tenant: acme, name: read}
+---
+{kind: client, tenant: acme, client_id: agent, grant_types: [client_credentials], scopes: [read], audience: ["`+resource+`"]}
+---
+{kind: client, tenant: acme, client_id: server, grant_types: ["`+grant+`"], scopes: [read], audience: [inner]}
+`)
+	d := startDev(t, devCommand(dir, "-f", manifests, "--listen", host+":18080", "--url", "http://localhost:18080", "--gate", api.URL+"/mcp"))
+	u, acme := newDevUser(t, d), "http://"+host+":18080/acme"
+	token := u.devToken(acme, "agent", "grant_type", "client_credentials").want(http.StatusOK).field("access_token")
+	g := &gateProcess{t: t, url: "http://" + host + ":18081", client: http.DefaultClient}
+	g.send("GET", "/mcp", token).want(http.StatusOK, "Authorization: Bearer "+token)
+	exchanged := u.devToken(acme, "server", "grant_type", grant, "subject_token", token, "subject_token_type", "urn:ietf:params:oauth:token-type:access_token")
+	payload(t, exchanged.want(http.StatusOK).field("access_token")).want(http.StatusOK, `"sub":"agent"`, `"aud":["inner"]`)
+}

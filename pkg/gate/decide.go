@@ -37,7 +37,7 @@ func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (
 	case token.issuer != t.Issuer:
 		return nil, invalid("its issuer is %q, but the tenant's is %q", token.issuer, t.Issuer)
 	case i < 0:
-		return nil, invalid("its audience is %.200q; the caller must request a token for this resource, which needs it in the client's audience; a server does so by token exchange", token.audience)
+		return nil, invalid("its audience is %.200q; a client that has this resource in its audience must request a token for it, and a server that calls for its user must use token exchange", token.audience)
 	}
 
 	lost, err := decideChain(files, t, token, token.audience[i])

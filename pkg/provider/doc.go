@@ -40,8 +40,8 @@
 //
 // The supported grant types are authorization_code, refresh_token, client_credentials, the device grant and,
 // with [Options.TokenExchange], token exchange. Clients come from the published files, or from Client ID Metadata
-// Documents on hosts that the tenant trusts. A client that requires an unsupported feature, such as DPoP, is rejected; see
-// [reader.Client.Requirements] and [Options.Strict].
+// Documents on hosts that the tenant trusts. A client that requires an unsupported feature, such as DPoP, is
+// rejected; see [reader.Client.Requirements] and [Options.Strict].
 //
 // A client with a [reader.Workload] has no credentials of its own. It sends its client_id, and a JWT from
 // its platform as client_assertion. The JWT's only audience must be the issuer. It is accepted for at

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/gate"
@@ -141,6 +142,21 @@ func TestExchangeRefusals(t *testing.T) {
 		x.want(got, http.StatusServiceUnavailable, "temporarily_unavailable")
 		x.store.countdown = failing + 1
 	}
+}
+
+func TestExchangeInTheLastSecond(t *testing.T) {
+	x := newExchangeFixture(t)
+	original := x.tokens("spa", "scope", "orders")
+	expiry := time.Unix(int64(claims(t, original.get("access_token"))["exp"].(float64)), 0)
+	synctest.Test(t, func(*testing.T) {
+		time.Sleep(time.Until(expiry) - time.Millisecond)
+		options := exchangeOptions(x)
+		options.DisableUseReports = true
+		x.start(options)
+		x.equal("expires_in", x.exchange("server", original).fields["expires_in"], 1)
+		time.Sleep(time.Millisecond) // the stored grant lasts a fraction of a second longer
+		x.equal("the error", x.exchange("server", original).get("error"), "invalid_request")
+	})
 }
 
 func TestExchangeChainHasAtMostThreeExchanges(t *testing.T) {

@@ -241,6 +241,38 @@ func TestExchangedTokensOfAnUngatedTenantAreRefusedAtGates(t *testing.T) {
 	w.wantAtDatabase("disabling a step's client", token, "")
 }
 
+func TestExchangeAppliesTheCurrentRestrictions(t *testing.T) {
+	t.Parallel()
+	w := newExchangeWorld(t)
+	ana, ben := w.personToken(allScopes, person("ana", "sre")), w.personToken(allScopes, person("ben"))
+	exchange := func(token, scope string) page {
+		return w.as("ledger-mcp", "/oauth/token", "grant_type", exchangeGrant, "subject_token_type", accessTokenType, "subject_token", token, "resource", innerAPI, "scope", scope)
+	}
+	for _, c := range []struct{ target, scope, code, reason string }{
+		{`"resource":"` + ledger + `"`, "", "invalid_request", ledger},
+		{`"client":"app"`, "", "invalid_request", "client app"},
+		{`"resource":"` + innerAPI + `"`, "", "invalid_target", "resource " + innerAPI},
+		{`"scope":"admin"`, "admin", "invalid_scope", "the request names"},
+	} {
+		w.restrict(`{` + c.target + `,"allow":[{"groups":"sre"}]}`)
+		exchange(ana, c.scope).want(http.StatusOK)
+		exchange(ben, c.scope).want(http.StatusBadRequest, c.code)
+		w.p.wantLog(t, exchangeGrant, "corp|ben", c.code, c.reason)
+	}
+	exchange(ben, "").want(http.StatusOK, `"scope":"api"`)
+	w.p.awaitMetric(t, `cpctl_provider_requests_total{endpoint="token",grant_type="`+exchangeGrant+`",result="ok"} 5`)
+
+	// A stream ends if an earlier step loses a scope that the stream was admitted with.
+	g := w.startGate("proxy", w.GateToken("api", "-t", "acme"), "-t", "acme", "--resource", innerAPI, "--scope", "api", "--to", startTestAPI(t))
+	token := w.exchange("ledger-mcp", ana)
+	wide, narrow := g.open(token), g.open(w.exchange("ledger-mcp", ana, "scope", "api"))
+	w.cpctl("client", "update", "app", "-t", "acme", "--remove", "scopes=root", "--remove", "scopes=admin", "--wait-all")
+	if !wide.isClosed() || narrow.isClosed() {
+		t.Errorf("the streams with and without the lost scope are closed: %v, %v", wide.isClosed(), narrow.isClosed())
+	}
+	g.send("GET", "/", token).want(http.StatusOK, "X-Auth-Scope: api\r")
+}
+
 func startTestAPI(t *testing.T) string {
 	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
 	t.Cleanup(api.Close)

@@ -140,6 +140,10 @@ func (m *member) serve(conn *tls.Conn) {
 			s.acked.Store(ack.Index)
 		}
 	}
+	if hello.Goodbye != "" { // the goodbye interrupts the first update
+		conn.SetWriteDeadline(time.Now())
+		s.update(1)
+	}
 }
 
 func (m *member) admit(conn net.Conn) {

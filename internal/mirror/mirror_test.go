@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -590,5 +591,22 @@ func TestGoodbyeReachesEveryMemberThatResponds(t *testing.T) {
 	m.stop()
 	if own.goodbyes.Load() != 1 || other.goodbyes.Load() != 1 || !errors.Is(s.err, protocol.ErrLeft) {
 		t.Errorf("the members have %d and %d goodbyes, and the earlier one has read %q", own.goodbyes.Load(), other.goodbyes.Load(), s.err)
+	}
+}
+
+func TestGoodbyeToAnEarlierMemberCausesNoWarning(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	earlier := c.addMember()
+	earlier.earlier.Store(true)
+	var log bytes.Buffer
+	m := c.start(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	earlier.accept().confirm(1)
+
+	go m.stop()
+	earlier.accept()
+	m.stop()
+	if strings.Contains(log.String(), "could not notify") {
+		t.Errorf("the member has read the goodbye, but the log is:\n%s", &log)
 	}
 }

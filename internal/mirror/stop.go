@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -83,10 +84,18 @@ func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool)
 	for err == nil {
 		err = next()
 	}
-	if closed = errors.Is(err, io.EOF); !closed {
+	if closed = closedByMember(err); !closed {
 		m.reportUses(uses)
 	}
 	return closed
+}
+
+// closedByMember reports whether err is the orderly end of a stream. A member that reads a goodbye interrupts
+// its own write, which leaves a partial frame, or a gap before the last TLS record.
+func closedByMember(err error) bool {
+	netErr, ok := errors.AsType[*net.OpError](err)
+	isBadRecord := ok && netErr.Op == "local error"
+	return isBadRecord || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // finish completes the shutdown.

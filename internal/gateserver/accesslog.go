@@ -192,6 +192,7 @@ func (rec *record) write(event string) {
 	if r := rec.request; !rec.isSubrequest { // a subrequest's would describe the proxy, or come from headers
 		address, _, _ := net.SplitHostPort(r.RemoteAddr)
 		b = appendText(b, "address", address)
+		b = appendText(b, "forwarded_for", lastForwardedFor(r))
 		b = appendText(b, "method", r.Method)
 		b = appendText(b, "path", r.URL.EscapedPath())
 	}
@@ -204,6 +205,12 @@ func (rec *record) write(event string) {
 	}
 	b = appendText(b, "reason", rec.reason)
 	rec.log.add(append(b, "}\n"...))
+}
+
+// lastForwardedFor returns the address that the nearest proxy has reported. Earlier ones come from the caller.
+func lastForwardedFor(r *http.Request) string {
+	list := strings.Join(r.Header["X-Forwarded-For"], ",")
+	return strings.TrimSpace(list[strings.LastIndexByte(list, ',')+1:])
 }
 
 func appendText(b []byte, name, value string) []byte {

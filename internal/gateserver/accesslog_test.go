@@ -60,6 +60,31 @@ func TestAccessLogKeepsTextAsText(t *testing.T) {
 	}
 }
 
+func TestAccessLogNamesTheAddressThatTheProxyReports(t *testing.T) {
+	for want, headers := range map[string][]string{
+		"":            nil,
+		"192.0.2.7":   {"192.0.2.7"},
+		"2001:db8::1": {"forged, 10.0.0.1", "10.0.0.2, 2001:db8::1"},
+	} {
+		var output bytes.Buffer
+		out := logbuffer.New(&output, logbuffer.DefaultSize, nil)
+		log := NewAccessLog(out)
+		r := httptest.NewRequest("GET", "/", nil)
+		r.RemoteAddr, r.Header["X-Forwarded-For"] = "127.0.0.1:4000", headers
+		log.serve(httptest.NewRecorder(), r, http.NotFound)
+		log.Flush()
+		out.Close()
+
+		var got struct {
+			Address      string
+			ForwardedFor string `json:"forwarded_for"`
+		}
+		if err := json.Unmarshal(output.Bytes(), &got); err != nil || got.Address != "127.0.0.1" || got.ForwardedFor != want {
+			t.Errorf("%q is logged as %s, %v", headers, &output, err)
+		}
+	}
+}
+
 func TestAccessLogWaitsForTheReadyLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var output bytes.Buffer

@@ -91,10 +91,10 @@ seconds for the cluster.
 
 The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, a line
 of JSON follows for each request, with those of these fields that apply: time, event, resource,
-subject, client, earlier_clients, token_id, address, method, path, status, duration_ms and reason.
-The event is "request" when a response has ended, "stream" when an event stream or a WebSocket
-begins, or "subrequest", which has only the caller and the verdict. The address is that of the
-connection, which may be your proxy's.
+subject, client, earlier_clients, token_id, address, forwarded_for, method, path, status, duration_ms
+and reason. The event is "request" when a response has ended, "stream" when an event stream or a
+WebSocket begins, or "subrequest", which has only the caller and the verdict. The address is that
+of the connection. If that is your proxy's, see forwarded_for, the last item of X-Forwarded-For.
 
 After Ctrl-C or SIGTERM, GET event streams and MCP's subscriptions/listen end, and other requests
 have ten seconds to finish. --wait-all then fails for ten minutes unless the gate returns. With

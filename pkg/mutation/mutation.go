@@ -94,8 +94,8 @@ const (
 // Cluster levels. Each command records the level at which it was created, and is always applied
 // with the behavior of that level.
 const (
-	// Level is the highest cluster level that this build supports. Levels up to 7 are released,
-	// and a released level never changes, so a new field, value or kind belongs to level 8.
+	// Level is the highest cluster level that this build supports. Levels up to 8 are released,
+	// and a released level never changes, so a new field, value or kind belongs to level 9.
 	Level uint32 = 8
 
 	// FoundingLevel is the cluster level at which a new cluster starts. When a request needs a higher

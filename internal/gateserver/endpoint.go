@@ -70,6 +70,12 @@ func (e *endpoint) serve(w http.ResponseWriter, r *http.Request) {
 
 func (e *endpoint) serveProxy(w http.ResponseWriter, r *http.Request, a *api) {
 	noteAPI(w, a)
+	// A target such as x:http://host/path has no path for the access log, and would reach the API as written.
+	if r.URL.Opaque != "" {
+		noteReason(w, "the request's target has no path")
+		http.Error(w, "The request's target must be a path.", http.StatusBadRequest)
+		return
+	}
 	// After an upgrade to h2c, the caller could send requests with any headers.
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		delete(r.Header, "Upgrade")

@@ -60,6 +60,10 @@ func TestGateLogsWhoCalledWhat(t *testing.T) {
 	service := w.serviceToken()
 	g.send("PUT", "/", ana[:strings.LastIndex(ana, ".")]+service[strings.LastIndex(service, "."):]).want(http.StatusUnauthorized)
 	g.logged("PUT", `{"event": "request", `+resource+`, "method": "PUT", "path": "/", "status": 401, "reason": "not signed"}`)
+	pathless := g.request("POST", "/", ana)
+	pathless.URL.Opaque = "x:http://other.test/unlogged"
+	g.do(pathless).want(http.StatusBadRequest)
+	g.logged("POST", `{"event": "request", `+resource+`, "method": "POST", "status": 400, "reason": "no path"}`)
 	checker.send("GET", "/.well-known/oauth-protected-resource/mcp", "").want(http.StatusOK)
 	g.logged("well-known", `{"event": "request", `+resource+`, "method": "GET", "path": "/.well-known/oauth-protected-resource/mcp", "status": 200}`)
 
@@ -89,7 +93,7 @@ func TestGateLogsWhoCalledWhat(t *testing.T) {
 	g.send("GET", "/", service).want(http.StatusBadGateway)
 	g.Stop() // which flushes the log
 	g.Logs(`"subject":"batch".*"status":502.*"reason":"the API did not respond"`)
-	if output := g.Output(); strings.Contains(output, ana[strings.LastIndex(ana, "."):]) || strings.Count(output, `{"time"`) != 12 {
+	if output := g.Output(); strings.Contains(output, ana[strings.LastIndex(ana, "."):]) || strings.Count(output, `{"time"`) != 13 {
 		t.Errorf("the log has a token, or not one line for each event:\n%s", output)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -48,6 +49,15 @@ func (s *Stamp) Inherit(t *reader.Tenant, previous *Stamp, step *Step, granted R
 	} else if !bytes.Equal(s.Facts, previous.Facts) {
 		step.Facts = previous.Facts
 	}
+}
+
+// CheckNotExchanged returns an error for the claims of an exchanged token. Call it wherever a JWT buys new
+// credentials. The token's sub is not its holder, and those credentials would outlive the chain.
+func CheckNotExchanged(token claims.Set) error {
+	if _, ok := token["cpctl_chain"]; ok {
+		return errors.New("the JWT comes from a token exchange, so it does not prove that the caller is its subject")
+	}
+	return nil
 }
 
 // CanExchange returns an error if a client may exchange no token at all.

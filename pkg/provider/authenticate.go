@@ -18,6 +18,8 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/cpctl/cpctl/internal/base/claims"
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -221,6 +223,10 @@ func (p *Provider) checkWorkload(ctx context.Context, c client, a *assertion) er
 	payload := a.jws.UnsafePayloadWithoutVerification()
 	if !c.Workload.Matches(payload) {
 		return because(invalidAssertion("does not match the client's workload"), "%s", a.mismatch(c.Workload))
+	}
+	all, _ := claims.Parse(payload) // Matches has parsed it
+	if err := loginrules.CheckNotExchanged(all); err != nil {
+		return because(invalidAssertion("must not be an exchanged token"), "%v", err)
 	}
 	if c.Workload.Reusable {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -239,6 +240,30 @@ func TestExchangedTokensOfAnUngatedTenantAreRefusedAtGates(t *testing.T) {
 	w.as("inner", "/oauth/introspect", "token", token).want(http.StatusOK, `"active":true`)
 	w.change("client disable ledger-mcp -t acme")
 	w.wantAtDatabase("disabling a step's client", token, "")
+}
+
+// A trust and a workload look only at sub, so a server could otherwise become each of its callers.
+func TestExchangedTokensDoNotLogIn(t *testing.T) {
+	t.Parallel()
+	w := newExchangeWorld(t)
+	keys, keysFile := newUser(t, w.p).get(issuer+"/jwks.json").want(http.StatusOK).text, w.Dir+"/jwks.json"
+	must(t, os.WriteFile(keysFile, []byte(keys), 0o600))
+	w.cpctl("trust", "create", "batch", "--issuer", issuer, "--jwks-file", keysFile, "--audience", issuer, "--claim", "sub=batch", "--role", "reader")
+	w.cpctl("client", "create", "twin", "-t", "acme", "--scope", "api", "--set", "workload.issuer="+issuer, "--set", "workload.subject=batch", "--set", "jwks="+keys)
+	w.change("client update batch -t acme --add audience=" + issuer)
+	w.change("client update inner -t acme --add audience=" + issuer)
+	w.secrets["batch"] = w.batchSecret
+
+	own := w.as("batch", "/oauth/token", "grant_type", "client_credentials", "resource", issuer).want(http.StatusOK).field("access_token")
+	exchanged := w.exchange("inner", w.exchange("ledger-mcp", w.serviceToken()), "resource", issuer)
+	for token, status := range map[string]int{own: http.StatusOK, exchanged: http.StatusUnauthorized} {
+		result := w.Cpctl(w.Servers(0), []byte(token), "trust", "test", "batch", "--token-file", "-")
+		if refused := token == exchanged; (result.Exit != 0) != refused || strings.Contains(string(result.Stdout), "token exchange") != refused {
+			t.Errorf("exchanged: %t; trust test printed %s%s", refused, result.Stdout, result.Stderr)
+		}
+		newUser(t, w.p).post(issuer+"/oauth/token", "grant_type", "client_credentials", "client_id", "twin",
+			"client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer", "client_assertion", token).want(status)
+	}
 }
 
 func TestExchangeAppliesTheCurrentRestrictions(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -165,6 +166,9 @@ func verify(ctx context.Context, cache *keyCache, t *mutation.Trust, jwt string,
 	}
 	v.check(checkSignature, true, fmt.Sprintf("valid, with key %.64q", header.Kid), "")
 	v.subject = subjectOf(all)
+	if err := loginrules.CheckNotExchanged(all); err != nil {
+		return v.fail(checkFormat, "%v", err)
+	}
 
 	// 3. Check the claims. All are checked, so that an expired JWT can still be used to test a trust.
 	v.checkAudience(t, token.Audience, all)

@@ -36,13 +36,20 @@ func (a *Applier) startRecording(ctx context.Context, r *request, img *store.Ima
 		r.unrecorded = a.reachRecording(ctx, r)
 	}
 	if r.unrecorded != nil {
-		warning := fmt.Sprintf("--guard-access keeps only some changes by hand until the cluster is at level %d; to raise it, %v", mutation.ByHandLevel, r.unrecorded)
+		warning := fmt.Sprintf("until the cluster is at level %d, --guard-access misses most changes by hand, such as a removed scope; to raise the level, %v", mutation.ByHandLevel, r.unrecorded)
 		answer.Warnings = append(answer.Warnings, warning)
 		return false
 	}
 	r.effects.RaisedLevel, answer.RaisedLevel = mutation.ByHandLevel, mutation.ByHandLevel
 	answer.Unsettled = r.mode.dryRun() && !onlyReads(r.by)
 	return !r.mode.dryRun()
+}
+
+// warnOfEarlierChanges is for the guarded apply that raises the level, which has no records to check yet.
+func warnOfEarlierChanges(r *request, answer *cluster.Applied) {
+	if r.GuardAccess && r.effects.RaisedLevel == mutation.ByHandLevel && answer.Updated > 0 {
+		answer.Warnings = append(answer.Warnings, "--guard-access knows changes by hand only from this apply on; check that its changes revert no earlier lockout")
+	}
 }
 
 // reachRecording raises the level, or checks in a dry run that it could. The error says what to do first.

@@ -97,7 +97,7 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 		return nil, store.Errorf(store.CodeRefused, "%s is a symbolic link; refusing to write a private key through it", path).
 			WithHint("remove the link, or pass the path of its target")
 	case st.IsDir():
-		return nil, Usagef("%s is a directory", path)
+		return nil, Usagef("%s is a directory; specify a file", path)
 	case !st.Mode().IsRegular():
 		return nil, store.Errorf(store.CodeRefused, "%s is not a regular file", path).WithHint("for a pipe, open it and pass --fd N")
 	}

@@ -45,7 +45,7 @@ func BeginFile(path string) (*PendingFile, error) {
 	st, err := os.Stat(path)
 	switch {
 	case err == nil && st.IsDir():
-		return nil, Usagef("%s is a directory", path)
+		return nil, Usagef("%s is a directory; specify a file", path)
 	case err == nil && !st.Mode().IsRegular():
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {

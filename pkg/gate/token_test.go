@@ -82,7 +82,8 @@ func TestCacheIsBounded(t *testing.T) {
 	for key, v := range c.verdicts {
 		size += footprint(key.token, v)
 	}
-	if size != c.size || size > 10_000 || size < 9000 {
+	largest := footprint(strings.Repeat("x", 199), &verdict{used: make([]document, 4)})
+	if size != c.size || size > 10_000 || size <= 10_000-largest { // it evicts no more than necessary
 		t.Errorf("the cache has %d bytes, and counts %d", size, c.size)
 	}
 }

@@ -34,6 +34,7 @@ func TestQueueBacklogOfOneGroupDoesNotStarveOthers(t *testing.T) {
 			t.Errorf("served %q, want %q", got, want)
 		}
 		time.Sleep(2 * time.Second)
+		synctest.Wait() // unlike a sleep, this orders the tasks before the reads below
 		if len(q.groups) != 0 || len(q.slots) != 0 {
 			t.Errorf("%d groups and %d slots remain", len(q.groups), len(q.slots))
 		}

@@ -191,7 +191,8 @@ func (h *gateHost) measureRequests(t *tenant, issued func() ([]string, error)) e
 			if server.checks {
 				err = s.refusesForgery(tokens[0], tokens[1])
 			}
-			if err == nil && server.isGate && count > 1 {
+			remembersTokens := strings.Contains(server.name, "cpctl gate")
+			if err == nil && remembersTokens && count > 1 {
 				var rate float64
 				rate, err = s.rate(func() bool { return s.sent.Load() < int64(count) })
 				firstUse[s] = fmt.Sprintf("%.0f", rate)

@@ -244,7 +244,7 @@ func TestUsageErrors(t *testing.T) {
 		{"client create a -t acme --public --confidential", "--confidential and --public cannot be used together"},
 		{"client create a -t acme --secret-file a --secret-out b", "--secret-file and --secret-out cannot be used together"},
 		{"client create a -t acme --secret-out " + dir + "/none/s", "cannot write to " + dir + "/none: no such file or directory"},
-		{"client create a -t acme --secret-out " + dir, dir + " is a directory"},
+		{"client create a -t acme --secret-out " + dir, dir + " is a directory; specify a file"},
 		{"scope delete x -t acme --mode maybe", "invalid value \"maybe\" for --mode: must be restrict or detach"},
 		{"tenant delete acme", "refusing to delete tenant \"acme\" without confirmation; pass --yes"},
 		{"client delete web -t acme", "refusing to delete client \"web\" of tenant \"acme\" without confirmation; pass --yes"},

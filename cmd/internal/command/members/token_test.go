@@ -121,7 +121,7 @@ func TestTokenCreateUsageErrors(t *testing.T) {
 		"--role node":                      "cpctl: --name is required\n",
 		"--role node --name n2 -o name":    "cpctl: -o name does not print the token\n",
 		"--role node --name n2 --ttl soon": `cpctl: invalid value "soon" for --ttl`,
-		"--role node --name n2 --out /":    "cpctl: / is a directory\n",
+		"--role node --name n2 --out /":    "cpctl: / is a directory; specify a file\n",
 		"n2":                               "cpctl: ",
 	} {
 		w, _ := tokenWorld(t)

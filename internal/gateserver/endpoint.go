@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/reload"
+	"github.com/cpctl/cpctl/internal/files/reload"
 )
 
 // An endpoint serves one listener. It forwards to one API, or answers subrequests for any number of them.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/keydir"
+	"github.com/cpctl/cpctl/internal/files/keydir"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/internal/mirror/replica"
-	"github.com/cpctl/cpctl/internal/usage"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
 )

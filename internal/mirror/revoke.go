@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 )
 
 // A revocation takes two steps. When a member says that the token is revoked, the mirror records

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/keydir"
+	"github.com/cpctl/cpctl/internal/files/keydir"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/internal/mirror/replica"
 )

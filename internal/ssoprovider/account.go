@@ -19,7 +19,7 @@ import (
 	"unicode"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/server"
 	"github.com/cpctl/cpctl/pkg/reader"

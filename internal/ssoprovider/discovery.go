@@ -17,7 +17,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
-	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/login/jwks"
 )
 
 // This file fetches an upstream's metadata and keys. go-oidc would accept no other discovery URL, and would

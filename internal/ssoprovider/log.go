@@ -6,7 +6,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 

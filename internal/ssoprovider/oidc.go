@@ -16,7 +16,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/server"
 )
 

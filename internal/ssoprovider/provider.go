@@ -36,8 +36,8 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/limit"
-	"github.com/cpctl/cpctl/internal/loginrules"
-	"github.com/cpctl/cpctl/internal/reload"
+	"github.com/cpctl/cpctl/internal/files/reload"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/server"
 	"github.com/cpctl/cpctl/pkg/reader"

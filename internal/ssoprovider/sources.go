@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

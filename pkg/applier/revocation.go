@@ -1,7 +1,7 @@
 package applier
 
 import (
-	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

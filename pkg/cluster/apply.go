@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/drift"
+	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )

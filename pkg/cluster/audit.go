@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 

@@ -1,6 +1,6 @@
 package cluster
 
-import "github.com/cpctl/cpctl/internal/history"
+import "github.com/cpctl/cpctl/internal/activity/history"
 
 // HistoryRequest requests changes from a node's history, oldest first.
 type HistoryRequest struct {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 
-	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 )
 
 // cacheSuffix is appended to the config file's path to name the cache. The cache is a separate file

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/secretfile"
-	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 )
 
 // maxPendingAge is how long an unfinished login is kept. It exceeds the maximum token lifetime.

@@ -9,8 +9,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/json"
 
-	"github.com/cpctl/cpctl/internal/jwks"
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/jwks"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 )
 
 // maxTokenSize leaves room for a token that lists several hundred groups.

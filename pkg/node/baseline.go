@@ -3,9 +3,9 @@ package node
 import (
 	"cmp"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
-	"github.com/cpctl/cpctl/internal/history"
-	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"errors"
 
-	"github.com/cpctl/cpctl/internal/unlock"
+	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )

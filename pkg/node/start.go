@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/testhook"
-	"github.com/cpctl/cpctl/internal/history"
-	"github.com/cpctl/cpctl/internal/slowhash"
+	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
-	"github.com/cpctl/cpctl/internal/freshness"
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/loginreview"
+	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 

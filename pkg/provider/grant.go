@@ -8,7 +8,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 )
 
 // ErrStale means that the age of the files is unknown or exceeds [Reader.MaxAge]. The machine may be

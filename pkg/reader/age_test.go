@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/poll"
 )

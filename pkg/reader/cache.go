@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 )
 
 // Cache serves documents from memory without ever being older than the published files. Each

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )

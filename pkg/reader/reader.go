@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 )
 
 // Errors to test for with [errors.Is]. File system errors, such as fs.ErrPermission, are also

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 )
 
 // signer is a cached signing key and the metadata of the file from which it was read.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/audit"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/requests"
+	"github.com/cpctl/cpctl/pkg/store/internal/requests"
 )
 
 // state holds all replicated data.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/requests"
+	"github.com/cpctl/cpctl/pkg/store/internal/requests"
 )
 
 // Limits of the request table, which deduplicates retries. A request that is retried within

@@ -12,7 +12,7 @@ import (
 // pure lists the packages that must be deterministic, so that the same log yields the
 // same state on every node. They may not depend on the clock, randomness, the
 // environment, I/O or map iteration order.
-var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm", "internal/byhand", "internal/revocation"}
+var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm", "internal/state/byhand", "internal/state/revocation"}
 
 // impure lists the packages, including their subpackages, that pure packages may not
 // import.

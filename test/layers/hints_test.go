@@ -35,7 +35,7 @@ var needNoQuotes = map[string][]string{
 	"cmd/internal/command/documents/explain": {"f.Path"},
 	"cmd/internal/providercmd":               {"node"},
 	"pkg/provider/node":                      {`strings.Join(args, " ")`},
-	"internal/fields":                        {"kind"},
+	"internal/state/fields":                  {"kind"},
 	"pkg/pki":                                {"clusterID", "label"},
 	"pkg/snapshot":                           {"supportsFormat"},
 

@@ -22,15 +22,15 @@ var owners = []struct {
 	{"go.yaml.in/yaml", []string{"cmd/internal/manifest", "cmd/internal/output", "pkg/config", "internal/gateserver", "internal/ssoprovider"}},
 	{"golang.org/x/term", []string{"cmd/internal/cli"}},
 	{"github.com/hashicorp/raft-boltdb", []string{"pkg/node/internal/raftlog"}},
-	{"go.etcd.io/bbolt", []string{"pkg/node/internal/raftlog", "internal/statedir"}},
+	{"go.etcd.io/bbolt", []string{"pkg/node/internal/raftlog", "internal/ssoprovider/statedir"}},
 	{"github.com/hashicorp/go-hclog", []string{"pkg/node"}},
 	{"github.com/hashicorp/raft", []string{"pkg/fsm", "pkg/node"}},
 	{"github.com/coreos/go-oidc", []string{"pkg/node/internal/trusts", "cmd/internal/command/people/device.go", "internal/ssoprovider"}},
 	{"golang.org/x/oauth2", []string{"cmd/internal/command/people/device.go", "internal/ssoprovider"}},
 	{"github.com/redis/go-redis", []string{"pkg/provider/redisstore"}},
 	{"net/rpc", []string{"pkg/rpc"}},
-	{"github.com/klauspost/compress", []string{"pkg/snapshot", "pkg/mutation", "internal/requests", "internal/history"}},
-	{"github.com/tidwall/btree", []string{"pkg/store", "internal/requests"}},
+	{"github.com/klauspost/compress", []string{"pkg/snapshot", "pkg/mutation", "pkg/store/internal/requests", "internal/activity/history"}},
+	{"github.com/tidwall/btree", []string{"pkg/store", "pkg/store/internal/requests"}},
 	{"golang.org/x/sync", []string{"internal/base/limit"}},
 	{"golang.org/x/crypto", []string{"pkg/pki", "internal/base/secrethash"}},
 }
@@ -42,7 +42,7 @@ var ownersOfTests = []struct {
 }{
 	{"github.com/anishathalye/porcupine", []string{"test/support/histories"}},
 	{"github.com/rogpeppe/go-internal", []string{"test/cli"}},
-	{"github.com/santhosh-tekuri/jsonschema", []string{"internal/fields", "test/api"}},
+	{"github.com/santhosh-tekuri/jsonschema", []string{"internal/state/fields", "test/api"}},
 	{"pgregory.net/rapid", []string{"test/sequence"}},
 }
 

@@ -10,18 +10,18 @@ import (
 // standalone lists the packages that are used by other programs or without a running
 // node, and what each may import besides the standard library.
 var standalone = map[string][]string{
-	"pkg/reader": {module + "/internal/base/claims", module + "/internal/base/kinds", module + "/internal/freshness", module + "/internal/base/secrethash"},
+	"pkg/reader": {module + "/internal/base/claims", module + "/internal/base/kinds", module + "/internal/files/freshness", module + "/internal/base/secrethash"},
 	"pkg/gate": {
 		"github.com/go-jose/go-jose/v4", "github.com/go-jose/go-jose/v4/json",
-		module + "/internal/base/limit", module + "/internal/jwks", module + "/internal/loginrules", module + "/pkg/reader",
+		module + "/internal/base/limit", module + "/internal/login/jwks", module + "/internal/login/loginrules", module + "/pkg/reader",
 	},
-	"internal/loginrules":      {module + "/internal/base/claims", module + "/pkg/reader"},
-	"internal/freshness":       {},
-	"internal/base/secrethash": {"golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"},
-	"examples/authserver":      {module + "/pkg/reader"},
+	"internal/login/loginrules": {module + "/internal/base/claims", module + "/pkg/reader"},
+	"internal/files/freshness":  {},
+	"internal/base/secrethash":  {"golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"},
+	"examples/authserver":       {module + "/pkg/reader"},
 	"pkg/node/internal/complete": {
 		"github.com/google/uuid",
-		module + "/internal/base/errtext", module + "/internal/base/kinds", module + "/internal/base/secrethash", module + "/internal/loginreview", module + "/internal/revocation", module + "/pkg/access", module + "/pkg/applier", module + "/pkg/mutation", module + "/pkg/pki", module + "/pkg/store",
+		module + "/internal/base/errtext", module + "/internal/base/kinds", module + "/internal/base/secrethash", module + "/internal/login/loginreview", module + "/internal/state/revocation", module + "/pkg/access", module + "/pkg/applier", module + "/pkg/mutation", module + "/pkg/pki", module + "/pkg/store",
 	},
 }
 

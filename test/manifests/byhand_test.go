@@ -16,8 +16,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/cpctl/cpctl/internal/byhand"
 	"github.com/cpctl/cpctl/internal/member"
+	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"

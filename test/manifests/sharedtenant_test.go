@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/internal/drift"
+	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/test/live"
 )
 

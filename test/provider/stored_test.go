@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
-	"github.com/cpctl/cpctl/internal/statedir"
+	"github.com/cpctl/cpctl/internal/ssoprovider/statedir"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
 	"github.com/cpctl/cpctl/pkg/reader"

@@ -20,7 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cpctl/cpctl/internal/base/testhook"
-	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/mistakes"
 	"github.com/cpctl/cpctl/test/support/issuer"

@@ -6,7 +6,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"

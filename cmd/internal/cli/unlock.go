@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/cpctl/cpctl/internal/unlock"
+	"github.com/cpctl/cpctl/internal/files/unlock"
 )
 
 // UnlockKeys reads the files of --unlock-file, and returns nil if there are none. It reads them only

@@ -19,9 +19,9 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/files/reload"
 	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
-	"github.com/cpctl/cpctl/internal/reload"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/reader"
 )

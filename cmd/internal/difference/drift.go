@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/drift"
+	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/minimal"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"

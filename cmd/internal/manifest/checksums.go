@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/minimal"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

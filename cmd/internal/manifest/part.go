@@ -8,10 +8,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/internal/base/parallel"
-	"github.com/cpctl/cpctl/internal/minimal"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/lazy"
-	"github.com/cpctl/cpctl/internal/minimal"
 )
 
 // placeholder matches a placeholder such as ${HOST}.

@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
-	"github.com/cpctl/cpctl/internal/statedir"
+	"github.com/cpctl/cpctl/internal/ssoprovider/statedir"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
 )
 

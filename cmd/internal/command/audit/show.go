@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

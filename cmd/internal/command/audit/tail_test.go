@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )

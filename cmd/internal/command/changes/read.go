@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/internal/history"
-	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )

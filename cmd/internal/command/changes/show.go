@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/cmd/internal/difference"
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

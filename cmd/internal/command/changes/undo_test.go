@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"

@@ -3,7 +3,7 @@ package complete
 import (
 	"encoding/base64"
 
-	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/internal/unlock"
+	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
 	"github.com/cpctl/cpctl/pkg/store"

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/drift"
-	"github.com/cpctl/cpctl/internal/revocation"
-	"github.com/cpctl/cpctl/internal/slowhash"
+	"github.com/cpctl/cpctl/internal/member/slowhash"
+	"github.com/cpctl/cpctl/internal/state/drift"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"

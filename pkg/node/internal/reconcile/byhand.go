@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/byhand"
+	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/cpctl/cpctl/internal/base/secrethash"
-	"github.com/cpctl/cpctl/internal/slowhash"
+	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/pki"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/plan"

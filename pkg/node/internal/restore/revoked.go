@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/text"
-	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/login/jwks"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

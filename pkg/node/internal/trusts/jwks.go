@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/login/jwks"
 )
 
 const (

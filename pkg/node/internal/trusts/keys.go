@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/login/jwks"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/cpctl/cpctl/internal/jwks"
+	"github.com/cpctl/cpctl/internal/login/jwks"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/support/issuer"
 )

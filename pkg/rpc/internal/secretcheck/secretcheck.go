@@ -16,7 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/secrethash"
-	"github.com/cpctl/cpctl/internal/slowhash"
+	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/fullnode"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"

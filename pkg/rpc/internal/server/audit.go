@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"

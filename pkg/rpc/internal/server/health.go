@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/cpctl/cpctl/internal/fullnode"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/fullnode"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"

@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
-	"github.com/cpctl/cpctl/internal/fullnode"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"

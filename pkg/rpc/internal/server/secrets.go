@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/fullnode"
-	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/secretcheck"

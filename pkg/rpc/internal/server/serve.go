@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
-	"github.com/cpctl/cpctl/internal/fullnode"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/quota"

@@ -16,11 +16,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
-	"github.com/cpctl/cpctl/internal/usage"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
-	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"

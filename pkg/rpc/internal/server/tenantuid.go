@@ -6,10 +6,10 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/fullnode"
-	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/audit"

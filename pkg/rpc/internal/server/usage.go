@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/usage"
+	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )

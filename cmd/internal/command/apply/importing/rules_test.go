@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
-	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/loginreview"
+	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/internal/state/fields"
 )
 
 func TestExplanationsFitTheOutputWidth(t *testing.T) {

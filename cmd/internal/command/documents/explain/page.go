@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/internal/state/fields"
 )
 
 // Page returns the content of docs/fields.md: example manifests and a table of fields for each kind.

@@ -18,7 +18,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/doclimit"
-	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/command/people"
+	"github.com/cpctl/cpctl/cmd/internal/command/login"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -51,5 +51,5 @@ func completeGlobals(env *cli.Env, root *cobra.Command) {
 	})
 	cli.CompleteFlag(root, "color", cli.CompleteWords(cli.Colors...))
 	cli.CompleteFlag(root, "tenant", cli.CompleteNames(env, kinds.Tenant, 0))
-	cli.CompleteFlag(root, "context", people.CompleteContexts(env, 0))
+	cli.CompleteFlag(root, "context", login.CompleteContexts(env, 0))
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/demo"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
 	"github.com/cpctl/cpctl/cmd/internal/command/keys"
-	"github.com/cpctl/cpctl/cmd/internal/command/logins"
+	"github.com/cpctl/cpctl/cmd/internal/command/login"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
-	"github.com/cpctl/cpctl/cmd/internal/command/people"
+	"github.com/cpctl/cpctl/cmd/internal/command/session"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 )
 
@@ -114,7 +114,7 @@ func commandsFor(args []string) []topCommand {
 		{"client", groupConfigure, documents.NewClient},
 		{"scope", groupConfigure, documents.NewScope},
 		{"key", groupConfigure, keys.NewKey},
-		{"session", groupConfigure, logins.NewSession},
+		{"session", groupConfigure, session.NewSession},
 		{"explain", groupConfigure, documents.NewExplain},
 		{"export", groupGit, apply.NewExport},
 		{"diff", groupGit, apply.NewDiff},
@@ -122,10 +122,10 @@ func commandsFor(args []string) []topCommand {
 		{"lint", groupGit, apply.NewLint},
 		{"import", groupGit, apply.NewImport},
 		{"schema", groupGit, documents.NewSchema},
-		{"login", groupAccess, people.NewLogin},
-		{"whoami", groupAccess, people.NewWhoami},
-		{"context", groupAccess, people.NewContext},
-		{"logout", groupAccess, people.NewLogout},
+		{"login", groupAccess, login.NewLogin},
+		{"whoami", groupAccess, login.NewWhoami},
+		{"context", groupAccess, login.NewContext},
+		{"logout", groupAccess, login.NewLogout},
 		{"token", groupAccess, members.NewToken},
 		{"trust", groupAccess, members.NewTrust},
 		{"cert", groupAccess, members.NewCert},

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/command/logins"
+	"github.com/cpctl/cpctl/cmd/internal/command/session"
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/listing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -32,7 +32,7 @@ var tenants = &noun{
 
 // NewTenant returns the command "cpctl tenant".
 func NewTenant(env *cli.Env) *cobra.Command {
-	return nounCommand(env, tenants, "Manage tenants", logins.NewAccess(env, tenants.resolve))
+	return nounCommand(env, tenants, "Manage tenants", session.NewAccess(env, tenants.resolve))
 }
 
 // tenantLayout defines the columns of "tenant list".

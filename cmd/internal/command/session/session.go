@@ -1,6 +1,6 @@
-// Package logins implements the commands about the people who log in to a tenant: "cpctl session" and
+// Package session implements the commands about the people who log in to a tenant: "cpctl session" and
 // "cpctl tenant access".
-package logins
+package session
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package people_test
+package login_test
 
 import (
 	"testing"

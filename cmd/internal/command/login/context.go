@@ -1,6 +1,6 @@
-// Package people implements the commands that manage the user's identity and choice of cluster:
+// Package login implements the commands that manage the user's identity and choice of cluster:
 // login, logout, whoami and context. A context holds the servers and credentials saved by a login.
-package people
+package login
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package logins
+package session
 
 import (
 	"cmp"

@@ -3,7 +3,8 @@
 // waits for the published files, which package publish writes concurrently.
 //
 // Raft calls [FSM.Apply], [FSM.Snapshot] and [FSM.Restore] from a single goroutine. Persisting a
-// snapshot and all reads run concurrently with that goroutine, on immutable images.
+// snapshot and all reads run concurrently with that goroutine, on immutable images. They are ordinary
+// methods, so the example and the tests call them without a Raft server.
 package fsm
 
 import (
@@ -32,15 +33,30 @@ type Files interface {
 	Idle(index uint64)
 }
 
-// Config is the configuration of a state machine.
+// Config is the configuration of a state machine. Every field is optional. The zero value describes a state
+// machine that starts empty and keeps its state only in memory.
 type Config struct {
-	Image     *store.Image                  // the initial state
-	ClusterID func() string                 // returns the cluster ID to record in archives and marker files
-	Commit    func(publish.Committed) error // durably records the applied index; called before readers see the state
-	Files     Files
-	Hold      func() error // returns an error if no snapshot may be taken now; may be nil
-	Trust     func()       // called after publishing a state that may change the trusted certificates; may be nil
-	Stop      func(error)  // stops the process; the state machine does nothing afterwards
+	// Image is the initial state.
+	Image *store.Image
+
+	// ClusterID returns the cluster ID to record in archives and marker files. The default is the nil UUID.
+	ClusterID func() string
+
+	// Commit durably records the applied index. It is called before readers see the state.
+	Commit func(publish.Committed) error
+
+	// Files publishes each new state.
+	Files Files
+
+	// Hold returns an error if no snapshot may be taken now.
+	Hold func() error
+
+	// Trust is called after publishing a state that may change the trusted certificates.
+	Trust func()
+
+	// Stop is called with the error that has stopped the state machine, which does nothing afterward.
+	// The default panics, because Raft would otherwise go on without its state machine.
+	Stop func(error)
 
 	// Changed, if not nil, is called with each command's effect on documents. It is called before
 	// the change becomes visible, and again when the log is replayed. The state machine blocks
@@ -57,6 +73,32 @@ type Config struct {
 	// of the state.
 	Replayed int64
 }
+
+// setDefaults fills in the fields that the state machine uses unconditionally.
+func (c *Config) setDefaults() {
+	if c.Image == nil {
+		c.Image = store.NewImage()
+	}
+	if c.ClusterID == nil {
+		c.ClusterID = func() string { return "00000000-0000-0000-0000-000000000000" }
+	}
+	if c.Commit == nil {
+		c.Commit = func(publish.Committed) error { return nil }
+	}
+	if c.Files == nil {
+		c.Files = noFiles{}
+	}
+	if c.Stop == nil {
+		c.Stop = func(err error) { panic(err) }
+	}
+}
+
+// noFiles is a [Files] that publishes nothing.
+type noFiles struct{}
+
+func (noFiles) Publish(*store.Image, []string) {}
+func (noFiles) Replace(*store.Image)           {}
+func (noFiles) Idle(uint64)                    {}
 
 // ErrStopped is the result of every entry after the state machine has stopped.
 var ErrStopped = errors.New("the state machine has stopped")
@@ -92,6 +134,7 @@ var _ raft.BatchingFSM = (*FSM)(nil)
 
 // New returns a state machine with the initial state of the configuration.
 func New(cfg Config) *FSM {
+	cfg.setDefaults()
 	f := &FSM{cfg: cfg, tx: cfg.Image.Begin(), applied: make(chan struct{})}
 	f.image.Store(cfg.Image)
 	f.recent.reset(cfg.Image)

@@ -142,3 +142,13 @@ func TestFailureToSaveTheCommitIndexStopsTheFSM(t *testing.T) {
 		}
 	}
 }
+
+// Without Config.Stop, nobody would notice that the state machine ignores all later entries.
+func TestStopPanicsByDefault(t *testing.T) {
+	defer func() {
+		if err, _ := recover().(error); err == nil || !strings.Contains(err.Error(), "log entry 1 ") {
+			t.Errorf("got the panic %v, want one that names the entry", err)
+		}
+	}()
+	New(Config{}).Apply(&raft.Log{Index: 1, Term: 1, Data: []byte("unreadable")})
+}

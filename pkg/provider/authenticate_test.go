@@ -17,7 +17,7 @@ import (
 
 func TestCachedSecretsSkipTheSlowHashQueue(t *testing.T) {
 	machine := object{"token_endpoint_auth_method": "client_secret_post", "grant_types": []string{"client_credentials"}, "scopes": []string{"orders"}}
-	x := newFixture(t, nil, map[string]object{"known": machine, "fresh": machine}) // their secrets get slow argon2id hashes
+	x := newFixture(t, nil, map[string]object{"chosen-known": machine, "chosen-fresh": machine}) // their secrets get slow argon2id hashes
 	request := func(id, secret string) response {
 		return x.post("/oauth/token", id, "grant_type", "client_credentials", "client_secret", secret)
 	}
@@ -28,29 +28,29 @@ func TestCachedSecretsSkipTheSlowHashQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x.t = t
 		x.start(provider.Options{DisableUseReports: true})
-		x.ok(request("known", clientSecret("known")))
-		x.want(request("known", "wrong"), http.StatusUnauthorized, "invalid_client")
+		x.ok(request("chosen-known", clientSecret("chosen-known")))
+		x.want(request("chosen-known", "wrong"), http.StatusUnauthorized, "invalid_client")
 
 		release := x.provider.BlockSlowHashes()
 		start := time.Now()
-		x.ok(request("known", clientSecret("known")))
+		x.ok(request("chosen-known", clientSecret("chosen-known")))
 		x.ok(request("generated", x.secret))
 		x.want(request("generated", "wrong"), http.StatusUnauthorized, "invalid_client")
 		x.equal("the wait of fast checks", time.Since(start), time.Duration(0))
-		x.want(request("known", "wrong"), http.StatusUnauthorized, "invalid_client")
-		x.want(request("known", "also wrong"), http.StatusServiceUnavailable, "temporarily_unavailable")
+		x.want(request("chosen-known", "wrong"), http.StatusUnauthorized, "invalid_client")
+		x.want(request("chosen-known", "also wrong"), http.StatusServiceUnavailable, "temporarily_unavailable")
 		x.equal("the wait of a wrong secret", time.Since(start), 10*time.Second)
 
 		waiting := make(chan response, 1)
-		go func() { waiting <- request("fresh", clientSecret("fresh")) }()
+		go func() { waiting <- request("chosen-fresh", clientSecret("chosen-fresh")) }()
 		synctest.Wait()
-		for _, id := range []string{"fresh", "known"} {
+		for _, id := range []string{"chosen-fresh", "chosen-known"} {
 			x.cpctl("client", "secret", "rotate", id, "-t", x.slug)
 			x.cpctl("client", "secret", "revoke", id, "s1", "-t", x.slug, "--yes")
 		}
 		release()
 		x.want(<-waiting, http.StatusUnauthorized, "invalid_client")
-		x.want(request("known", clientSecret("known")), http.StatusUnauthorized, "invalid_client")
+		x.want(request("chosen-known", clientSecret("chosen-known")), http.StatusUnauthorized, "invalid_client")
 	})
 }
 
@@ -79,35 +79,35 @@ func TestSecretIsAcceptedInTheHeaderOrTheBody(t *testing.T) {
 }
 
 func TestGuessesOfAChosenSecretAreLimitedPerClientAndAddress(t *testing.T) {
-	x := newFixture(t, nil, map[string]object{"weak": confidential(nil), "other": confidential(nil)})
-	generated := strings.TrimSpace(x.cpctl("client", "secret", "rotate", "weak", "-t", x.slug, "--secret-out", "-"))
+	x := newFixture(t, nil, map[string]object{"chosen-weak": confidential(nil), "chosen-other": confidential(nil)})
+	generated := strings.TrimSpace(x.cpctl("client", "secret", "rotate", "chosen-weak", "-t", x.slug, "--secret-out", "-"))
 	x.want(x.machineToken("unknown"), http.StatusUnauthorized, "invalid_client")
 
 	synctest.Test(t, func(t *testing.T) {
 		x.t = t
 		x.start(provider.Options{DisableUseReports: true})
 		for range 30 {
-			x.want(x.machineToken("weak", "client_secret", "outdated"), http.StatusUnauthorized, "invalid_client")
+			x.want(x.machineToken("chosen-weak", "client_secret", "outdated"), http.StatusUnauthorized, "invalid_client")
 		}
-		x.ok(x.machineToken("weak"))
+		x.ok(x.machineToken("chosen-weak"))
 		for i := range 9 { // the right secret has not counted
-			x.want(x.machineToken("weak", "client_secret", fmt.Sprint("guess", i)), http.StatusUnauthorized, "invalid_client")
+			x.want(x.machineToken("chosen-weak", "client_secret", fmt.Sprint("guess", i)), http.StatusUnauthorized, "invalid_client")
 		}
-		x.want(x.machineToken("weak", "client_secret", "one more"), http.StatusTooManyRequests, "slow_down")
-		x.want(x.machineToken("weak"), http.StatusTooManyRequests, "slow_down") // or guessing could go on
-		x.ok(x.machineToken("weak", "client_secret", generated))
-		x.ok(x.machineToken("other"))
+		x.want(x.machineToken("chosen-weak", "client_secret", "one more"), http.StatusTooManyRequests, "slow_down")
+		x.want(x.machineToken("chosen-weak"), http.StatusTooManyRequests, "slow_down") // or guessing could go on
+		x.ok(x.machineToken("chosen-weak", "client_secret", generated))
+		x.ok(x.machineToken("chosen-other"))
 
 		x.remoteAddr = "192.0.2.99:1"
-		x.ok(x.machineToken("weak"))
+		x.ok(x.machineToken("chosen-weak"))
 		x.remoteAddr = ""
 		time.Sleep(10 * time.Second)
-		x.ok(x.machineToken("weak"))
+		x.ok(x.machineToken("chosen-weak"))
 	})
 }
 
 func TestSlowHashesOfOneTenantDoNotDelayAnother(t *testing.T) {
-	busy, x := newFixture(t, nil, map[string]object{"shop": confidential(nil)}), newFixture(t, nil, map[string]object{"shop": confidential(nil)})
+	busy, x := newFixture(t, nil, map[string]object{"chosen-shop": confidential(nil)}), newFixture(t, nil, map[string]object{"chosen-shop": confidential(nil)})
 	synctest.Test(t, func(t *testing.T) {
 		x.t = t
 		x.start(provider.Options{DisableUseReports: true})
@@ -116,10 +116,10 @@ func TestSlowHashesOfOneTenantDoNotDelayAnother(t *testing.T) {
 		const backlog = 9
 		finished := make(chan string, backlog+1)
 		for i := range backlog {
-			go func() { busy.machineToken("shop", "client_secret", fmt.Sprint("wrong", i)); finished <- "busy" }()
+			go func() { busy.machineToken("chosen-shop", "client_secret", fmt.Sprint("wrong", i)); finished <- "busy" }()
 		}
 		synctest.Wait()
-		go func() { finished <- fmt.Sprint(x.machineToken("shop").Code) }()
+		go func() { finished <- fmt.Sprint(x.machineToken("chosen-shop").Code) }()
 		synctest.Wait()
 		release()
 		var order []string

@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -48,8 +49,15 @@ type fixture struct {
 
 const deviceGrant = "urn:ietf:params:oauth:grant-type:device_code"
 
-// clientSecret returns the secret of a confidential client.
-func clientSecret(id string) string { return id + "-kP3vX9qLm2Zt7RbW5nYc8HdJ4sFg6AeU" }
+// clientSecret returns the secret of a confidential client. It has the format of a generated one, which needs no slow hash,
+// unless the client's ID starts with "chosen-".
+func clientSecret(id string) string {
+	if strings.HasPrefix(id, "chosen-") {
+		return "the-long-password-of-" + id
+	}
+	sum := sha256.Sum256([]byte(id))
+	return pki.SecretPrefix + base64.RawURLEncoding.EncodeToString(sum[:])
+}
 
 var fixtures int
 
@@ -81,8 +89,7 @@ func newFixture(t *testing.T, fields object, clients map[string]object) *fixture
 		manifest = fmt.Appendf(manifest, "---\n%s\n", marshal(t, doc))
 	}
 	x.cpctl("apply", "-f", x.writeFile(manifest), "--owner", slug)
-	x.cpctl("key", "rotate", "-t", slug)
-	x.export()
+	x.createKeys()
 
 	var err error
 	if x.files, err = testNode.Files(t.Context()); err != nil {

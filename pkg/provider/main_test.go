@@ -21,6 +21,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/node"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // All tests share a node and a provider. Each has its own tenant.
@@ -47,6 +48,7 @@ func (b *breakable) Get(ctx context.Context, key string) ([]byte, error) {
 
 func TestMain(m *testing.M) {
 	node.Main()
+	long.TempInMemory()
 	os.Exit(run(m))
 }
 
@@ -114,10 +116,18 @@ func newTenant(t *testing.T, flags ...string) *tenant {
 	slug = "t-" + strings.Trim(slug, "-")
 	x := &tenant{t: t, slug: slug, issuer: web.URL + "/" + slug}
 	x.cpctl("tenant", "create", slug, "--issuer", x.issuer)
-	x.cpctl("key", "rotate", "-t", slug)
-	x.export()
+	x.createKeys()
 	x.create("shop", flags...)
 	return x
+}
+
+// createKeys creates and exports the tenant's first keys. The tenant is deleted after the test, so that
+// later tests do not export its keys again.
+func (x *tenant) createKeys() {
+	x.t.Helper()
+	x.cpctl("key", "rotate", "-t", x.slug)
+	x.export()
+	x.t.Cleanup(func() { testNode.Cpctl("tenant", "delete", x.slug, "--yes") }) // some tests have deleted it
 }
 
 // export exports the active keys to the provider's key directory.

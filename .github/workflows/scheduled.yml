@@ -9,12 +9,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mistakes, fuzz] # the parts of "bash .ci/run scheduled"
+        step: [mistakes, fuzz, releases] # the parts of "bash .ci/run scheduled"
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false}
+        with: {persist-credentials: false, fetch-depth: 0} # the step releases builds earlier versions
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true}
       - run: bash .ci/run "$STEP"

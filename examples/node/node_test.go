@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package node_test runs the Node.js servers in this directory and in ../oidc-provider against a real node.
 package node_test
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 const machineClient = `{"client_id": "batch", "grant_types": ["client_credentials"]}`
@@ -328,6 +329,7 @@ func TestRoutesForSingleObjects(t *testing.T) {
 
 // An EventSource reconnects only if the status is 200.
 func TestEventStreamWithoutALeaderAsksForARetry(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := live.Found(t, 2)
 	leader, follower := c.Leader(), c.Followers()[0]

@@ -1,3 +1,5 @@
+//go:build integration
+
 package cluster
 
 import (
@@ -70,7 +72,7 @@ func newMixture(t *testing.T, c *live.Cluster) *mixture.Mixture {
 	t.Logf("seed %d; the network between the nodes: %v", seed, c.Net)
 
 	command := func(faults int) string {
-		s := fmt.Sprintf("go test ./test/cluster -v -run '^%s$' -timeout 0 -args -seed %d", t.Name(), seed)
+		s := fmt.Sprintf("go test -tags integration ./test/cluster -v -run '^%s$' -timeout 0 -args -seed %d", t.Name(), seed)
 		if c.Net != nil {
 			s += fmt.Sprintf(" -faults %d -nodes %d", faults, *mixNodes)
 		}

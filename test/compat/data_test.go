@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat
 
 import (
@@ -59,6 +61,18 @@ func TestOldGateIsAwaitedAndReturns(t *testing.T) {
 		gate.Start()
 		gate.Ready()
 		r.Must(n.Server(), update...)
+	})
+}
+
+func TestOldChangeByHandStopsAGuardedApply(t *testing.T) {
+	eachRecorded(t, func(t *testing.T, r *recorded) {
+		if r.level() < 8 {
+			t.Skip("this version does not record changes by hand")
+		}
+		got := r.Cpctl(r.start("node").Server(), nil, "apply", "-f", filepath.Join(r.Dir, "guarded.yaml"), "--owner", "pipeline", "--guard-access")
+		if got.Exit != 8 || !strings.Contains(got.Stderr, "by hand") {
+			t.Errorf("an apply that revives the deleted client exits with %d:\n%s", got.Exit, got.Stderr)
+		}
 	})
 }
 

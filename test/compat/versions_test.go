@@ -1,12 +1,15 @@
+//go:build integration
+
 package compat
 
 import (
 	"bytes"
 	"fmt"
 	"math"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,12 +27,24 @@ type version struct {
 var today = version{name: "today"}
 
 // levels has the highest feature level that each recorded version supports.
-var levels = map[string]uint32{"d98ca37": 1, "2a085bf": 2, "f6ae4c1f": 3, "4c198ec5": 4, "0e2f2dfd": 5, "2fc8e3a5": 6, "f61a4bb0": 7}
+var levels = map[string]uint32{"d98ca37": 1, "2a085bf": 2, "f6ae4c1f": 3, "4c198ec5": 4, "0e2f2dfd": 5, "2fc8e3a5": 6, "f61a4bb0": 7, "f86dd696": 8}
 
-// earlierVersions builds all recorded versions. Each is named after its commit.
+// A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.
+func TestPreviousReleaseIsTheLastRecordedOne(t *testing.T) {
+	formats, err := os.ReadFile("../../docs/formats.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	releases := regexp.MustCompile(`(?m)^\| [\d.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(string(formats), -1)
+	if len(releases) != len(levels) || releases[len(releases)-1][1] != earlier.Previous {
+		t.Errorf("docs/formats.md lists %q, but %d releases are recorded, and the previous one is %s", releases, len(levels), earlier.Previous)
+	}
+}
+
+// earlierVersions builds the recorded versions that this run selects. Each is named after its commit.
 func earlierVersions(t *testing.T) []version { return versionsBelow(t, math.MaxUint32) }
 
-// versionsBelow builds the recorded versions that do not support a feature level.
+// versionsBelow is like earlierVersions for those that do not support a feature level.
 func versionsBelow(t *testing.T, level uint32) (all []version) {
 	t.Helper()
 	archives, err := filepath.Glob("testdata/*.tgz")
@@ -37,7 +52,7 @@ func versionsBelow(t *testing.T, level uint32) (all []version) {
 		t.Fatalf("no data of earlier versions: %v", err)
 	}
 	for _, archive := range archives {
-		if name := strings.TrimSuffix(filepath.Base(archive), ".tgz"); levels[name] < level {
+		if name := strings.TrimSuffix(filepath.Base(archive), ".tgz"); levels[name] < level && earlier.Selected(name) {
 			all = append(all, build(t, name))
 		}
 	}
@@ -60,7 +75,7 @@ func (v version) runs(n *live.Node) {
 
 // command runs a command with this version. A nonzero exit code is an error.
 func (v version) command(c *live.Cluster, server string, args ...string) (*live.Result, error) {
-	args = append(slices.Clone(args), "-s", server, "--timeout", live.Patience.String())
+	args = live.Args(server, args...)
 	path := v.path
 	if path == "" {
 		path = live.Self()

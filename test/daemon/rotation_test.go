@@ -1,3 +1,5 @@
+//go:build integration
+
 package daemon
 
 import (
@@ -21,7 +23,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// To run it for an hour: go test ./test/daemon -run TestTokensVerify -v -timeout 0
+// To run it for an hour: go test -tags integration ./test/daemon -run TestTokensVerify -v -timeout 0
 // -args -tenants 200 -for 62m
 var (
 	tenants  = flag.Int("tenants", 20, "tenants whose keys rotate")

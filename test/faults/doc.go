@@ -10,8 +10,8 @@
 // takes less than a minute. A long run can be split into pieces with different
 // seeds:
 //
-//	go test ./test/faults -v -run Kills -timeout 60m -args -kills 250 -seed 1
-//	go test ./test/faults -v -run PowerLoss -timeout 60m -args -losses 50 -seed 1
+//	go test -tags integration ./test/faults -v -run Kills -timeout 60m -args -kills 250 -seed 1
+//	go test -tags integration ./test/faults -v -run PowerLoss -timeout 60m -args -losses 50 -seed 1
 //
 // The seed determines the writes, the victims, and the number of acknowledged
 // writes between faults. It does not control scheduling, so it reproduces a run

@@ -49,7 +49,7 @@ func (p *goPackage) local() string {
 
 // listed returns all packages of the module and their dependencies.
 var listed = sync.OnceValues(func() ([]*goPackage, error) {
-	cmd := exec.Command("go", "list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles,Imports,Deps,TestImports,XTestImports,DepOnly", "./...")
+	cmd := exec.Command("go", "list", "-tags=integration", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles,Imports,Deps,TestImports,XTestImports,DepOnly", "./...")
 	cmd.Dir = filepath.Join("..", "..")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

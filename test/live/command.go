@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -54,10 +55,19 @@ func InstallNPM(t testing.TB, dir string) {
 	}
 }
 
+// Args returns the arguments of a command for a server. It adds a timeout of [Patience], unless args has one.
+func Args(server string, args ...string) []string {
+	args = append(slices.Clone(args), "-s", server)
+	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--timeout" || strings.HasPrefix(arg, "--timeout=") }) {
+		return args
+	}
+	return append(args, "--timeout", Patience.String())
+}
+
 // Cpctl runs a command against a server. The caller must check the exit code.
 func (c *Cluster) Cpctl(server string, stdin []byte, args ...string) *Result {
 	c.t.Helper()
-	r, err := Run(c.Dir, stdin, append(args, "-s", server, "--timeout", Patience.String())...)
+	r, err := Run(c.Dir, stdin, Args(server, args...)...)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -1,6 +1,9 @@
+//go:build integration
+
 package live
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -12,9 +15,8 @@ func TestPausedNodeDoesNotRespond(t *testing.T) {
 	c := Found(t, 1)
 	n := c.Nodes[0]
 	n.Pause()
-	r, err := Run(c.Dir, nil, "tenant", "list", "-s", n.Server(), "--timeout", "300ms")
-	if err != nil || r.Exit != 10 {
-		t.Errorf("exit %d, %v of a command to a paused node\n%s", r.Exit, err, r.Stderr)
+	if r := c.Cpctl(n.Server(), nil, "tenant", "list", "--timeout", "300ms"); r.Exit != 10 || slices.Contains(r.Args, Patience.String()) {
+		t.Errorf("%q exits %d at a paused node\n%s", r.Args, r.Exit, r.Stderr)
 	}
 	if !n.Running() || !n.Paused() {
 		t.Error("it does not count as running and paused")

@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual_test
 
 import (
@@ -33,6 +35,7 @@ type ciProject struct {
 func newCIProject(t *testing.T) *ciProject {
 	p := &ciProject{t: t, dir: t.TempDir(), fakes: t.TempDir()}
 	p.write(".ci/run", read(t, ".ci/run"))
+	p.write(".ci/tools", read(t, ".ci/tools"))
 	p.write("go.mod", "module example.com/project\n")
 	for _, module := range []string{"adapter/zitadel", "examples/fosite", "test/bench/compare"} {
 		p.write(module+"/go.mod", "module example.com/"+module+"\n")
@@ -117,14 +120,55 @@ func TestCIRootStepFailsUnlessItsTestsRan(t *testing.T) {
 	}
 }
 
-// Steps run in the background, and after a failed one, so a failure could get lost.
-func TestCIFailsIfAnyStepFails(t *testing.T) {
+// Steps run in the background, and after a failed one, so a failure could get lost or hide another.
+func TestCIRunsEveryStepAndFailsIfAnyFails(t *testing.T) {
 	t.Parallel()
 	p := newCIProject(t)
-	for _, call := range []string{"go -C . vet", "go build -gcflags", "go -C examples/fosite vet", "go test ./test/", "go test ./...", "go test -tags", "go -C examples/fosite test"} {
-		p.fake("go", strings.Replace(fakeGo, "\n", "\ncase \"go $*\" in '"+call+"'*) exit 1 ;; esac\n", 1))
-		if _, output, err := p.run(); err == nil || !strings.Contains(output, ".ci/run: failed: ") {
-			t.Errorf("%q fails, but the script returns %v:\n%s", call, err, output)
+	p.write("new/a_test.go", "//go:build linux && integration\n\npackage a\n")
+	checks := []string{
+		"go -C . vet -tags integration", "go build -gcflags", "go -C examples/fosite vet", "go -C tools run ./apicheck ../adapter",
+		"go test -tags integration ./test/", "go test ./...", "go test -tags cpctl_portable", "go -C examples/fosite test",
+	}
+	wantFailure := func(failing string) {
+		t.Helper()
+		calls, output, err := p.run()
+		if err == nil || !strings.Contains(output, ".ci/run: failed: ") {
+			t.Errorf("%q fails, but the script returns %v:\n%s", failing, err, output)
+		}
+		for _, check := range append(checks, "staticcheck -tags integration", " ./new") {
+			if !strings.Contains(strings.Join(calls, "\n"), check) {
+				t.Errorf("if %q fails, %q does not run", failing, check)
+			}
+		}
+	}
+	for _, call := range checks {
+		p.fake("go", strings.Replace(fakeGo, "\ncase ", "\ncase \"go $*\" in '"+call+"'*) exit 1 ;; esac\ncase ", 1))
+		wantFailure(call)
+	}
+	p.fake("go", fakeGo)
+	p.write("new/a.go", "package   a\n")
+	wantFailure("gofmt")
+}
+
+// Without its tag, a command for an integration suite passes and tests nothing.
+func TestDocumentedTestCommandsSetTheBuildTag(t *testing.T) {
+	t.Parallel()
+	grep := func(args ...string) []string {
+		out, err := exec.Command("git", append([]string{"-C", "../..", "grep", "--no-index", "--exclude-standard", "-IE"}, args...)...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(strings.TrimSpace(string(out)), "\n")
+	}
+	tagged := map[string]bool{}
+	for _, file := range grep("-l", "^//go:build .*integration") {
+		tagged[filepath.Dir(file)] = true
+	}
+	for _, command := range grep("-no", "go test [^`\"]*") {
+		for _, word := range strings.Fields(command) {
+			if dir, ok := strings.CutPrefix(word, "./"); ok && tagged[dir] && !strings.Contains(command, "-tags integration") {
+				t.Errorf("%s: add -tags integration", command)
+			}
 		}
 	}
 }
@@ -146,7 +190,7 @@ func TestCIQuickStepChecksOnlyChangedPackages(t *testing.T) {
 	wantChecked := func(want ...string) {
 		t.Helper()
 		calls, output, err := p.run("quick")
-		for _, verb := range []string{" vet ", " test "} {
+		for _, verb := range []string{" vet -tags integration ", " test -tags integration "} {
 			var got []string
 			for _, call := range calls {
 				if strings.Contains(call, verb) {

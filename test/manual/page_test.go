@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package manual_test tests the README and the manual. The language of a fenced code block
 // determines how the block is tested:
 //

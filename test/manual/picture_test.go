@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual_test
 
 import (
@@ -41,7 +43,7 @@ echo done`
 
 // The picture in docs/README.md shows real output. To regenerate it, run
 //
-//	go test ./test/manual -run Picture -update
+//	go test -tags integration ./test/manual -run Picture -update
 func TestManualPictureShowsCurrentOutput(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("script"); err != nil {

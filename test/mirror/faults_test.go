@@ -1,3 +1,5 @@
+//go:build integration
+
 package mirror
 
 import (
@@ -25,7 +27,7 @@ var (
 // partial or older state, converge to the leader's files, and store no other
 // tenants. For a longer run:
 //
-//	go test ./test/mirror -run Faults -rounds 20 -timeout 60m
+//	go test -tags integration ./test/mirror -run Faults -rounds 20 -timeout 60m
 func TestMirrorsConvergeUnderFaults(t *testing.T) {
 	long.Test(t)
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build integration
+
 package mistakes
 
 import (
@@ -61,7 +63,7 @@ func (s *suite) build(t *testing.T, dir string) error {
 	s.binary = filepath.Join(dir, strings.ReplaceAll(s.pkg, "/", "-")[2:]+".test")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	c := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", s.overlay, "-o", s.binary, s.pkg)
+	c := exec.CommandContext(ctx, "go", "test", "-c", "-tags=integration", "-vet=off", "-overlay", s.overlay, "-o", s.binary, s.pkg)
 	c.Dir = root(t)
 	if out, err := c.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s does not build: %v\n%s", s.pkg, err, out)

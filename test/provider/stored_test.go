@@ -1,4 +1,4 @@
-//go:build linux
+//go:build integration && linux
 
 package provider
 
@@ -52,7 +52,8 @@ func record(t *testing.T, name string, redis *redistest.Server) {
 	w := newWorld(t, 1)
 	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch", "--add", "audience="+ledger)
 	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience=batch", "--add", "audience="+ledger)
-	w.cpctl("tenant", "update", "acme", "--set", "gated=true")
+	w.cpctl("tenant", "update", "acme", "--set", "gated=true", "--add", "oauth_policy.grant_types_allowed="+exchangeGrant)
+	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "grant_types="+exchangeGrant)
 	w.writeRecheck("1h")
 	stored, flags := "state", []string{"--state-dir", filepath.Join(w.Dir, "state")}
 	if redis != nil {
@@ -80,6 +81,8 @@ func record(t *testing.T, name string, redis *redistest.Server) {
 		"revoked JWT": revoked.field("access_token"), "revoked refresh token": revoked.field("refresh_token"),
 		"machine JWT": u.machineToken(w.batchSecret).field("access_token"), "revoked machine JWT": u.machineToken(w.batchSecret).field("access_token"),
 	}
+	r.Values["exchanged token"] = u.asBatch(w.batchSecret, "/oauth/token", "grant_type", exchangeGrant, "subject_token_type", accessTokenType,
+		"subject_token", r.Values["JWT"], "resource", ledger).want(http.StatusOK).field("access_token")
 	u.asBatch(w.batchSecret, "/revoke", "token", r.Values["revoked machine JWT"]).want(http.StatusOK)
 	for _, client := range []string{"app", "batch"} {
 		w.cpctl("client", "update", client, "-t", "acme", "--set", "access_token_format=opaque", "--wait")
@@ -187,7 +190,11 @@ func (r recording) checkAtGate(t *testing.T, dir string) {
 	must(t, err)
 	g, err := gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: ledger, Scopes: []string{"api"}})
 	must(t, err)
-	for _, name := range []string{"JWT", "machine JWT"} {
+	names := []string{"JWT", "machine JWT"}
+	if r.Values["exchanged token"] != "" { // since 0.8.0
+		names = append(names, "exchanged token")
+	}
+	for _, name := range names {
 		if _, err := g.Check(r.Values[name]); err != nil {
 			t.Errorf("a gate refuses the %s: %v", name, err)
 		}

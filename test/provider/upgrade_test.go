@@ -1,4 +1,4 @@
-//go:build linux
+//go:build integration && linux
 
 package provider
 
@@ -215,12 +215,16 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 	}
 }
 
-// An upgrade from 0.7.0 in the order of docs/upgrades.md fails no request, at the providers or behind the gates'
-// load balancer. The cluster reaches level 8 while all mirrors, providers and gates still run 0.7.0.
-func TestUpgradeFrom070UnderLoad(t *testing.T) {
+// The cluster reaches level 8 while all mirrors, providers and gates still run 0.7.0.
+func TestUpgradeFrom070UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f61a4bb0", 7) }
+
+func TestUpgradeFrom080UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f86dd696", 8) }
+
+// testUpgradeWithGates checks that an upgrade in the order of docs/upgrades.md fails no request, at the providers
+// or behind the gates' load balancer. oldLevel is the highest level of the commit.
+func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32) {
 	long.Test(t)
 	t.Parallel()
-	const commit = "f61a4bb0"
 	oldCpctl, oldProvider := earlier.Wrap(earlier.Cpctl(t, commit)), earlier.Build(t, commit, "cmd/cpctl-provider")
 	w := newEarlierWorld(t, oldCpctl)
 	w.writeRecheck("1s")
@@ -249,7 +253,7 @@ func TestUpgradeFrom070UnderLoad(t *testing.T) {
 	// The pipeline already has the new cpctl, and keeps running while the nodes are upgraded, the leader last.
 	for _, n := range append(d.Followers(), d.Leader()) {
 		d.confirm(applyGuarded(appCallback, lostCallback))
-		wantLevel(7)
+		wantLevel(oldLevel)
 		d.restartNode(n)
 		d.awaitMirrors()
 		tr.awaitRounds()
@@ -273,7 +277,7 @@ func TestUpgradeFrom070UnderLoad(t *testing.T) {
 	}
 	upgradeGate(tr.gates[0])
 
-	// This person still has the session of 0.7.0, and a stream at each version of the gate.
+	// This person still has the session of the old version, and a stream at each version of the gate.
 	if messages := d.confirm(revokeSessions(tr.people[0])); !strings.Contains(messages, "2 of 2 gates") {
 		t.Errorf("the revocation was not confirmed by both gates:\n%s", messages)
 	}

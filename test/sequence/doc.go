@@ -12,11 +12,11 @@
 // Each test draws from the steps of one topic, which makes deep sequences such as save,
 // revoke, restore likely. TestMixedSequences draws from all steps.
 //
-//	go test ./test/sequence                               # seconds, with a fixed seed
-//	CPCTL_TEST_LONG=1 go test ./test/sequence             # minutes, with a fixed seed
-//	go test ./test/sequence -timeout 0 -duration 20m      # with random seeds
-//	go test ./test/sequence -run Key -rapid.seed 7        # repeat a failure
-//	go test ./test/sequence -program /path/to/cpctl -rules undo-uid -duration 1m
+//	go test -tags integration ./test/sequence                               # seconds, with a fixed seed
+//	CPCTL_TEST_LONG=1 go test -tags integration ./test/sequence             # minutes, with a fixed seed
+//	go test -tags integration ./test/sequence -timeout 0 -duration 20m      # with random seeds
+//	go test -tags integration ./test/sequence -run Key -rapid.seed 7        # repeat a failure
+//	go test -tags integration ./test/sequence -program /path/to/cpctl -rules undo-uid -duration 1m
 //
 // The long runs also fail if a kind of step never succeeded. The patches named sequence-*
 // in test/mistakes remove one fix each, and the search must find the bug.

@@ -1,9 +1,9 @@
 // Package sim runs the fault mixture of package mixture in simulated time. It contains only
 // tests.
 //
-//	go test ./test/sim                                # a few seconds
-//	CPCTL_TEST_LONG=1 go test ./test/sim -v           # 30 seconds of CPU time
-//	go test ./test/sim -v -timeout 0 -duration 15m    # each test for as long as you like
+//	go test -tags integration ./test/sim                                # a few seconds
+//	CPCTL_TEST_LONG=1 go test -tags integration ./test/sim -v           # 30 seconds of CPU time
+//	go test -tags integration ./test/sim -v -timeout 0 -duration 15m    # each test for as long as you like
 //
 // # Method
 //

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Post-quantum key exchange makes the many TLS handshakes more expensive.
 //go:debug tlsmlkem=0
 
@@ -208,7 +210,7 @@ func runRound(t *testing.T, total *totals, run func(*mixture.Mixture, *simulator
 		override(&s)
 	}
 	command := func(int) string {
-		return fmt.Sprintf("go test ./test/sim -run %s -duration 1m -seed %d", t.Name(), seed)
+		return fmt.Sprintf("go test -tags integration ./test/sim -run %s -duration 1m -seed %d", t.Name(), seed)
 	}
 
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {

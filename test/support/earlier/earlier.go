@@ -1,5 +1,5 @@
 // Package earlier builds the programs of earlier versions from the repository's history. It skips the
-// test if the history lacks the commit.
+// test if the history lacks the commit, or if the run has not [Selected] it.
 package earlier
 
 import (
@@ -10,7 +10,24 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/long"
 )
+
+// These are the commits of the releases that every change is tested against.
+const (
+	Oldest   = "d98ca37"
+	Previous = "f86dd696"
+)
+
+// allVariable is the environment variable that selects every release if it is not empty.
+const allVariable = "CPCTL_TEST_ALL_RELEASES"
+
+// Selected reports whether this run builds a commit. Each build takes up to a minute, so the releases between
+// [Oldest] and [Previous] are built only in the scheduled run, and for tests that are named with -run.
+func Selected(commit string) bool {
+	return commit == Oldest || commit == Previous || os.Getenv(allVariable) != "" || long.Named()
+}
 
 var (
 	// buildMu guards programs, and makes parallel tests wait for one build instead of repeating it.
@@ -33,6 +50,9 @@ func Build(t testing.TB, commit, dir string) string {
 
 func build(t testing.TB, commit, name, dir string) string {
 	t.Helper()
+	if !Selected(commit) {
+		t.Skipf("it builds %s, and runs with %s=1 or if it is named", commit, allVariable)
+	}
 	buildMu.Lock()
 	defer buildMu.Unlock()
 	if programs == "" {

@@ -2,7 +2,7 @@
 // minutes, because they wait for elections and restarts, or repeat a scenario
 // to catch rare failures. `go test ./...` skips them. To run everything:
 //
-//	CPCTL_TEST_LONG=1 go test -timeout 60m ./...
+//	CPCTL_TEST_LONG=1 go test -tags integration -timeout 60m ./...
 //
 // Tests that are selected with -run always run in full.
 package long

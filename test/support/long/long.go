@@ -39,6 +39,15 @@ func Test(t testing.TB) {
 	}
 }
 
+// Peer skips a test that needs large third-party programs, unless "bash .ci/run peers" has provided them.
+// The test's name must start with TestPeer.
+func Peer(t testing.TB) {
+	t.Helper()
+	if os.Getenv("CPCTL_TEST_PEERS") == "" {
+		t.Skip("it runs with: bash .ci/run peers")
+	}
+}
+
 // Suite limits a short run to the tests that match the given pattern. The
 // empty pattern matches none. Call it from TestMain before m.Run.
 func Suite(always string) {

@@ -123,7 +123,7 @@ func TestOfficialMCPSDKsWorkWithTheProvider(t *testing.T) {
 		defer time.AfterFunc(200*time.Millisecond, func() { syscall.Kill(pid, syscall.SIGCONT) }).Stop()
 		v.want(v.get(address), "Your name")
 
-		v.want(v.authorize(d.issuer, "client_id=unknown"), "Login is not enabled for this application")
+		v.want(v.authorize(d.issuer, "client_id=unknown"), "This application is not registered")
 	})
 
 	t.Run("other resources", func(t *testing.T) {

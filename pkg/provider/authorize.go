@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"html/template"
 	"net/http"
@@ -34,6 +36,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, err)
 		return
 	}
+	copyResponseParameters(form)
 	// A redirect would have to repeat the oversized state, which proxies reject.
 	if err := p.checkStoredSize(form); err != nil {
 		p.showLoginError(w, r, err)
@@ -62,6 +65,24 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	redirect(w, r, p.URL(r, "/login?id="+id+c.linkParameter()))
+}
+
+// copyResponseParameters fills in state and response_mode from a request object, so that the client can read the
+// error. The object needs no verification, because every request that has one is refused.
+func copyResponseParameters(form url.Values) {
+	parts := strings.SplitN(form.Get("request"), ".", 4)
+	if len(parts) != 3 {
+		return
+	}
+	var object map[string]any
+	if payload, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || json.Unmarshal(payload, &object) != nil {
+		return
+	}
+	for _, name := range []string{"state", "response_mode"} {
+		if value, ok := object[name].(string); ok && form.Get(name) == "" {
+			form.Set(name, value)
+		}
+	}
 }
 
 // linkParameter names the client in the URL of a page, which can then link to it after the login or logout has
@@ -168,7 +189,7 @@ func errNoChallenge(c client) error {
 
 // newUserGrant returns a grant that a user must approve, and fills in the client's defaults in request.
 func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequest, form url.Values) (*grant, error) {
-	scope, resources := form.Get("scope"), c.inferResources(form["resource"], c.resources())
+	scope, resources := form.Get("scope"), c.inferResources(requestedResources(form, c.Audience), c.resources())
 	// An MCP client that does not know its resource's scopes requests only offline_access, or falls back to the
 	// scopes of OpenID Connect. If none of those is allowed, it gets its default scopes (RFC 6749 section 3.3).
 	isMCP := c.Registered && strings.Join(resources, "") != ""

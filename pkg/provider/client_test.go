@@ -171,13 +171,16 @@ func TestClientFromMetadataDocument(t *testing.T) {
 	x.equal("the allowed origin", r.Header().Get("Access-Control-Allow-Origin"), "http://localhost:6274")
 
 	for _, unfetched := range []string{
-		"https://other.test/client.json", "https://internal.test/client.json", "http://app.test/client.json", "https://app.test",
-		"https://app.test/a/../client.json", "https://app.test/client.json#x", "https://user@app.test/client.json",
+		"https://other.test/client.json", "https://internal.test/client.json", "https://app.test",
+		"https://app.test/a/../client.json",
 	} {
 		x.want(x.authorize(unfetched), 403, "")
 	}
+	for _, unknown := range []string{"http://app.test/client.json", "https://user@app.test/client.json", "https://app.test/client.json#x", "https://app.test/" + strings.Repeat("x", 2100)} {
+		x.want(x.authorize(unknown), 400, "")
+	}
 	x.equal("the connections", network.Dialed(), "[203.0.113.1:443]")
-	for _, path := range []string{"/impostor", "/secret", "/basic", "/dpop", "/large", "/missing", "/" + strings.Repeat("x", 2100)} {
+	for _, path := range []string{"/impostor", "/secret", "/basic", "/dpop", "/large", "/missing"} {
 		x.want(x.authorize("https://app.test"+path), 403, "")
 	}
 	x.tokens("https://app.test/" + strings.Repeat("x", 1000)) // the client ID is too long to be a file name

@@ -28,6 +28,9 @@ const documentUIDPrefix = "document:"
 
 func (c client) isDocument() bool { return strings.HasPrefix(c.UID, documentUIDPrefix) }
 
+// errUnknownClient is the reason of an invalid_client that a new registration would fix.
+var errUnknownClient = errors.New("unknown client")
+
 var errNoDocument = oauth.InvalidClient.Describe("the client's metadata document is missing or invalid")
 
 // documentClient returns the client whose ID is the URL of a Client ID Metadata Document
@@ -38,7 +41,7 @@ func (p *Provider) documentClient(ctx context.Context, id string) (client, error
 	case t.State != "active":
 		return client{}, errSuspended
 	case !isHTTPS(id):
-		return client{}, because(oauth.InvalidClient, "unknown client")
+		return client{}, because(oauth.InvalidClient, "%w", errUnknownClient)
 	case !trustsDocument(t, id):
 		return client{}, because(oauth.InvalidClient, "unknown client, and not a metadata document on one of the tenant's client_metadata_hosts")
 	}

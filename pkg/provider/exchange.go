@@ -15,8 +15,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
-// accessTokenType is the only type of token that an exchange accepts and issues (RFC 8693 section 3).
-const accessTokenType = "urn:ietf:params:oauth:token-type:access_token"
+// An exchange accepts and issues only access tokens. Spring Security labels them with their format, jwtTokenType
+// (RFC 8693 section 3).
+const (
+	accessTokenType = "urn:ietf:params:oauth:token-type:access_token"
+	jwtTokenType    = "urn:ietf:params:oauth:token-type:jwt"
+)
 
 // maxExchanges limits the length of a chain, and with it the size of a token and the cost of checking it.
 const maxExchanges = 3
@@ -26,11 +30,11 @@ func (p *Provider) exchangeAccessToken(ctx context.Context, c client, form url.V
 	if err := loginrules.CanExchange(c.Client); err != nil {
 		return nil, oauth.UnauthorizedClient.Describe("%v", err)
 	}
-	switch {
+	switch subjectType := form.Get("subject_token_type"); {
 	case form.Get("subject_token") == "":
 		return nil, invalidRequest("subject_token is missing")
-	case form.Get("subject_token_type") != accessTokenType:
-		return nil, invalidRequest("subject_token_type must be " + accessTokenType)
+	case subjectType != accessTokenType && subjectType != jwtTokenType:
+		return nil, invalidRequest("subject_token_type must be " + accessTokenType + " or " + jwtTokenType)
 	case cmp.Or(form.Get("requested_token_type"), accessTokenType) != accessTokenType:
 		return nil, invalidRequest("requested_token_type must be " + accessTokenType)
 	case form.Get("actor_token") != "" || form.Get("actor_token_type") != "":

@@ -19,6 +19,7 @@ import (
 const (
 	exchangeGrant   = "urn:ietf:params:oauth:grant-type:token-exchange"
 	accessTokenType = "urn:ietf:params:oauth:token-type:access_token"
+	jwtTokenType    = "urn:ietf:params:oauth:token-type:jwt"
 
 	shopAPI, stockAPI, mailAPI = "https://shop.example/mcp", "https://stock.example", "https://mail.example"
 )
@@ -113,6 +114,8 @@ func TestExchangeRefusals(t *testing.T) {
 		{"server", person, []string{"subject_token_type", "urn:ietf:params:oauth:token-type:id_token"}, "invalid_request"},
 		{"server", person, []string{"requested_token_type", "urn:ietf:params:oauth:token-type:refresh_token"}, "invalid_request"},
 		{"server", person, []string{"actor_token", service.get("access_token"), "actor_token_type", accessTokenType}, "invalid_request"},
+		{"server", person, []string{"subject_token_type", jwtTokenType, "subject_token", person.get("id_token")}, "invalid_request"},
+		{"server", person, []string{"subject_token_type", jwtTokenType}, ""},
 		{"server", expired, nil, "invalid_request"},
 		{"server", foreign, nil, "invalid_request"},
 		{"server", person, []string{"resource", mailAPI}, "invalid_target"},

@@ -120,6 +120,8 @@ func (p *Provider) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, reader.ErrNotFound):
 		err = because(oauth.InvalidRequest, "nothing is published for %.200q", r.Host+r.URL.Path)
 		p.showError(w, r, err, http.StatusNotFound, "Page not found.")
+	case errors.Is(err, errUnknownClient): // fastmcp registers again after a 400, which a disabled client must not do
+		p.showError(w, r, err, http.StatusBadRequest, "This application is not registered. Please clear its saved login and connect again, or contact its administrator.")
 	case errors.Is(err, oauth.InvalidClient):
 		p.showError(w, r, err, http.StatusForbidden, "Login is not enabled for this application. Please contact its administrator.")
 	case errors.Is(err, oauth.InvalidGrant):

@@ -61,8 +61,7 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	if g.isExchanged() && g.Until.Before(until) {
 		until = g.Until
 	}
-	// Some clients take an expires_in of 0 to mean that a token never expires.
-	response := &tokenResponse{TokenType: oauth.BearerToken, ExpiresIn: max(1, int64(until.Sub(now).Seconds()))}
+	response := &tokenResponse{TokenType: oauth.BearerToken, ExpiresIn: g.expiresIn(until.Sub(now))}
 	scope := strings.Join(g.Scopes, " ")
 	if scope != "" || g.Requested != "" {
 		response.Scope = &scope
@@ -112,6 +111,19 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		Client: g.Client, UID: g.UID, Subject: g.Subject, Scopes: g.Scopes, Resources: g.Resources, Family: g.Family,
 		SessionID: g.SessionID, SecretRef: g.SecretRef, Until: until,
 	})
+}
+
+// refreshMargin is how many seconds early an MCP client should refresh. Some count expires_in from the arrival of the
+// response, use the token until the end, and respond to a 401 with a login in the browser.
+const refreshMargin = 5
+
+// expiresIn returns the expires_in of an access token for g.
+func (g *grant) expiresIn(lifetime time.Duration) int64 {
+	seconds := int64(lifetime.Seconds())
+	if !g.isMachine() && !g.isExchanged() && len(g.Resources) > 0 {
+		seconds -= min(refreshMargin, seconds/4)
+	}
+	return max(1, seconds) // some clients take 0 to mean that a token never expires
 }
 
 // stamp returns the claim for gates, or nil. A gate trusts that the person has passed the tenant's current
@@ -181,7 +193,8 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 // issueUserTokens creates an access token, and an ID token if g has the openid scope. The resource
 // parameters in form can narrow the access token's audience.
 func (p *Provider) issueUserTokens(ctx context.Context, c client, g grant, u account, form url.Values) (*tokenResponse, error) {
-	resources, err := p.selectResources(ctx, c, c.inferResources(form["resource"], g.Resources), c.audience(&g))
+	audience := c.audience(&g)
+	resources, err := p.selectResources(ctx, c, c.inferResources(requestedResources(form, audience), g.Resources), audience)
 	if err != nil {
 		return nil, err
 	}

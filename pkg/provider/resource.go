@@ -2,6 +2,7 @@ package provider
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -11,6 +12,17 @@ import (
 
 // resources returns the resources (RFC 8707) that the client may request.
 func (c client) resources() []string { return loginrules.Resources(c.tenant, c.Client) }
+
+// requestedResources returns a request's resource parameters. Clients that were written for Auth0 or Hydra send
+// audience instead. That parameter is not standard, so it counts only if it names an item of the audience that
+// the token would have without it.
+func requestedResources(form url.Values, audience []string) []string {
+	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
+	if form.Has("audience") && strings.Join(form["resource"], "") == "" && slices.ContainsFunc(audience, isNamed) {
+		return form["audience"]
+	}
+	return form["resource"]
+}
 
 // selectResources returns the entries of allowed that a request's resource parameters name. It
 // ignores the parameters if neither the client nor its tenant has any resources.

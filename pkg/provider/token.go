@@ -81,7 +81,7 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 	if c.isPublic() {
 		return nil, because(oauth.InvalidClient, "a public client cannot use client_credentials")
 	}
-	g, err := p.newGrant(ctx, c.asService(), form.Get("scope"), p.options.Strict, form["resource"])
+	g, err := p.newGrant(ctx, c.asService(), form.Get("scope"), p.options.Strict, requestedResources(form, c.Audience))
 	if err != nil {
 		return nil, err
 	}

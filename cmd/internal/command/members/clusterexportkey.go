@@ -1,8 +1,13 @@
 package members
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +24,7 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 			"or to an open file descriptor (--fd). The result works with --cluster-key-file, and needs no\n" +
 			"unlock file. Anyone who has it can decrypt the private keys in archives and data directories.\n" +
 			"Never use --out - in a container's or service's own command, whose output goes to a log.\n\n" +
+			"If FILE has another key, which earlier archives may need, it is first copied to FILE.KEYID.\n\n" +
 			"The command works only through a node's socket, and the node records the export in its audit\n" +
 			"log. It needs no leader. During a rekey, the result contains the old and the new key.",
 		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >cluster.key.gpg",
@@ -62,7 +68,7 @@ func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli
 	}
 	if to.Path == "-" {
 		_, err = e.Out.Write(r.Key)
-	} else {
+	} else if err = keepReplacedKey(e, to.Path, ring); err == nil {
 		err = to.Write(r.Key)
 	}
 	if err != nil {
@@ -80,4 +86,47 @@ func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli
 	return e.Show(writing.Document("cluster_key_export", result), "cluster-key/"+ring.First().ID(), func() error {
 		return e.Line(fmt.Sprintf("cluster key %s exported to %s", ring.IDs(), to.Name()))
 	})
+}
+
+// keepReplacedKey copies the file at path, if there is one, unless exported has all of its keys.
+func keepReplacedKey(e *cli.Env, path string, exported pki.Keyring) error {
+	content, err := os.ReadFile(path)
+	defer clear(content)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cannot check for an earlier key: %w", err)
+	}
+	if len(content) == 0 {
+		return nil
+	}
+
+	suffix, what := "old", "other content" // it may be an encrypted or edited key, or an unlock file
+	if old, err := pki.ParseKeyring(content); err == nil {
+		i := slices.IndexFunc(old.Keys(), func(k pki.ClusterKey) bool { return !slices.Contains(exported.Keys(), k) })
+		if i < 0 {
+			return nil
+		}
+		suffix = old.Keys()[i].ID()
+		what = "cluster key " + suffix + ", which earlier archives may need"
+	}
+	kept, err := saveWithoutReplacing(path+"."+suffix, content)
+	if err == nil {
+		cli.Warn(e, fmt.Sprintf("warning: %s had %s; it is kept as %s", path, what, kept))
+	}
+	return err
+}
+
+// saveWithoutReplacing saves content as name, or as name.2 and so on if that file has other content. It
+// returns the name that it used.
+func saveWithoutReplacing(name string, content []byte) (string, error) {
+	path := name
+	for n := 2; ; n++ {
+		existing, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) || bytes.Equal(existing, content) {
+			return path, cli.SaveFile(path, content)
+		}
+		if err != nil {
+			return "", err
+		}
+		path = fmt.Sprintf("%s.%d", name, n)
+	}
 }

@@ -1,7 +1,9 @@
 package archived
 
 import (
-	"bufio"
+	"archive/tar"
+	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // open opens the archive that a command's argument names: a file, a pipe, or stdin for "-". Every
@@ -44,6 +47,26 @@ func Read(e *cli.Env, name string) (*snapshot.Contents, error) {
 	return c, nil
 }
 
+// ReadManifest reads the manifest, which is the first file in an archive. It verifies nothing.
+func ReadManifest(path string) (m snapshot.Manifest, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return m, err
+	}
+	defer f.Close()
+
+	const maxSize = 1 << 20
+	unpacked, err := gzip.NewReader(io.LimitReader(f, maxSize))
+	if err != nil {
+		return m, err
+	}
+	members := tar.NewReader(io.LimitReader(unpacked, maxSize))
+	if _, err := members.Next(); err != nil {
+		return m, err
+	}
+	return m, json.NewDecoder(members).Decode(&m)
+}
+
 // WithFile calls work with the path of a file that contains an archive, for commands that read it
 // more than once. An archive from a pipe is first written to a temporary file.
 func WithFile(e *cli.Env, name string, work func(path string) error) error {
@@ -68,14 +91,18 @@ func WithFile(e *cli.Env, name string, work func(path string) error) error {
 	return work(f.Name())
 }
 
-// copyArchive copies an archive. Of other input, which may be endless, it copies only enough for the
-// reader of the copy to reject it.
+// maxInvalidTail is the number of bytes that are still copied after the input has failed validation.
+const maxInvalidTail = 16 << 20
+
+// copyArchive copies an archive and validates it on the way, because other input may be endless. Invalid
+// input that ends soon is copied without an error, so that "snapshot inspect" can describe the damage.
 func copyArchive(w io.Writer, r io.Reader) error {
-	buffered := bufio.NewReader(r)
-	r = buffered
-	if magic, _ := buffered.Peek(2); string(magic) != "\x1f\x8b" { // gzip
-		r = io.LimitReader(r, 64<<10)
+	_, readErr := snapshot.Read(io.TeeReader(r, w), snapshot.Limits{})
+	if !errors.Is(readErr, store.ErrIntegrity) && !errors.Is(readErr, store.ErrNewer) {
+		return readErr
 	}
-	_, err := io.Copy(w, r)
-	return err
+	if _, err := io.CopyN(w, r, maxInvalidTail); err != io.EOF {
+		return readErr
+	}
+	return nil
 }

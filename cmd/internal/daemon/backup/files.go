@@ -1,19 +1,16 @@
 package backup
 
 import (
-	"archive/tar"
 	"cmp"
-	"compress/gzip"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -88,7 +85,7 @@ func (k *Keeper) listBackups() (all []backupFile) {
 
 		f := backupFile{path: filepath.Join(k.Dir, e.Name())}
 		var err error
-		f.Manifest, err = readManifest(f.path)
+		f.Manifest, err = archived.ReadManifest(f.path)
 		unknownOrigin := err != nil && !own
 		otherCluster := err == nil && f.ClusterID != k.Node.ClusterID()
 		if unknownOrigin || otherCluster {
@@ -130,26 +127,6 @@ func (k *Keeper) List() ([]cluster.Archive, error) {
 		})
 	}
 	return archives, nil
-}
-
-// readManifest reads the manifest, which is the first file in an archive.
-func readManifest(path string) (m snapshot.Manifest, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return m, err
-	}
-	defer f.Close()
-
-	const maxSize = 1 << 20
-	unpacked, err := gzip.NewReader(io.LimitReader(f, maxSize))
-	if err != nil {
-		return m, err
-	}
-	members := tar.NewReader(io.LimitReader(unpacked, maxSize))
-	if _, err := members.Next(); err != nil {
-		return m, err
-	}
-	return m, json.NewDecoder(members).Decode(&m)
 }
 
 // prune deletes the oldest backups until only k.Keep are left. It never deletes the backup that was

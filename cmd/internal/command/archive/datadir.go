@@ -126,7 +126,7 @@ func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 		return e.Pairs(lines)
 	}
 	return e.Pairs(append(lines,
-		output.Pair{"people", "must log in again: the new cluster does not accept the old cluster's tokens or certificates"},
+		output.Pair{"operators", "must log in again: the new cluster does not accept the old cluster's tokens or certificates"},
 		output.Pair{"next", f.Next}))
 }
 

@@ -1,12 +1,15 @@
 package archive
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +23,8 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
-			"Use - for stdin or stdout. If SOURCE is a directory, its newest intact archive is copied.\n\n" +
+			"Use - for stdin or stdout. If SOURCE is a directory, the intact archive with the latest created_at\n" +
+			"is copied. An archive of an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
 			"The command needs no server. It is meant for the container image, which has no cat or tar.",
 		Example: "  cpctl snapshot copy /data/backup - >backup.tgz",
 		Args:    cli.ExactArgs("SOURCE", "DEST"),
@@ -50,26 +54,49 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 	}
 }
 
-// newestArchive returns the most recently modified archive in dir that is intact.
+// newestArchive returns the intact archive in dir that has the latest state. A file's own time only breaks
+// ties, because a download changes it.
 func newestArchive(e *cli.Env, dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", cli.Usagef("%s", cli.FileReason(dir, err))
 	}
-	var files []os.FileInfo
-	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && strings.HasSuffix(info.Name(), ".tgz") {
-			files = append(files, info)
-		}
+	type candidate struct {
+		snapshot.Manifest
+		path     string
+		modified time.Time
 	}
-	slices.SortFunc(files, func(a, b os.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-
-	for _, file := range files {
-		path := filepath.Join(dir, file.Name())
-		if _, err = snapshot.Verify(path); err == nil {
-			return path, nil
+	var files []candidate
+	clusters := map[string]bool{}
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err != nil || !strings.HasSuffix(info.Name(), ".tgz") {
+			continue
 		}
-		e.Note("warning: skipping %s: %v", path, err)
+		path := filepath.Join(dir, info.Name())
+		manifest, err := archived.ReadManifest(path)
+		if err != nil || manifest.ClusterID == "" {
+			_, err = snapshot.Verify(path) // its error names the cause
+			e.Note("warning: skipping %s: %v", path, err)
+			continue
+		}
+		files = append(files, candidate{manifest, path, info.ModTime()})
+		clusters[manifest.ClusterID] = true
+	}
+	if len(clusters) > 1 {
+		cli.Warn(e, fmt.Sprintf("warning: %s has archives of several clusters (%s); to choose one, pass its file",
+			dir, strings.Join(slices.Sorted(maps.Keys(clusters)), ", ")))
+	}
+
+	slices.SortFunc(files, func(a, b candidate) int {
+		emptyLast := cmp.Compare(min(b.Revision, 1), min(a.Revision, 1))
+		return cmp.Or(emptyLast, cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.Revision, a.Revision), b.modified.Compare(a.modified))
+	})
+	for _, file := range files {
+		if _, err = snapshot.Verify(file.path); err == nil {
+			return file.path, nil
+		}
+		e.Note("warning: skipping %s: %v", file.path, err)
 	}
 	return "", store.Errorf(store.CodeNotFound, "%s contains no intact archive", dir)
 }

@@ -62,6 +62,9 @@ func (n *Node) takeSnapshot() error {
 // snapshotGapPause is the least time between two attempts to replace deleted snapshots.
 const snapshotGapPause = 5 * time.Second
 
+// snapshotGapInterval is the delay between checks for deleted snapshots.
+const snapshotGapInterval = time.Minute
+
 // wantSnapshot wakes [Node.replaceDeletedSnapshots].
 func (n *Node) wantSnapshot() {
 	select {
@@ -70,34 +73,39 @@ func (n *Node) wantSnapshot() {
 	}
 }
 
-// replaceDeletedSnapshots takes a snapshot whenever a follower needs one that this leader no longer
-// has, until ctx is done. Raft itself would wait for enough new entries, which may need that follower.
+// replaceDeletedSnapshots makes a leader check for deleted snapshots periodically, and whenever a follower
+// needs one, until ctx is done. Raft itself would wait for enough new entries, which may need that follower.
 func (n *Node) replaceDeletedSnapshots(ctx context.Context) {
 	for {
 		select {
 		case <-n.snapshotWanted:
+		case <-time.After(snapshotGapInterval):
 		case <-ctx.Done():
 			return
 		}
 
-		if n.raft().State() != raft.Leader {
+		if n.raft().State() != raft.Leader || !n.closeSnapshotGap() {
 			continue
 		}
-		if index, _ := n.stores().SnapshotGap(); index == 0 { // Raft logs the errors of its stores
-			continue
-		}
-		if err := n.takeSnapshot(); err != nil {
-			n.cfg.Log.Error("a follower needs a Raft snapshot that was deleted, and taking a new one failed", "error", err)
-		} else {
-			n.cfg.Log.Warn("took a new Raft snapshot, because a follower needs one that was deleted")
-		}
-
 		select {
 		case <-time.After(snapshotGapPause):
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// closeSnapshotGap takes a snapshot if the one that precedes the log was deleted, and reports whether it tried.
+func (n *Node) closeSnapshotGap() bool {
+	if index, _ := n.stores().SnapshotGap(); index == 0 { // Raft logs the errors of its stores
+		return false
+	}
+	if err := n.takeSnapshot(); err != nil {
+		n.cfg.Log.Error("a Raft snapshot was deleted, and taking a new one failed; this node cannot start again without one", "error", err)
+	} else {
+		n.cfg.Log.Warn("took a new Raft snapshot, because the previous one was deleted")
+	}
+	return true
 }
 
 // PublishedKeySet reads a tenant's public keys from this node's published files.

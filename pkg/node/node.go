@@ -342,7 +342,9 @@ func (n *Node) fail(err error) {
 
 // Close transfers leadership, stops Raft, publishes pending changes and closes all files.
 func (n *Node) Close() error {
-	if n.raft().State() == raft.Leader && members.CountVoters(n.Members()) > 1 {
+	if members.CountVoters(n.Members()) == 1 {
+		n.closeSnapshotGap() // the only copy of the state may be in memory
+	} else if n.raft().State() == raft.Leader {
 		n.handover.BeforeStop()
 	}
 	close(n.closing)

@@ -78,6 +78,29 @@ func TestDeletedSnapshotsAreReportedAndRepaired(t *testing.T) {
 	})
 }
 
+func TestDeletedSnapshotsAreReplacedByASoleNode(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		n := c.leader()
+		compact(t, n)
+
+		deleteMatches(t, n, "raft/snapshots/*")
+		time.Sleep(2 * snapshotGapInterval)
+		wantFound(t, n.Check(t.Context(), false))
+
+		for _, pattern := range []string{"raft/snapshots/*", "raft/snapshots/*/state.bin", "raft/snapshots"} {
+			deleteMatches(t, n, pattern)
+			digest := n.Image().DataDigest()
+			c.close("n1")
+			if n = c.open("n1", false); n.Image().DataDigest() != digest {
+				t.Errorf("the state has changed after deleting %s", pattern)
+			}
+		}
+	})
+}
+
 func TestDeletedSnapshotsAreReplacedForAFollower(t *testing.T) {
 	t.Parallel()
 	for _, pattern := range []string{"raft/snapshots/*", "raft/snapshots/*/state.bin", "raft/snapshots"} {

@@ -127,6 +127,7 @@ func TestNodeMakesScheduledBackups(t *testing.T) {
 	n := c.Add("--backup-dir", dir, "--backup-exec", "ln -s -t "+c.Dir)
 	n.Start()
 	c.Await(n)
+	c.Must(n.Server(), "tenant", "create", "acme")
 
 	var files []string
 	poll.Until(t, live.Patience, "there is a backup, and it was handed on", func() bool {

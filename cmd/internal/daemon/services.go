@@ -132,7 +132,7 @@ func (t *sideTasks) run(ctx context.Context, m *member.Member, socket string) {
 	if t.backups != nil {
 		s.ShowBackups(t.backups.Last)
 		show.Every = t.backups.Every
-		show.Backup = func() (time.Time, string) { return t.backups.Last(), t.backups.Fault() }
+		show.Backup = func() (time.Time, string) { return t.backups.CoveredUntil(), t.backups.Fault() }
 		go t.backups.Run(ctx)
 	}
 	if t.http != nil {

@@ -87,7 +87,7 @@ func (k *Keeper) findLast() {
 	if _, err := os.Stat(k.file(unfinished)); err == nil {
 		return // the node was stopped before its last backup was done
 	}
-	if backups := k.listBackups(); len(backups) > 0 {
+	if backups := k.listBackups(); len(backups) > 0 && backups[len(backups)-1].Revision > 0 {
 		k.last.Store(min(backups[len(backups)-1].modified, k.Now().Unix()))
 	}
 }
@@ -99,6 +99,18 @@ func (k *Keeper) Last() time.Time {
 	}
 	return time.Time{}
 }
+
+// CoveredUntil is like [Keeper.Last], but returns the current time while there is nothing to save.
+func (k *Keeper) CoveredUntil() time.Time {
+	if k.isEmpty() {
+		return k.Now()
+	}
+	return k.Last()
+}
+
+// isEmpty reports whether the cluster has never had an object. A backup of that state could be mistaken
+// for the latest one of a lost cluster, and would postpone the first useful backup.
+func (k *Keeper) isEmpty() bool { return k.Node.Image().Revision() == 0 }
 
 // Fault returns the error message of the last attempt, or "" if it did not fail.
 func (k *Keeper) Fault() string {
@@ -113,6 +125,14 @@ func (k *Keeper) Run(ctx context.Context) {
 	if filepath.Clean(k.Dir) == filepath.Join(k.DataDir, datadir.BackupDir) {
 		_ = os.Mkdir(k.Dir, 0o700) // Save reports it if the directory is still missing
 	}
+	for k.isEmpty() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+	}
+
 	k.findLast()
 	pause := minRetry
 	for {

@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -277,4 +279,37 @@ func TestFailureInTheSandboxNamesReadWritePaths(t *testing.T) {
 			t.Errorf("after %q: %v", output, err)
 		}
 	}
+}
+
+// changingNode is a node whose revision may change while a Keeper runs.
+type changingNode struct {
+	node
+	changes atomic.Uint64
+}
+
+func (n *changingNode) Image() *store.Image { return (&node{revision: n.changes.Load()}).Image() }
+
+func TestFirstBackupFollowsTheFirstChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(changingNode)
+		k := newKeeper(t.TempDir(), &n.node, nil)
+		k.Node, k.Now = n, time.Now
+		empty, err := New(k.Options).Save(t.Context()) // as earlier versions did
+		if err != nil {
+			t.Fatal(err)
+		}
+		go k.Run(t.Context())
+
+		time.Sleep(k.Every + time.Minute)
+		expectFiles(t, "while empty", k.Dir, filepath.Base(empty))
+		if k.Fault() != "" || time.Since(k.CoveredUntil()) > 0 {
+			t.Errorf("an empty cluster is covered until %s, with the error %q", k.CoveredUntil(), k.Fault())
+		}
+
+		n.changes.Add(1)
+		time.Sleep(time.Minute)
+		if saved := k.listBackups(); len(saved) != 2 || saved[1].Revision != 1 || !k.CoveredUntil().Equal(k.Last()) {
+			t.Errorf("a minute after the first change: %+v, covered until %s", saved, k.CoveredUntil())
+		}
+	})
 }

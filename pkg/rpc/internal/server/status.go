@@ -98,7 +98,7 @@ func addWarnings(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, 
 	// member may be the one that makes the backups.
 	old := slices.ContainsFunc(certs, func(c cluster.CertInfo) bool { return now.Std().Sub(c.Issued.Std()) > 24*time.Hour })
 	st.NoBackup = old && !slices.ContainsFunc(st.Nodes, func(n cluster.NodeStatus) bool {
-		return n.LastBackup != 0 || n.Reason == "backup" || n.State == "lost"
+		return n.MakesBackups || n.LastBackup != 0 || n.Reason == "backup" || n.State == "lost"
 	})
 
 	// 2. Renewal is due when a third of a certificate's lifetime is left. Warn when a sixth is left.

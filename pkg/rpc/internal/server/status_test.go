@@ -39,6 +39,7 @@ func TestStatusWarnsOfMissingBackupsAndExpiringCerts(t *testing.T) {
 		{"a new cluster", []cluster.NodeStatus{alive}, cert(0, cluster.CertGood), access.Admin, false, 0},
 		{"a cluster of two days", []cluster.NodeStatus{alive, alive}, cert(-2, cluster.CertGood), access.Admin, true, 0},
 		{"one that is saved", []cluster.NodeStatus{alive, saves}, cert(-2, cluster.CertGood), access.Admin, false, 0},
+		{"one that has nothing to save yet", []cluster.NodeStatus{{State: "alive", MakesBackups: true}}, cert(-2, cluster.CertGood), access.Admin, false, 0},
 		{"one whose backups fail", []cluster.NodeStatus{alive, fails}, cert(-2, cluster.CertGood), access.Admin, false, 0},
 		{"one whose backups may be at a lost node", []cluster.NodeStatus{alive, lost}, cert(-2, cluster.CertGood), access.Admin, false, 0},
 		{"a certificate that is renewed with the next command", []cluster.NodeStatus{saves}, cert(-70, cluster.CertGood), access.Admin, false, 0},

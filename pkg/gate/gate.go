@@ -94,6 +94,7 @@ type Gate struct {
 	scopes   []string // the required and the optional ones
 	keys     atomic.Pointer[keySet]
 	tenant   atomic.Pointer[hashedTenant]
+	settled  atomic.Uint64 // revision of the files when they were last seen between updates
 	leeway   time.Duration // how long after its expiry a token is admitted
 	requests requests
 	logged   limit.Once

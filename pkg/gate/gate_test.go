@@ -114,6 +114,37 @@ func TestNewerTokenKeepsItsScopeDuringAnUpdate(t *testing.T) {
 	}
 }
 
+// One update can carry many changes, so its revision may be beyond that of a token whose change it has not written yet.
+func TestNewerTokenWaitsDuringAnUpdateOfManyRevisions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		g, earlier := w.gate(Options{}), w.token("app", "read admin")
+		w.want(g, earlier, "401")
+		w.revision++
+		token, update := w.token("app", "read admin"), reader.Marker{Revision: w.revision + 10}
+
+		v, err := g.judge(earlier, nil, update)
+		if w.must(err); !errors.Is(v.err, ErrInvalid) {
+			t.Errorf("a token from before the update: got %v, want %v", v.err, ErrInvalid)
+		}
+
+		time.Sleep(2 * catchUpTime) // the token's age does not matter
+		v, err = g.judge(token, nil, update)
+		w.must(err)
+		retry := make(chan bool)
+		go func() { retry <- g.awaitFiles(t.Context(), v, v.err) }()
+		synctest.Wait()
+		w.setScope("admin")
+		w.app.Scopes = append(w.app.Scopes, "admin")
+		w.publish()
+		if !<-retry {
+			t.Errorf("the request has failed without waiting: %v", v.err)
+		}
+		w.want(g, token, "read admin")
+	})
+}
+
 func TestNewerTokenWaitsForTheFiles(t *testing.T) {
 	t.Parallel()
 	for name, serve := range map[string]func(*Gate, http.ResponseWriter, *http.Request){

@@ -27,7 +27,7 @@ type verdict struct {
 
 // currentVerdict returns a verdict that holds for the current files. The earlier one may be nil.
 func (g *Gate) currentVerdict(token string, earlier *verdict) (*verdict, error) {
-	version, err := g.files.Marker() // fails if the files are too old or have been withdrawn
+	version, err := g.currentVersion()
 	if err != nil {
 		return nil, err
 	}
@@ -39,6 +39,15 @@ func (g *Gate) currentVerdict(token string, earlier *verdict) (*verdict, error) 
 		return cached, nil
 	}
 	return g.judge(token, cmp.Or(cached, earlier), version)
+}
+
+// currentVersion fails if the files are too old or have been withdrawn.
+func (g *Gate) currentVersion() (reader.Marker, error) {
+	version, err := g.files.Marker()
+	if err == nil && version.Settled && g.settled.Load() != version.Revision {
+		g.settled.Store(version.Revision)
+	}
+	return version, err
 }
 
 // holds reports whether a verdict is still correct. The caller has just read the version.
@@ -73,7 +82,7 @@ func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*v
 
 	// The files may lack what a newer token was granted. A 401 would make the client discard a token that this
 	// gate may soon accept, and dropping a scope would make the API refuse what the caller may do.
-	isNewer := v.isNewerThan(version)
+	isNewer := g.isNewer(v, version)
 	files := &recorder{gate: g}
 	v.granted, v.err = g.decide(files, v.signedToken, g.options.DropLostScopes && !isNewer)
 	if files.err != nil {
@@ -91,16 +100,22 @@ func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*v
 
 var errNewer = errors.New("the token is newer than this gate's files")
 
-// isNewerThan reports whether the files may lack a change that the token's issuer had. During an update, they
-// already carry the revision that they are about to reach.
-func (v *verdict) isNewerThan(version reader.Marker) bool {
-	return v.stamp.Revision > version.Revision || (v.stamp.Revision == version.Revision && !version.Settled)
+// isNewer reports whether the files may lack a change that the token's issuer had. During an update, they already
+// carry the revision that they are about to reach, which can be many changes ahead.
+func (g *Gate) isNewer(v *verdict, version reader.Marker) bool {
+	complete := version.Revision
+	if !version.Settled {
+		complete = min(complete, g.settled.Load())
+	}
+	return v.stamp.Revision > complete
 }
 
 const (
 	// catchUpTime is how long after a token's issue requests wait for the files to catch up with it. It covers the
 	// restart of a member. Later requests fail at once, so that they do not pile up at a gate that is cut off.
 	catchUpTime = 5 * time.Second
+	// settleTime is how long a token of any age waits for an update that is in progress.
+	settleTime = time.Second
 	// catchUpInterval is the delay between two checks of the files during that wait.
 	catchUpInterval = 10 * time.Millisecond
 )
@@ -112,10 +127,14 @@ func (g *Gate) awaitFiles(ctx context.Context, v *verdict, err error) (retry boo
 	if !errors.Is(err, errNewer) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime-max(time.Since(v.notBefore), 0))
+	timeout := catchUpTime - max(time.Since(v.notBefore), 0)
+	if !v.confirmed.Load().Settled {
+		timeout = max(timeout, settleTime)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		if version, err := g.files.Marker(); err != nil || !v.isNewerThan(version) {
+		if version, err := g.currentVersion(); err != nil || !g.isNewer(v, version) {
 			return true
 		}
 		select {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -26,9 +25,6 @@ const (
 	// The delay between failed rounds of connection attempts doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 5 * time.Second
-
-	// tokenPollInterval is the delay between reads of the token while the mirror is connected.
-	tokenPollInterval = 2 * time.Second
 )
 
 // admission is the certificate that was issued for a token or a trust. It is valid at every member.
@@ -155,50 +151,6 @@ func (m *Mirror) connect(ctx context.Context, addresses []string) (a attempt, fa
 	}
 	m.admission, m.grantID = q.admission, q.admission.grantID
 	return a, failed
-}
-
-// rereadToken updates m.token. It keeps the previous token if the file cannot be read.
-func (m *Mirror) rereadToken() error {
-	if m.cfg.Trust != nil {
-		return nil // each login reads the JWT
-	}
-
-	token, err := m.cfg.Token()
-	switch {
-	case err == nil:
-		m.token = token
-	case m.token.ID == "":
-		return err
-	default:
-		m.logProblem("token file", "cannot reread the token; using the previous one", err)
-	}
-	if m.isRevoked(m.token.ID) {
-		return fmt.Errorf("token %s was revoked", m.token.ID)
-	}
-	return nil
-}
-
-// watchToken waits for a token other than current, and sends its admission to replacement. The member
-// at address must accept the token first, so that a wrong token does not end a working stream.
-func (m *Mirror) watchToken(ctx context.Context, address, current string, replacement chan<- admission) {
-	var rejected string // ID of the last token for which an error was logged
-	for sleep(ctx, tokenPollInterval); ctx.Err() == nil; sleep(ctx, tokenPollInterval) {
-		token, err := m.cfg.Token()
-		if err != nil || token.ID == current || m.isRevoked(token.ID) {
-			continue
-		}
-
-		credentials, err := (&request{cfg: &m.cfg, token: token}).admit(ctx, address)
-		if err == nil {
-			replacement <- admission{token.ID, credentials}
-			return
-		}
-		if token.ID != rejected && ctx.Err() == nil {
-			m.log.Warn("cannot use the new token; staying connected with the previous one", "token", token.ID, "error", err)
-			rejected = token.ID
-		}
-		sleep(ctx, jitter(maxBackoff))
-	}
 }
 
 // candidates returns the configured and learned addresses, without except. Their order is random, but

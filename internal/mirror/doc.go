@@ -23,5 +23,6 @@
 // data/.applied, and from time to time it compares all files with the state.
 //
 // A mirror keeps serving through every failure to reach the cluster. It stops only when a member
-// says that its token is revoked or its trust is deleted; see revoke.go. stop.go has the shutdown.
+// says that its token is revoked or its trust is deleted; see revoke.go. token.go reads the token
+// file, and stop.go has the shutdown.
 package mirror

@@ -215,7 +215,7 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 	m.adopt(w)
 	s.followed = true
 	m.updateStatus(func(status *Status) {
-		status.Member = w.Node
+		status.Member, status.TokenErr = w.Node, nil
 		status.Connections++
 	})
 	return nil

@@ -128,9 +128,10 @@ func Open(cfg Config) (_ *Mirror, err error) {
 		}
 	}
 
-	// A new mirror cannot do anything without a token. An existing one can still serve its copy.
+	// A new mirror cannot do anything without a token. An existing one waits for it, and keeps its files.
 	m := &Mirror{cfg: cfg, log: cfg.Log, started: time.Now(), problems: map[string]string{}}
-	if !exists(cfg.DataDir, recordName) {
+	isNew := !exists(cfg.DataDir, recordName)
+	if isNew {
 		if cfg.Trust != nil {
 			_, err = cfg.Trust.JWT()
 		} else {
@@ -156,6 +157,9 @@ func Open(cfg Config) (_ *Mirror, err error) {
 	if err := m.loadCopy(); err != nil {
 		m.Close()
 		return nil, err
+	}
+	if !isNew && cfg.Trust == nil {
+		m.loadToken()
 	}
 	return m, nil
 }

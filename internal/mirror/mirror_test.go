@@ -52,7 +52,6 @@ func bootOffline(c *fakeCluster, tree *crash.Tree) uint64 {
 	t.Helper()
 	dir := t.TempDir()
 	check(t, tree.Put(dir))
-	unreachable := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("unreachable") }
 	m, err := Open(Config{DataDir: dir, BootID: "next-boot", Dial: unreachable, Token: func() (pki.Token, error) { return c.token, nil }})
 	check(t, err)
 	m.resume(t.Context())
@@ -609,4 +608,8 @@ func TestGoodbyeToAnEarlierMemberCausesNoWarning(t *testing.T) {
 	if strings.Contains(log.String(), "could not notify") {
 		t.Errorf("the member has read the goodbye, but the log is:\n%s", &log)
 	}
+}
+
+func unreachable(context.Context, string, string) (net.Conn, error) {
+	return nil, errors.New("unreachable")
 }

@@ -15,6 +15,10 @@ type Status struct {
 	// while the cluster is unreachable.
 	NotReady string
 
+	// TokenErr is set if the mirror has restarted with an unusable token, until it has a usable one or has
+	// connected. The files stay in place, but nothing updates them.
+	TokenErr error
+
 	// Member is the name of the node that the mirror is connected to, or empty.
 	Member string
 
@@ -64,6 +68,9 @@ func (m *Mirror) Status() Status {
 	s := m.status
 	m.statusMu.Unlock()
 
+	if s.TokenErr != nil && !s.Revoked {
+		s.NotReady = "the token file is unusable: " + s.TokenErr.Error()
+	}
 	if s.Image == nil && s.NotReady == "" {
 		s.NotReady = "no state has been received from the cluster yet"
 	}

@@ -79,7 +79,7 @@ func AdmitWithTrust(ctx context.Context, dial DialFunc, address string, login Tr
 		return pki.Credentials{}, store.Errorf(store.CodeInvalid, "the JWT has %d bytes; the limit is %d", len(login.JWT), cluster.MaxJWT)
 	}
 	var trusted [32]byte
-	config := pki.FingerprintTLS(fingerprintsOf(bundle, login.Fingerprints...), enrolALPN, &trusted)
+	config := pki.FingerprintTLS(Fingerprints(bundle, login.Fingerprints...), enrolALPN, &trusted)
 	return admit(ctx, dial, address, config, &trusted, login.Trust, func(csr []byte) map[string]any {
 		return map[string]any{"login": cluster.LoginRequest{Mirror: true, CSR: csr, Trust: login.Trust, JWT: login.JWT, ServedTrust: login.ServedTrust}}
 	})
@@ -126,8 +126,8 @@ func admit(ctx context.Context, dial DialFunc, address string, config *tls.Confi
 	return pki.Credentials{CertPEM: e.CertPEM, KeyPEM: keyPEM, CAPEM: e.CAPEM}, nil
 }
 
-// fingerprintsOf returns the fingerprints of the CAs in bundle, or pinned if there are none.
-func fingerprintsOf(bundle []byte, pinned ...[32]byte) (fingerprints [][32]byte) {
+// Fingerprints returns the fingerprints of the CAs in bundle, or pinned if there are none.
+func Fingerprints(bundle []byte, pinned ...[32]byte) (fingerprints [][32]byte) {
 	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
 		fingerprints = append(fingerprints, sha256.Sum256(block.Bytes))
 	}
@@ -142,7 +142,7 @@ func fingerprintsOf(bundle []byte, pinned ...[32]byte) (fingerprints [][32]byte)
 func admissionTLS(token pki.Token, bundle []byte, trusted *[32]byte) *tls.Config {
 	config := pki.NewcomerTLS(token.CA, enrolALPN)
 	config.VerifyConnection = func(state tls.ConnectionState) (err error) {
-		for _, *trusted = range fingerprintsOf(bundle, token.CA) {
+		for _, *trusted = range Fingerprints(bundle, token.CA) {
 			if err = pki.NewcomerTLS(*trusted, enrolALPN).VerifyConnection(state); err == nil {
 				break
 			}

@@ -41,21 +41,32 @@ func isEventStream(status int, h http.Header) bool {
 func (s *Server) endOnStop(response *http.Response) {
 	isStream := isEventStream(response.StatusCode, response.Header)
 	if r, body := response.Request, response.Body; isStream && (r.Method == http.MethodGet || isSubscription(r)) {
-		response.Body = &stoppableBody{body, s.stopping, context.AfterFunc(s.stopping, func() { body.Close() })}
+		response.Body = &stoppableBody{body, s.stopping, stopError(r), context.AfterFunc(s.stopping, func() { body.Close() })}
 	}
 }
 
-// stoppableBody ends without an error, because clients give up on a stream that has failed a few times.
+// stopError returns the error with which a stop ends the response to r. MCP's streams end cleanly, because its
+// clients give up on a stream that has failed a few times. Any other stream may be an export, whose caller must
+// not take a part for the whole.
+func stopError(r *http.Request) error {
+	if isSubscription(r) || r.Header.Get("Mcp-Session-Id") != "" || r.Header.Get("Mcp-Protocol-Version") != "" {
+		return io.EOF
+	}
+	return context.Canceled // the proxy aborts the response, and logs nothing
+}
+
+// stoppableBody returns stopErr from a read that a stop has interrupted.
 type stoppableBody struct {
 	io.ReadCloser
 	stopping context.Context
+	stopErr  error
 	forget   func() bool
 }
 
 func (b *stoppableBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil && b.stopping.Err() != nil {
-		err = io.EOF
+	if err != nil && err != io.EOF && b.stopping.Err() != nil {
+		err = b.stopErr
 	}
 	return n, err
 }

@@ -123,14 +123,24 @@ func TestGateEndsNotificationsButNotToolCallsWhenItStops(t *testing.T) {
 		must(t, err)
 		return response.Body
 	}
-	streams := []io.Reader{begun("GET"), begun("GET", "Accept", "text/event-stream"), begun("POST", "Mcp-Method", "subscriptions/listen")}
-	silent, call := open("GET", "/silent", "Accept", "text/event-stream"), open("POST", "/", "Mcp-Method", "tools/call")
-	poll.Until(t, live.Patience, "the requests have begun", func() bool { return strings.Contains(g.probe("/metrics").text, "cpctl_gate_open_requests 5") })
+	streams := []io.Reader{
+		begun("GET", "Mcp-Session-Id", "1"),
+		begun("GET", "Mcp-Protocol-Version", "2025-06-18", "Accept", "text/event-stream"),
+		begun("POST", "Mcp-Method", "subscriptions/listen"),
+	}
+	exports := []io.Reader{begun("GET"), begun("GET", "Accept", "text/event-stream")}
+	silent, call := open("GET", "/silent", "Accept", "text/event-stream"), open("POST", "/", "Mcp-Method", "tools/call", "Mcp-Session-Id", "1")
+	poll.Until(t, live.Patience, "the requests have begun", func() bool { return strings.Contains(g.probe("/metrics").text, "cpctl_gate_open_requests 7") })
 
 	must(t, syscall.Kill(g.PID(), syscall.SIGTERM))
 	for i, stream := range streams {
 		if _, err := io.ReadAll(stream); err != nil {
 			t.Errorf("stream %d has failed: %v", i, err)
+		}
+	}
+	for i, export := range exports {
+		if _, err := io.ReadAll(export); err == nil {
+			t.Errorf("export %d was cut off, but looks complete", i)
 		}
 	}
 	if got := <-silent; got != "no response" {

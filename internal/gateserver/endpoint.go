@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/httperror"
 	"github.com/cpctl/cpctl/internal/files/reload"
 )
 
@@ -43,6 +44,9 @@ func (e *endpoint) add(name string, a *api) {
 	e.byName[name] = a
 	if a.Listen != "" {
 		e.byName[""] = a
+	}
+	if a.To != nil && a.To.Scheme == h2c {
+		acceptH2C(e.http)
 	}
 	e.apis = append(e.apis, a)
 	slices.SortStableFunc(e.apis, func(a, b *api) int { return cmp.Compare(len(b.resource.Path), len(a.resource.Path)) })
@@ -80,7 +84,7 @@ func (e *endpoint) serveProxy(w http.ResponseWriter, r *http.Request, a *api) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		delete(r.Header, "Upgrade")
 	}
-	if a.ServePublic(w, r) {
+	if a.ServePublic(w, r) || e.refuseIfSuspended(w, r, a) {
 		return
 	}
 	if err := a.Serve(w, r, a.forward); err != nil {
@@ -99,10 +103,31 @@ func (e *endpoint) serveCheck(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	noteAPI(w, a)
+	if e.refuseIfSuspended(w, r, a) {
+		return
+	}
 	token, err := a.Authorize(w, r)
 	if e.server.count(w, token, err); err == nil {
 		setIdentity(w.Header(), token)
 	}
+}
+
+// refuseIfSuspended reports whether it has responded. See [Server.Suspend].
+func (e *endpoint) refuseIfSuspended(w http.ResponseWriter, r *http.Request, a *api) bool {
+	if !e.server.suspended.Load() {
+		return false
+	}
+	e.server.count(w, nil, errSuspended)
+	e.server.warn("refused a request", "reason", errSuspended)
+	a.unavailable(w, r, "The token cannot be checked. Please try again later.")
+	return true
+}
+
+// unavailable responds with status 503.
+func (a *api) unavailable(w http.ResponseWriter, r *http.Request, text string) {
+	a.AllowOrigin(w.Header(), r)
+	w.Header().Set("Retry-After", "1")
+	httperror.Write(w, r, text, http.StatusServiceUnavailable)
 }
 
 // checkedName returns the NAME of /check/NAME, or "" for /check. It ignores a further path, which Envoy copies

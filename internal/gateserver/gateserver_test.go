@@ -294,3 +294,20 @@ func TestDialWaitsForABusySocket(t *testing.T) {
 	}
 	second.Close()
 }
+
+func TestReachNeedsOneAPIThatCanBeServed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	running := httptest.NewServer(http.NotFoundHandler())
+	defer running.Close()
+	dead := withFields("listen: ':0', to: 'unix:missing.sock'")
+	for other, want := range map[string]bool{dead: false, ledger: true, withFields("listen: ':0', to: " + running.URL): true} {
+		apis, _, err := ParseAPIs([]byte(dead + "x" + other))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, _ := New(nil, Config{APIs: apis})
+		if err := s.Reach(); (err == nil) != want {
+			t.Errorf("a dead API and %q: got %v", other, err)
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/httperror"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/gate"
 )
@@ -33,10 +34,10 @@ func ParseTarget(text string) (to *url.URL, socket string, _ error) {
 		return &url.URL{Scheme: "http", Host: "localhost"}, socket, nil
 	}
 	u, err := url.Parse(text)
-	isWebURL := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.User == nil
+	isWebURL := err == nil && defaultPorts[u.Scheme] != "" && u.Hostname() != "" && u.User == nil
 	switch {
 	case !isWebURL || u.Host == "unix:": // nginx writes http://unix:PATH
-		return nil, "", errors.New("want an http or https URL without a password, such as http://127.0.0.1:3000, or unix:PATH")
+		return nil, "", errors.New("want an http or https URL without a password, such as http://127.0.0.1:3000, h2c://HOST:PORT for gRPC, or unix:PATH")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
 		return nil, "", fmt.Errorf("use only %s://%s, because each request keeps its path and query", u.Scheme, u.Host)
 	}
@@ -53,7 +54,7 @@ const (
 	apiIdleTimeout = time.Second
 )
 
-var defaultPorts = map[string]string{"http": "80", "https": "443"}
+var defaultPorts = map[string]string{"http": "80", "https": "443", h2c: "80"}
 
 // dial connects to the API.
 func (a *api) dial(ctx context.Context) (net.Conn, error) {
@@ -75,19 +76,24 @@ func (a *api) dial(ctx context.Context) (net.Conn, error) {
 
 // newProxy returns the handler for admitted requests.
 func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
+	transport := &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return a.dial(ctx) },
+		TLSHandshakeTimeout: dialTimeout, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: apiIdleTimeout, DisableCompression: true,
+	}
+	if a.To.Scheme == h2c {
+		sendH2C(transport)
+	}
 	proxy := &httputil.ReverseProxy{
 		Rewrite:    a.rewrite,
 		BufferPool: new(bufferPool),
 		ErrorLog:   log.New(errorLog{s}, "", 0),
-		Transport: &http.Transport{
-			DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return a.dial(ctx) },
-			TLSHandshakeTimeout: dialTimeout, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: apiIdleTimeout, DisableCompression: true,
-		},
+		Transport:  transport,
 		ModifyResponse: func(response *http.Response) error {
 			if locations := response.Header["Location"]; locations != nil {
 				locations[0] = a.publicLocation(locations[0])
 			}
 			protectUpload(response)
+			closeOnCancel(response)
 			s.endOnStop(response)
 			return nil
 		},
@@ -103,7 +109,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 				noteReason(w, "the caller has left, or the gate has aborted the request")
 			}
 			a.AllowOrigin(w.Header(), r)
-			http.Error(w, "The API did not respond. Please try again later.", http.StatusBadGateway)
+			httperror.Write(w, r, "The API did not respond. Please try again later.", http.StatusBadGateway)
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -115,9 +121,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 		if !s.sockets.acquire(descriptors) {
 			s.warnOfLimit()
 			noteReason(w, "there are too many connections")
-			a.AllowOrigin(w.Header(), r)
-			w.Header().Set("Retry-After", "1")
-			http.Error(w, "There are too many connections. Please try again later.", http.StatusServiceUnavailable)
+			a.unavailable(w, r, "There are too many connections. Please try again later.")
 			return
 		}
 		defer s.sockets.release(descriptors)
@@ -185,6 +189,9 @@ func protectUpload(response *http.Response) {
 func (a *api) rewrite(r *httputil.ProxyRequest) {
 	out, h := r.Out, r.Out.Header
 	out.URL.Scheme, out.URL.Host, out.Host = a.To.Scheme, a.To.Host, ""
+	if a.To.Scheme == h2c {
+		out.URL.Scheme = "http"
+	}
 	out.URL.RawQuery = r.In.URL.RawQuery // the gate does not read it, so it need not be cleaned
 	out.Trailer = nil
 	if out.Body != nil {

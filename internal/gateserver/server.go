@@ -82,6 +82,7 @@ type Server struct {
 	proxied   []*api               // those with To
 	endpoints map[string]*endpoint // see [Server.Serve] for the names
 	logged    limit.Once
+	suspended atomic.Bool
 
 	requests  [len(Results)]atomic.Uint64
 	apiErrors atomic.Uint64
@@ -141,6 +142,15 @@ func (s *Server) Serve(name string, l net.Listener) error {
 		return s.endpoints[name].http.ServeTLS(l, "", "")
 	}
 	return s.endpoints[name].http.Serve(l)
+}
+
+var errSuspended = errors.New("the gate has started with an unusable token file, so its state may lack revocations")
+
+// Suspend makes the server respond with 503 instead of checking tokens, until resume is called. It does not
+// abort requests, so call it before [Server.Serve].
+func (s *Server) Suspend() (resume func()) {
+	s.suspended.Store(true)
+	return func() { s.suspended.Store(false) }
 }
 
 // Drain asks callers to close their connections. Requests are still served.
@@ -229,6 +239,9 @@ func (s *Server) Figures() Figures {
 
 // Ready returns an error if the server cannot decide for any of its APIs.
 func (s *Server) Ready() (err error) {
+	if s.suspended.Load() {
+		return errSuspended
+	}
 	for _, a := range s.apis {
 		if _, err = s.files.Tenant(a.Tenant); err == nil {
 			break
@@ -237,20 +250,34 @@ func (s *Server) Ready() (err error) {
 	return err
 }
 
-// Reach returns an error until each API with [API.To] has accepted a first connection. Later failures do not
-// count, because a load balancer would then drop every gate of an API that is down.
-func (s *Server) Reach() error {
-	for _, a := range s.proxied {
-		if a.reached.Load() {
-			continue
-		}
-		conn, err := a.dial(s.stopping) // it may outlast an impatient probe, and then counts for the next one
-		if err != nil {
-			return fmt.Errorf("waiting for the API %s: %w", a.Resource, err)
-		}
-		conn.Close()
+// Reach returns an error until some API can be served: it has accepted a first connection, or has no [API.To].
+// Other failures do not count, because a load balancer would then drop every gate for one API that is down.
+func (s *Server) Reach() (err error) {
+	if slices.ContainsFunc(s.apis, func(a *api) bool { return a.To == nil || a.reached.Load() }) {
+		return nil
 	}
-	return nil
+
+	// The attempts may outlast an impatient probe, and then count for the next one.
+	ctx, cancel := context.WithCancel(s.stopping)
+	defer cancel()
+	results := make(chan error, len(s.proxied))
+	for _, a := range s.proxied {
+		go func() { results <- a.probe(ctx) }() // an API that hangs must not delay the others
+	}
+	for range s.proxied {
+		if err = <-results; err == nil {
+			break
+		}
+	}
+	return err
+}
+
+func (a *api) probe(ctx context.Context) error {
+	conn, err := a.dial(ctx)
+	if err != nil {
+		return fmt.Errorf("waiting for the API %s: %w", a.Resource, err)
+	}
+	return conn.Close()
 }
 
 // LogProblems warns about the APIs for which every token would be refused, or would lack an optional scope.

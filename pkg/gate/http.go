@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/httperror"
 )
 
 const metadataPath = "/.well-known/oauth-protected-resource"
@@ -80,7 +82,8 @@ func bearerToken(r *http.Request) (string, error) {
 
 // Authorize checks the bearer token of a request. If it returns an error, it has logged the reason and
 // responded: with 401 for [ErrInvalid], with 403 for [ErrScope], and otherwise with 503. If a new token depends on
-// a change that the files lack, it waits up to five seconds for them.
+// a change that the files lack, it waits up to five seconds for them. A gRPC request gets the matching grpc-status
+// instead of a body.
 func (g *Gate) Authorize(w http.ResponseWriter, r *http.Request) (*Token, error) {
 	text, err := bearerToken(r)
 	if err != nil {
@@ -124,21 +127,21 @@ func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, v *verdict, err er
 	h.Set("Cache-Control", "no-store")
 	switch {
 	case err == errNoToken: // which is how a client finds the metadata, so it is not logged
-		g.challenge(w, http.StatusUnauthorized, "")
+		g.challenge(w, r, http.StatusUnauthorized, "")
 		return
 	case errors.Is(err, ErrInvalid):
-		g.challenge(w, http.StatusUnauthorized, "invalid_token")
+		g.challenge(w, r, http.StatusUnauthorized, "invalid_token")
 	case errors.Is(err, ErrScope):
-		g.challenge(w, http.StatusForbidden, "insufficient_scope")
+		g.challenge(w, r, http.StatusForbidden, "insufficient_scope")
 	default:
 		h.Set("Retry-After", "1")
-		http.Error(w, "The token cannot be checked. Please try again later.", http.StatusServiceUnavailable)
+		httperror.Write(w, r, "The token cannot be checked. Please try again later.", http.StatusServiceUnavailable)
 	}
 	g.log("refused a request", v, err)
 }
 
 // challenge responds as RFC 6750 section 3 and RFC 9728 section 5.1 describe.
-func (g *Gate) challenge(w http.ResponseWriter, status int, code string) {
+func (g *Gate) challenge(w http.ResponseWriter, r *http.Request, status int, code string) {
 	text := "Bearer "
 	if code != "" {
 		text += `error="` + code + `", `
@@ -147,7 +150,7 @@ func (g *Gate) challenge(w http.ResponseWriter, status int, code string) {
 		text += `scope="` + strings.Join(g.scopes, " ") + `", `
 	}
 	w.Header().Set("WWW-Authenticate", text+`resource_metadata="`+g.metadata.String()+`"`)
-	http.Error(w, http.StatusText(status), status)
+	httperror.Write(w, r, http.StatusText(status), status)
 }
 
 // log logs each reason once a minute, and for signed tokens, once for each subject. The verdict may be nil.

@@ -62,7 +62,7 @@ func TestGateKeepsTheSettingsOfItsAPIsApart(t *testing.T) {
 	}, "--listen", "127.0.0.1:0")
 	shared, a, own, z := gates[""], gates["a"], gates["own"], gates["z"]
 
-	z.probe("/readyz").want(http.StatusServiceUnavailable, "waiting for the API", socket)
+	z.probe("/readyz").want(http.StatusOK) // although one API is down
 	z.send("GET", "/", ana).want(http.StatusBadGateway)
 	a.send("GET", "/", ana).want(http.StatusOK, "Authorization: Bearer "+ana)
 	listener, err := net.Listen("unix", socket)
@@ -72,7 +72,6 @@ func TestGateKeepsTheSettingsOfItsAPIsApart(t *testing.T) {
 	mux.HandleFunc("/", serveTestAPI)
 	mux.HandleFunc("/redirect", redirectToSelf)
 	go http.Serve(listener, mux)
-	z.probe("/readyz").want(http.StatusOK)
 	z.send("GET", "/check/a", ana).want(http.StatusOK, "GET /check/a for localhost with", "X-Auth-Subject: corp|ana\r").lacks(ana)
 	z.send("GET", "/redirect?rest=/b", ana).want(http.StatusCreated, "Location: https://ledger.acme.test/b\r")
 

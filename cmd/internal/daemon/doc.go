@@ -1,7 +1,10 @@
-// Package daemon implements the "cpctl node" process. It runs a cluster member (package member), and
-// stops it on a signal or when it fails. It also handles joining a cluster and buffers the process's
-// output. Start reading at node.go, which defines the command, and continue with [Options.Run].
+// Package daemon implements the processes "cpctl node", "cpctl mirror" and "cpctl gate": their flags,
+// signals and buffered output. A node runs a cluster member (package member), and may first join a
+// cluster. A mirror runs package mirror, to which a gate adds package gateserver.
 //
-// The subpackages provide a node's services: api is the HTTP API, monitor serves health checks and
+// Start reading at node.go, mirror.go or gate.go, which define the commands. For a node, continue with
+// [Options.Run].
+//
+// The subpackages provide their services: api is the HTTP API, monitor serves health checks and
 // metrics, web runs the HTTP servers, and backup saves scheduled backups.
 package daemon

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/files/reload"
 	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
@@ -31,6 +32,8 @@ const (
 	gateStartWait = 5 * time.Second
 	// gateStartAge is the age up to which a state from the cluster ends that wait. A member that is cut off sends an older one.
 	gateStartAge = 3 * time.Second
+	// gateTokenInterval is the delay between checks of whether an unusable token has been replaced.
+	gateTokenInterval = 100 * time.Millisecond
 	// gateDrainTime is how long requests in progress may take after the listener is closed.
 	gateDrainTime = 10 * time.Second
 	// defaultStreamGrace is the default of [gate.Options.StreamGrace].
@@ -56,6 +59,7 @@ type gateOptions struct {
 	passToken, accessLog      bool
 	listen, certFile, keyFile string
 	maxAge, shutdownDelay     time.Duration
+	check                     bool
 }
 
 // NewGate returns the command "cpctl gate". The function version returns the cpctl version that the
@@ -64,30 +68,36 @@ func NewGate(env *cli.Env, version func() string) *cobra.Command {
 	var f gateOptions
 	f.config.Gate = true
 	c := &cobra.Command{
-		Use: "gate", Short: "Protect an API, and refuse tokens as soon as they are revoked", Args: cli.ExactArgs(),
-		Long: `Protect an API, and refuse tokens as soon as they are revoked.
+		Use: "gate", Short: "Protect an API, and refuse tokens as soon as you revoke their access", Args: cli.ExactArgs(),
+		Long: `Protect an API, and refuse tokens as soon as you revoke their access.
 
 A gate admits a request if its access token is valid for --resource, has every --scope, and passes
 the tenant's current rules and revocations. The tenant needs gated=true. The gate follows the
-cluster as a mirror does, so --wait-all confirms that it enforces a change.
+cluster as a mirror does, so --wait-all confirms that it enforces a change. It does not see a
+logout or a client's call to /revoke: those tokens work until they expire.
 
 With --to, the gate is a reverse proxy, and also closes the event streams and WebSockets of
 revoked tokens. Without it, the gate answers a proxy's subrequests at /check. The API receives the
 headers X-Auth-Subject, X-Auth-Type, X-Auth-Client, X-Auth-Scope and X-Auth-Email. It must be
-reachable only through the gate, for example on a Unix socket.
+reachable only through the gate, for example on a Unix socket. For gRPC, use --to h2c://HOST:PORT.
 
 For several APIs, --apis names a file that maps each NAME to the fields tenant, resource, scopes,
 optional_scopes, listen, to, pass_token, stream_grace and cors_origins. They work like the flags,
 and an entry inherits nothing. Entries without listen are checked at /check/NAME on --listen. The
 file has at most 1 MiB, and is read at startup. The TLS flags apply to all listeners.
 
-Many MCP clients never reopen a stream, so give an MCP server --stream-grace 12h. Someone who has
-left your SSO can then call nothing once their token has expired, but receives notifications for
-that long, unless you run "cpctl session revoke".
+Before a restart, add --check to the gate's settings, and run that as the gate's user. It validates
+the flags, --apis, the TLS files and the token file, and does not disturb a running gate. It does
+not contact the cluster, or test whether the addresses are available.
+
+Many MCP clients never reopen a stream, so give an MCP server --stream-grace 12h. If you remove
+someone at your SSO, their new requests fail once their token has expired. Their open streams
+still receive notifications for those 12 hours, unless you run "cpctl session revoke".
 
 The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
 appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
-seconds for the cluster.
+seconds for the cluster. If it restarts with an unusable token file, it responds with 503 until
+you fix that file.
 
 The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, a line
 of JSON follows for each request, with those of these fields that apply: time, event, resource,
@@ -96,14 +106,19 @@ and reason. The event is "request" when a response has ended, "stream" when an e
 WebSocket begins, or "subrequest", which has only the caller and the verdict. The address is that
 of the connection. If that is your proxy's, see forwarded_for, the last item of X-Forwarded-For.
 
-After Ctrl-C or SIGTERM, GET event streams and MCP's subscriptions/listen end, and other requests
-have ten seconds to finish. --wait-all then fails for ten minutes unless the gate returns. With
---withdraw-on-stop, --wait-all does not wait for it, but its next start needs the cluster. A second
-signal stops the gate at once, without withdrawing.`,
+After Ctrl-C or SIGTERM, MCP's notification streams end cleanly, other GET event streams are
+aborted, and the remaining requests have ten seconds to finish. --wait-all then fails for ten
+minutes unless the gate returns. With --withdraw-on-stop, --wait-all does not wait for it, but its
+next start needs the cluster. A second signal stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
-  cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml`,
+  cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml
+  cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml --check`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.check {
+				return f.execute(cmd, env, version(), GateFlagNames, f.runCheck)
+			}
+			ballast.Allocate()
 			return f.execute(cmd, env, version(), GateFlagNames, f.run)
 		},
 	}
@@ -115,7 +130,7 @@ signal stops the gate at once, without withdrawing.`,
 	fs.StringArrayVar(&f.scopes, "scope", nil, "require `SCOPE` (repeatable)")
 	fs.StringArrayVar(&f.optionalScopes, "optional-scope", nil, "tell clients to request `SCOPE` too, but admit tokens without it (repeatable)")
 	fs.StringVar(&f.apisFile, "apis", "", "read the settings of several APIs from the YAML `FILE`")
-	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` or unix:PATH (default: answer subrequests)")
+	fs.StringVar(&f.to, "to", "", "forward admitted requests to the API at `URL` (http, https or h2c) or unix:PATH (default: answer subrequests)")
 	fs.BoolVar(&f.passToken, "pass-token", false, "forward the Authorization header to the API too")
 	fs.DurationVar(&f.streamGrace, "stream-grace", defaultStreamGrace, "let a response continue for `DURATION` after its token has expired; WebSockets and uploads get at most 5m")
 	fs.StringArrayVar(&f.corsOrigins, "cors-origin", nil, "let pages at `ORIGIN` send requests with credentials (repeatable)")
@@ -124,6 +139,7 @@ signal stops the gate at once, without withdrawing.`,
 	fs.StringVar(&f.keyFile, "tls-key-file", "", "read the certificate's private key from the PEM `FILE`")
 	fs.DurationVar(&f.shutdownDelay, "shutdown-delay", 0, "after SIGTERM, fail /readyz but keep serving for `DURATION`, until a load balancer has noticed")
 	fs.BoolVar(&f.accessLog, "access-log", false, "write a line of JSON to stdout for each request")
+	fs.BoolVar(&f.check, "check", false, "validate the settings and the token file, and exit")
 
 	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "optional-scope", "apis", "to", "pass-token", "stream-grace", "cors-origin")
 	cli.AddFlagGroup(c, "Listener Flags", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay")
@@ -263,18 +279,23 @@ func sharesListener(apis map[string]gateserver.API) (name string, found bool) {
 // gateListeners maps the names that [gateserver.Server.Serve] takes to listeners.
 type gateListeners map[string]net.Listener
 
-// openListeners opens --listen if an API needs it, and the APIs' own listeners.
+// listenAddresses returns the APIs' own addresses by name, and under the empty name, --listen if an API needs it.
+func (f *gateOptions) listenAddresses(apis map[string]gateserver.API) map[string]string {
+	addresses := map[string]string{}
+	for name, api := range apis {
+		if api.Listen == "" {
+			addresses[""] = f.listen
+		} else {
+			addresses[name] = api.Listen
+		}
+	}
+	return addresses
+}
+
 func (f *gateOptions) openListeners(apis map[string]gateserver.API) (gateListeners, error) {
-	listeners := gateListeners{}
-	for _, name := range slices.Sorted(maps.Keys(apis)) {
-		address := apis[name].Listen
-		if address == "" {
-			name, address = "", f.listen
-		}
-		if listeners[name] != nil {
-			continue
-		}
-		l, err := net.Listen("tcp", address)
+	listeners, addresses := gateListeners{}, f.listenAddresses(apis)
+	for _, name := range slices.Sorted(maps.Keys(addresses)) {
+		l, err := net.Listen("tcp", addresses[name])
 		if err != nil {
 			listeners.close()
 			return nil, listenerError(name, err)
@@ -284,11 +305,16 @@ func (f *gateOptions) openListeners(apis map[string]gateserver.API) (gateListene
 	return listeners, nil
 }
 
-func listenerError(name string, err error) error {
+// listenerLabel names a listener in a message.
+func listenerLabel(name string) string {
 	if name == "" {
-		return fmt.Errorf("--listen: %w", err)
+		return "--listen"
 	}
-	return fmt.Errorf("API %q: %w", name, err)
+	return fmt.Sprintf("API %q", name)
+}
+
+func listenerError(name string, err error) error {
+	return fmt.Errorf("%s: %w", listenerLabel(name), err)
 }
 
 func (ls gateListeners) close() {
@@ -335,18 +361,38 @@ func (g *runningGate) status() mirror.Status {
 	return s
 }
 
-// awaitCluster returns when the gate's files are current, after gateStartWait, or when ctx is done.
-func (g *runningGate) awaitCluster(ctx context.Context) {
+// awaitCluster returns when the gate's files are current, after gateStartWait, or when ctx is done. It returns an
+// error if the gate must not use its stored copy, because its token is unusable.
+func (g *runningGate) awaitCluster(ctx context.Context) error {
 	for start := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
 		s := g.mirror.Status()
 		if g.synced.Load() && s.AgeKnown && s.Age <= gateStartAge {
-			return
+			return nil
 		}
 		if time.Since(start) > gateStartWait {
-			slog.Warn("no member has confirmed the state; deciding with the stored copy, if there is one")
-			return
+			if s.TokenErr == nil {
+				slog.Warn("no member has confirmed the state; deciding with the stored copy, if there is one")
+			}
+			return s.TokenErr
 		}
 	}
+	return ctx.Err()
+}
+
+// suspendUntilToken refuses all requests until the token is usable. The gate then waits for the cluster as it does
+// at startup, so that fixing the file does not briefly admit revoked callers.
+func (g *runningGate) suspendUntilToken(ctx context.Context) {
+	slog.Error("refusing all requests until the token file is usable")
+	resume := g.server.Suspend()
+	go func() {
+		for ctx.Err() == nil && g.mirror.Status().TokenErr != nil {
+			time.Sleep(gateTokenInterval)
+		}
+		if g.awaitCluster(ctx) == nil {
+			resume()
+			slog.Info("the token file is usable; checking requests again")
+		}
+	}()
 }
 
 // run runs a gate until ctx is done.
@@ -399,7 +445,10 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	defer fail()
 	mirrorErr, serveErr := make(chan error, 1), make(chan error, len(listeners))
 	go func() { mirrorErr <- g.mirror.Run(running); fail() }()
-	if g.awaitCluster(ctx); ctx.Err() == nil {
+	if err := g.awaitCluster(ctx); ctx.Err() == nil {
+		if err != nil {
+			g.suspendUntilToken(ctx)
+		}
 		g.serving.Store(true)
 		for name, l := range listeners {
 			go func() { serveErr <- listenerError(name, g.server.Serve(name, l)); fail() }()

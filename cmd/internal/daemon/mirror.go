@@ -65,7 +65,8 @@ private keys, as files such as acme.jwk and acme.ES256.jwk. It keeps no other pl
 they survive a reboot only if --keys-dir does.
 
 If the token is revoked and the token file holds no replacement, the mirror deletes its keys and
-withdraws its files. It resumes when the file holds a new token.
+withdraws its files. It resumes when the file holds a new token. A mirror that restarts with an
+unusable token file keeps its files, but fails /readyz until you fix that file.
 
 The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
 SIGTERM stops it and leaves the files and keys in place, so --wait-all fails for ten minutes
@@ -126,6 +127,9 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 	streams := bufferStreams(env, f.logFormat)
 	defer streams.close()
 	err := run(cmd.Context(), env, streams)
+	if err == nil {
+		return nil
+	}
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }

@@ -1,5 +1,5 @@
-// Package monitor serves the liveness check, readiness check and Prometheus metrics of a node or a
-// mirror over HTTP. All endpoints are read-only.
+// Package monitor serves the liveness check, readiness check and Prometheus metrics of a node, a
+// mirror or a gate over HTTP. All endpoints are read-only.
 package monitor
 
 import (
@@ -89,7 +89,7 @@ func handler(o Options, running *atomic.Pointer[Running]) http.Handler {
 	)
 }
 
-// routes returns the handler for the endpoints that nodes and mirrors have in common.
+// routes returns the handler for the endpoints that nodes, mirrors and gates have in common.
 func routes(readyz http.HandlerFunc, metrics func(io.Writer, *http.Request)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {

@@ -237,7 +237,7 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	if !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) {
 		return nil, because(oauth.UnauthorizedClient, "the caller is neither in the token's audience %q, nor the introspection_client of such a resource", t.owner.audience(t.grant))
 	}
-	claims, err := p.accessTokenUserClaims(ctx, u, t.Scopes)
+	claims, err := p.subjectClaims(ctx, t.owner, t.grant, u)
 	response := map[string]any{
 		"active": true, "iss": t.owner.tenant.Issuer, "client_id": t.Client, "sub": t.Subject,
 		"exp": u.limit(t.Until).Unix(), "token_type": oauth.BearerToken, "jti": t.id,
@@ -251,7 +251,7 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	if t.isExchanged() {
 		response["act"] = t.actor()
 	}
-	maps.Copy(response, claims) // accessTokenUserClaims omits the names above
+	maps.Copy(response, claims) // subjectClaims omits the names above
 	return response, err
 }
 

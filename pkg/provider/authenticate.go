@@ -144,7 +144,10 @@ func invalidAssertion(problem string) *oauth.Error {
 // checkAssertion verifies a client's own assertion that was sent to the endpoint at path, and marks it as used.
 func (p *Provider) checkAssertion(ctx context.Context, c client, a *assertion, path string, form url.Values) error {
 	// URL libraries add or remove the issuer's trailing slash.
-	audiences := []string{issuerURL(c.tenant, ""), issuerURL(c.tenant, "/"), issuerURL(c.tenant, pathToken), issuerURL(c.tenant, path)}
+	audiences := []string{
+		issuerURL(c.tenant, ""), issuerURL(c.tenant, "/"), issuerURL(c.tenant, pathToken), issuerURL(c.tenant, path),
+		endpointURL(c.tenant, pathToken), endpointURL(c.tenant, path),
+	}
 	switch {
 	case a.Issuer != c.ClientID:
 		return invalidAssertion("was not issued by client_id")

@@ -204,7 +204,7 @@ func (p *Provider) requestedScopes(ctx context.Context, c client, parameter stri
 	if len(requested) == 0 {
 		return p.defaultScopes(ctx, c, allByDefault)
 	}
-	scopes := c.allowed(requested)
+	scopes := c.allowed(c.withImpliedScopes(requested))
 	if len(scopes) == 0 {
 		return nil, oauth.InvalidScope.Describe("none of the requested scopes is allowed for this client")
 	}

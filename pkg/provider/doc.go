@@ -36,7 +36,8 @@
 // /end_session, /keys (also as /jwks.json) and, with [Options.DevicePage], /device_authorization. The
 // metadata is at /.well-known/openid-configuration and /.well-known/oauth-authorization-server, both
 // after the issuer's path and before it. If the tenant allows registration, the metadata names
-// /register, which a proxy must send to a node.
+// /register, which a proxy must send to a node. A tenant with the setting "cpctl/keycloak" also has Keycloak's
+// paths, and other rules that its applications expect; see keycloak.go.
 //
 // The supported grant types are authorization_code, refresh_token, client_credentials, the device grant and,
 // with [Options.TokenExchange], token exchange. Clients come from the published files, or from Client ID Metadata

@@ -56,7 +56,7 @@ func (p *Provider) exchangeAccessToken(ctx context.Context, c client, form url.V
 	}
 	available := g.Scopes
 	if requested := strings.Fields(form.Get("scope")); len(requested) > 0 {
-		g.Scopes = intersect(requested, available)
+		g.Scopes = intersect(c.withImpliedScopes(requested), available)
 	}
 	u, err := p.checkStep(ctx, c, g)
 	if err != nil {
@@ -186,7 +186,7 @@ func (p *Provider) exchangedGrant(ctx context.Context, claims *accessClaims) (*g
 		if err != nil {
 			return nil, err
 		}
-		g.Family, g.SessionID = original.Family, original.SessionID
+		g.Family, g.SessionID, g.LastLogout = original.Family, original.SessionID, original.LastLogout
 	}
 	return g, nil
 }

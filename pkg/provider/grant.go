@@ -45,6 +45,9 @@ type grant struct {
 	// Received means that the newest refresh token has been used, so the previous one can no longer be retried.
 	Received bool `json:"received,omitempty"`
 
+	// LastLogout is set if the grant ends at a logout. It identifies the previous ones; see [Provider.bindToLogout].
+	LastLogout *logouts `json:"last_logout,omitempty"`
+
 	stored []byte // the value from which the grant was loaded
 	code   string // the authorization code that is being redeemed
 
@@ -98,6 +101,10 @@ const (
 	kindAssertion = "assertion" // marks a used client assertion
 	kindPoll      = "poll"      // marks a device that has just polled
 	kindLogout    = "logout"    // a logout that is waiting for confirmation
+
+	// These record logouts in Keycloak mode, by subject and by session ID.
+	kindUserLogout    = "userlogout"
+	kindSessionLogout = "sessionlogout"
 )
 
 // kindNames describes the kinds of grants, for the reason of an [Event].
@@ -214,7 +221,10 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 	if c.owns(g) {
 		note(ctx, Event{Subject: g.Subject, SessionID: g.SessionID})
 	}
-	if err := c.narrow(g); err != nil || g.Family == "" {
+	if err := c.narrow(g); err != nil {
+		return err
+	}
+	if err := p.checkNotLoggedOut(ctx, c, g); err != nil || g.Family == "" {
 		return err
 	}
 	return p.checkNotRevoked(ctx, g.Family)

@@ -158,6 +158,7 @@ func (p *Provider) allowOrigin(w http.ResponseWriter, r *http.Request, c client)
 	case origin == "": // the caller is not a browser
 	case c.AllowsOrigin(origin):
 		w.Header().Set("Access-Control-Allow-Origin", origin)
+		c.allowCredentials(w)
 		w.Header().Add("Vary", "Origin")
 	case !strings.HasPrefix(c.tenant.Issuer+"/", origin+"/"):
 		p.warned.once(r.Context(), c, "allowed_cors_origins", fmt.Sprintf("a browser cannot read the response, because the origin %.200q is not allowed", origin))

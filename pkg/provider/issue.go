@@ -72,7 +72,7 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		id += "-" + p.options.StoreID
 	}
 
-	userClaims, err := p.accessTokenUserClaims(ctx, u, g.Scopes)
+	userClaims, err := p.subjectClaims(ctx, c, &g, u)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		if p.options.TypedAccessTokens || len(g.Resources) > 0 {
 			typ = typeAccessToken
 		}
-		response.AccessToken, err = p.signAccessToken(c.tenant, typ, &claims, userClaims)
+		response.AccessToken, err = p.signAccessToken(c.tenant, c.headerType(typ), &claims, userClaims)
 	}
 	if err != nil {
 		return nil, unavailable(ctx, err)
@@ -109,7 +109,7 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	}
 	return response, p.put(ctx, kindAccess, id, &grant{
 		Client: g.Client, UID: g.UID, Subject: g.Subject, Scopes: g.Scopes, Resources: g.Resources, Family: g.Family,
-		SessionID: g.SessionID, SecretRef: g.SecretRef, Until: until,
+		SessionID: g.SessionID, SecretRef: g.SecretRef, LastLogout: g.LastLogout, Until: until,
 	})
 }
 
@@ -205,7 +205,7 @@ func (p *Provider) issueUserTokens(ctx context.Context, c client, g grant, u acc
 	if err != nil || !slices.Contains(g.Scopes, oauth.ScopeOpenID) {
 		return response, err
 	}
-	claims, err := p.userClaims(ctx, u, slices.DeleteFunc(slices.Clone(g.Scopes), isUserinfoScope))
+	claims, err := p.idTokenClaims(ctx, c, u, g.Scopes)
 	if err != nil {
 		return nil, err
 	}

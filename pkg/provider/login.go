@@ -191,6 +191,10 @@ func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, decl
 	l.copyUser(g)
 	g.Scopes = c.allowed(l.Scopes)
 	if denial == nil {
+		if err := p.bindToLogout(ctx, c, g); err != nil {
+			p.refuse(w, r, err)
+			return
+		}
 		note(ctx, l.event)
 		note(ctx, Event{Scopes: strings.Join(g.Scopes, " "), Audience: strings.Join(c.tokenAudience(g), " ")})
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
@@ -45,8 +46,19 @@ type pendingLogout struct {
 
 // endSession serves the logout endpoint (OpenID Connect RP-Initiated Logout 1.0).
 func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
+	form, err := parseForm(r)
+	if err == nil && p.isTokenLogout(r, form) {
+		if err := p.logOutToken(w, r); err != nil {
+			p.writeError(w, r, err)
+		}
+		return
+	}
+
 	ctx := r.Context()
-	logout, err := p.parseLogout(r)
+	var logout *pendingLogout
+	if err == nil {
+		logout, err = p.parseLogout(r, form)
+	}
 	switch {
 	case errors.Is(err, errUnavailable):
 		p.refuse(w, r, err)
@@ -57,7 +69,7 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 		}
 		p.showError(w, r, err, http.StatusBadRequest, message+".")
 	case p.options.LogoutPage == "" && logout.Subject != "":
-		p.logOut(w, r, logout.Subject, logout.Target)
+		p.logOut(w, r, logout.Subject, logout.SessionID, logout.Target)
 	case p.options.LogoutPage == "":
 		p.showError(w, r, invalidRequest("id_token_hint is missing"), http.StatusBadRequest, "You have not been logged out, because the application did not send an id_token_hint.")
 	default:
@@ -70,12 +82,39 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// parseLogout validates a logout request.
-func (p *Provider) parseLogout(r *http.Request) (*pendingLogout, error) {
-	form, err := parseForm(r)
+// isTokenLogout reports whether a logout is that of a refresh token, as Keycloak's clients send it. An
+// id_token_hint takes precedence, unless it would lead a program to a page that is meant for a person.
+func (p *Provider) isTokenLogout(r *http.Request, form url.Values) bool {
+	canFinish := p.options.LogoutPage == "" || strings.Contains(r.Header.Get("Accept"), "text/html")
+	usesHint := form.Get("id_token_hint") != "" && canFinish
+	return form.Has("refresh_token") && !usesHint
+}
+
+// logOutToken revokes a client's refresh token and the access tokens of the same login. Unlike at the revocation
+// endpoint, an unknown token is an error.
+func (p *Provider) logOutToken(w http.ResponseWriter, r *http.Request) error {
+	form, err := p.credentialsForm(r)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	c, err := p.authenticate(w, r, form)
+	if err != nil {
+		return err
+	}
+	familyID, _, _ := strings.Cut(form.Get("refresh_token"), ".")
+	if _, err := p.getFor(r.Context(), c, kindRefresh, familyID); err != nil {
+		return err
+	}
+	if err := p.revokeFamily(r.Context(), c, familyID); err != nil {
+		return err
+	}
+	p.observe(r, nil)
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// parseLogout validates a logout request.
+func (p *Provider) parseLogout(r *http.Request, form url.Values) (*pendingLogout, error) {
 	if err := p.checkStoredSize(form); err != nil {
 		return nil, err
 	}
@@ -159,17 +198,25 @@ func (p *Provider) FinishLogout(w http.ResponseWriter, r *http.Request, l *Logou
 	if l.Client != nil {
 		noteClient(r.Context(), l.Client.ClientID)
 	}
-	if p.logOut(w, r, subject, cmp.Or(l.target, p.URL(r, "/"))) {
+	if p.logOut(w, r, subject, l.HintSessionID, cmp.Or(l.target, p.URL(r, "/"))) {
 		p.remove(r.Context(), kindLogout, l.ID) // if this fails, the entry expires
 	}
 }
 
-// logOut ends a user's sessions and redirects the browser. It reports whether it succeeded.
-func (p *Provider) logOut(w http.ResponseWriter, r *http.Request, subject, target string) bool {
-	note(r.Context(), Event{Subject: subject})
+// logOut ends a user's sessions and redirects the browser. It reports whether it succeeded. The session of the
+// hint matters if the browser has lost its cookie, so that there is no subject.
+func (p *Provider) logOut(w http.ResponseWriter, r *http.Request, subject, hintSessionID, target string) bool {
+	const failure = "You have not been logged out. Please try again later."
+	ctx := r.Context()
+	note(ctx, Event{Subject: subject})
+	// The tokens come first, because a retry has no subject once the sessions have ended.
+	if err := cmp.Or(p.recordLogout(ctx, kindUserLogout, subject), p.recordLogout(ctx, kindSessionLogout, hintSessionID)); err != nil {
+		p.showError(w, r, err, http.StatusServiceUnavailable, failure)
+		return false
+	}
 	if p.options.Logout != nil && subject != "" {
-		if err := p.options.Logout(r.Context(), p.Tenant(r).Slug, subject); err != nil {
-			p.showError(w, r, unavailable(r.Context(), err), http.StatusServiceUnavailable, "You have not been logged out. Please try again later.")
+		if err := p.options.Logout(ctx, p.Tenant(r).Slug, subject); err != nil {
+			p.showError(w, r, unavailable(ctx, err), http.StatusServiceUnavailable, failure)
 			return false
 		}
 		p.observe(r, nil)

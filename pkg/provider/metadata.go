@@ -57,13 +57,13 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 
 	m := map[string]any{
 		"issuer":                 t.Issuer,
-		"authorization_endpoint": issuerURL(t, pathAuthorize),
-		"token_endpoint":         issuerURL(t, pathToken),
-		"introspection_endpoint": issuerURL(t, pathIntrospect),
-		"userinfo_endpoint":      issuerURL(t, pathUserinfo),
-		"revocation_endpoint":    issuerURL(t, pathRevoke),
-		"end_session_endpoint":   issuerURL(t, pathEndSession),
-		"jwks_uri":               issuerURL(t, pathKeys),
+		"authorization_endpoint": endpointURL(t, pathAuthorize),
+		"token_endpoint":         endpointURL(t, pathToken),
+		"introspection_endpoint": endpointURL(t, pathIntrospect),
+		"userinfo_endpoint":      endpointURL(t, pathUserinfo),
+		"revocation_endpoint":    endpointURL(t, pathRevoke),
+		"end_session_endpoint":   endpointURL(t, pathEndSession),
+		"jwks_uri":               endpointURL(t, pathKeys),
 
 		"scopes_supported":                      scopes,
 		"claims_supported":                      slices.Compact(claims),
@@ -91,10 +91,10 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 		return ok && len(list) == 0
 	})
 	if slices.Contains(grantTypes, string(oauth.GrantTypeDeviceCode)) {
-		m["device_authorization_endpoint"] = issuerURL(t, pathDevice)
+		m["device_authorization_endpoint"] = endpointURL(t, pathDevice)
 	}
 	if allowsRegistration(t) {
-		m["registration_endpoint"] = issuerURL(t, pathRegister)
+		m["registration_endpoint"] = endpointURL(t, pathRegister)
 	}
 	if len(t.ClientMetadataHosts) > 0 {
 		m["client_id_metadata_document_supported"] = true

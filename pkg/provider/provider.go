@@ -106,6 +106,7 @@ type Options struct {
 
 	// TypedAccessTokens sets the typ header of all JWT access tokens to at+jwt (RFC 9068). Without it,
 	// only tokens for a resource (RFC 8707) have that type, because Spring Security rejects it by default.
+	// A tenant in Keycloak mode always has the type JWT.
 	TypedAccessTokens bool
 
 	// StatelessMachineTokens issues client_credentials JWTs without storing them, so that services get
@@ -261,6 +262,9 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, p.begin(r, nil, ""), err)
 		return
 	}
+	if serveCookieTest(w, tenant, path) {
+		return
+	}
 	name, serve := p.endpoint(path)
 	r = p.begin(r, tenant, name)
 	address := *r.URL
@@ -282,6 +286,10 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // route returns the tenant that a request is for, and the request's path relative to the issuer.
 func (p *Provider) route(host, path string) (*reader.Tenant, string, error) {
+	if tenant, endpoint := p.routeKeycloak(host, path); tenant != nil {
+		return tenant, endpoint, nil
+	}
+
 	// RFC 8414 section 3.1 puts the well-known part before the issuer's path.
 	var wellKnown string
 	for _, prefix := range []string{pathOAuthMetadata, pathOpenIDMetadata} {

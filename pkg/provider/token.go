@@ -85,6 +85,9 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 	if err != nil {
 		return nil, err
 	}
+	if err := c.withholdScopes(g); err != nil {
+		return nil, err
+	}
 	g.Subject = c.ClientID
 	if c.secret != nil {
 		g.SecretRef = loginrules.SecretRef(c.secret)
@@ -217,7 +220,7 @@ func (p *Provider) issueFirstTokens(ctx context.Context, c client, g grant, fami
 		return response, nil
 	}
 
-	response.RefreshToken = familyID + "." + rand.Text()
+	response.RefreshToken = c.refreshToken(familyID, rand.Text())
 	_, _, lifetime := c.Lifetimes(c.tenant)
 	g.Request, g.Secret, g.LastUse, g.Until = nil, hash(response.RefreshToken), time.Now(), u.limit(time.Now().Add(lifetime))
 	return response, p.put(ctx, kindRefresh, familyID, &g)
@@ -240,9 +243,9 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	if err := p.validate(ctx, c, g); err != nil {
 		return nil, err
 	}
-	next := familyID + "." + rand.Text()
+	next := c.refreshToken(familyID, rand.Text())
 	if p.options.RefreshGracePeriod > 0 {
-		next = familyID + "." + p.derive("refresh "+token) // so that concurrent requests agree on it
+		next = c.refreshToken(familyID, p.derive("refresh "+token)) // so that concurrent requests agree on it
 	}
 	sinceRotation := time.Since(g.Rotated)
 	inGracePeriod := p.options.RefreshGracePeriod > 0 && sinceRotation < p.options.RefreshGracePeriod
@@ -275,7 +278,7 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	if lostOffline || u.noRefresh {
 		return nil, oauth.InvalidGrant.Describe("the scope offline_access is no longer granted")
 	}
-	narrowed.Scopes = intersect(scopes, narrowed.Scopes)
+	narrowed.Scopes = intersect(c.withImpliedScopes(scopes), narrowed.Scopes)
 	response, err := p.issueUserTokens(ctx, c, narrowed, u, form)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -47,6 +48,8 @@ func addAccountPrompt(w http.ResponseWriter, r *http.Request, login *provider.Lo
 	clientNamesUser := login.LoginHint != "" || login.HintSubject != ""
 	var prompt []string
 	switch {
+	case previous == loggedOut && loginrules.KeycloakMode(login.Tenant): // Keycloak ignores select_account
+		prompt = []string{"login"}
 	case requested == "login", requested != "" && previous == offered:
 		prompt = []string{"select_account", "login"}
 		setAccountCookie(w, login.Tenant, "", -time.Second)

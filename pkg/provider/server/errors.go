@@ -84,7 +84,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, status int, reas
 func (s *Server) errorMessage(r *http.Request, status int, reason string) message {
 	m, tenant := message{Status: status, Title: "You cannot log in", Text: reason}, s.provider.Tenant(r)
 	switch {
-	case strings.HasSuffix(r.URL.Path, "/end_session") || r.URL.Path == "/logout":
+	case strings.HasSuffix(provider.StandardPath(r.URL.Path), "/end_session") || r.URL.Path == "/logout":
 		m.Title = "You cannot log out"
 		if tenant != nil && status < http.StatusInternalServerError {
 			m.Action = link{"Log out anyway", s.provider.URL(r, "/logout")}

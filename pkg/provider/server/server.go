@@ -150,7 +150,7 @@ func (s *Server) FlushUseReports() error { return s.provider.FlushUseReports() }
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = withCaller(r, s.options.TrustedProxies)
-	path := r.URL.Path
+	path := provider.StandardPath(r.URL.Path)
 	isDevice := strings.HasSuffix(path, "/device_authorization")
 	startsLogin := isDevice || strings.HasSuffix(path, "/authorize") || strings.HasSuffix(path, "/end_session")
 	switch {

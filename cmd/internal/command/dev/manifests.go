@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -55,7 +56,7 @@ func (m manifests) adapt(base string) manifests {
 	for i := range m.wanted {
 		w := &m.wanted[i]
 		if w.Kind != kinds.Scope {
-			edit(w, []string{"settings"}) // they can refer to secrets, and the provider ignores them
+			omitSettings(w)
 		}
 		if w.Kind == kinds.Client {
 			omitLocalLinks(w)
@@ -82,6 +83,17 @@ func (m manifests) adapt(base string) manifests {
 		}
 	}
 	return m
+}
+
+// omitSettings keeps only the setting that the provider reads, because the others can refer to secrets.
+func omitSettings(w *plan.Wanted) {
+	fields, _ := output.Members(w.Manifest) // it has been parsed before
+	text, _ := output.Lookup(fields, "settings")
+	settings, _ := output.Members(text)
+	edit(w, []string{"settings"})
+	if value, given := output.Lookup(settings, loginrules.KeycloakSetting); given {
+		edit(w, nil, output.Member{Name: "settings", Value: output.Object(output.Put(nil, loginrules.KeycloakSetting, value))})
+	}
 }
 
 // omitLocalLinks removes the consent page's links to an application at http://NAME.localhost. A cluster accepts

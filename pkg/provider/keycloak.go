@@ -1,0 +1,264 @@
+package provider
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// This file has the rules of Keycloak mode, in which a tenant serves applications that were written for Keycloak.
+// Package server adds one: after a logout, it makes the SSO show its login page.
+
+const (
+	keycloakPrefix = "/protocol/openid-connect/"
+	pathCookieTest = keycloakPrefix + "3p-cookies/step1.html"
+)
+
+// keycloakPaths maps the paths of the endpoints to Keycloak's.
+var keycloakPaths = map[string]string{
+	pathAuthorize:  keycloakPrefix + "auth",
+	pathDevice:     keycloakPrefix + "auth/device",
+	pathToken:      keycloakPrefix + "token",
+	pathIntrospect: keycloakPrefix + "token/introspect",
+	pathKeys:       keycloakPrefix + "certs",
+	pathUserinfo:   keycloakPrefix + "userinfo",
+	pathRevoke:     keycloakPrefix + "revoke",
+	pathEndSession: keycloakPrefix + "logout",
+	pathCookieTest: pathCookieTest,
+}
+
+// endpointURL returns the URL that the tenant advertises for the endpoint at path.
+func endpointURL(t *reader.Tenant, path string) string {
+	if alias, ok := keycloakPaths[path]; ok && loginrules.KeycloakMode(t) {
+		path = alias
+	}
+	return issuerURL(t, path)
+}
+
+// StandardPath replaces the path of a Keycloak endpoint at the end of a URL path with the provider's own, and
+// returns any other path unchanged. Use it in middleware that recognizes endpoints, such as a rate limit.
+func StandardPath(path string) string {
+	issuerPath, endpoint := cutKeycloakPath(path)
+	return issuerPath + endpoint
+}
+
+// cutKeycloakPath returns path and "" unless path ends in one of keycloakPaths.
+func cutKeycloakPath(path string) (issuerPath, endpoint string) {
+	if i := strings.LastIndex(path, keycloakPrefix); i >= 0 {
+		for endpoint, alias := range keycloakPaths {
+			if path[i:] == alias {
+				return path[:i], endpoint
+			}
+		}
+	}
+	return path, ""
+}
+
+// routeKeycloak is [Provider.route] for keycloakPaths, and returns no tenant for other requests. Like
+// reservedPaths, they take precedence over a longer issuer.
+func (p *Provider) routeKeycloak(host, path string) (*reader.Tenant, string) {
+	issuerPath, endpoint := cutKeycloakPath(path)
+	if endpoint == "" {
+		return nil, ""
+	}
+	if slug, extra, err := p.files.Issuer(host, issuerPath); err == nil && extra == "" {
+		if t, err := p.files.Tenant(slug); err == nil && loginrules.KeycloakMode(t) {
+			return t, endpoint
+		}
+	}
+	return nil, ""
+}
+
+// serveCookieTest serves the frame that keycloak-js waits for, and reports whether the request was for it. The
+// message makes the library use redirects instead of further frames.
+func serveCookieTest(w http.ResponseWriter, t *reader.Tenant, path string) bool {
+	if path != pathCookieTest || !loginrules.KeycloakMode(t) {
+		return false
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	io.WriteString(w, `<!doctype html><script>parent.postMessage("unsupported", "*")</script>`)
+	return true
+}
+
+// allowCredentials lets keycloak-js read a response. It sends cookies, which the endpoints with CORS ignore.
+func (c client) allowCredentials(w http.ResponseWriter) {
+	if loginrules.KeycloakMode(c.tenant) {
+		w.Header().Set("Access-Control-Allow-Credentials", "true")
+	}
+}
+
+// refreshToken joins the parts of a refresh token. keycloak-js decodes the second one like the payload of a JWT.
+func (c client) refreshToken(familyID, secret string) string {
+	if loginrules.KeycloakMode(c.tenant) {
+		secret = base64.RawURLEncoding.EncodeToString([]byte(`{"jti":"` + secret + `"}`))
+	}
+	return familyID + "." + secret
+}
+
+// headerType returns the typ header for an access token. By default, Spring Security accepts only JWT.
+func (c client) headerType(usual jose.ContentType) jose.ContentType {
+	if loginrules.KeycloakMode(c.tenant) {
+		return typeJWT
+	}
+	return usual
+}
+
+// withImpliedScopes adds the client's default scopes to those of a request, as Keycloak does. The caller must
+// check the result like any requested scopes.
+func (c client) withImpliedScopes(requested []string) []string {
+	if loginrules.KeycloakMode(c.tenant) {
+		return slices.Concat(requested, c.DefaultScopes)
+	}
+	return requested
+}
+
+// idTokenClaims returns the user's claims for an ID token. In Keycloak mode, they include no roles, because
+// an API that does not check the audience cannot tell an ID token from an access token.
+func (p *Provider) idTokenClaims(ctx context.Context, c client, u account, scopes []string) (map[string]any, error) {
+	scopes = slices.DeleteFunc(slices.Clone(scopes), isUserinfoScope)
+	if !loginrules.KeycloakMode(c.tenant) {
+		return p.userClaims(ctx, u, scopes)
+	}
+	claims, err := p.userClaims(ctx, u, slices.DeleteFunc(scopes, func(scope string) bool { return scope == "roles" }))
+	maps.DeleteFunc(claims, func(name string, _ any) bool { return loginrules.IsKeycloakRoleClaim(name) })
+	return claims, err
+}
+
+// keycloakService returns a client's setting. A misspelled field is an error, because it may withhold a scope.
+func keycloakService(c *reader.Client) (service loginrules.KeycloakService, err error) {
+	setting := c.Settings[loginrules.KeycloakSetting]
+	if setting == nil {
+		return service, nil
+	}
+	decoder := json.NewDecoder(bytes.NewReader(setting))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&service); err != nil {
+		return service, because(oauth.UnauthorizedClient.Describe("the client's setting %s is invalid", loginrules.KeycloakSetting),
+			"settings.%s of client %s is invalid: %v", loginrules.KeycloakSetting, c.ClientID, err)
+	}
+	return service, nil
+}
+
+// withholdScopes removes the scopes for which a service lacks the role from its own grant. This also applies
+// without Keycloak mode, so that turning the mode off grants nothing.
+func (c client) withholdScopes(g *grant) error {
+	service, err := keycloakService(c.Client)
+	g.Scopes = slices.DeleteFunc(g.Scopes, func(scope string) bool { return slices.Contains(service.WithheldScopes, scope) })
+	return err
+}
+
+// subjectClaims returns the claims about the subject of c's access token g. A service has only roles, which need
+// a scope that lists them, like a person's. After an exchange, they are still those of the original service.
+func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u account) (map[string]any, error) {
+	if !g.isMachine() || !loginrules.KeycloakMode(c.tenant) {
+		return p.accessTokenUserClaims(ctx, u, g.Scopes)
+	}
+	if g.isExchanged() {
+		var err error
+		if c, err = p.client(ctx, g.Subject); err != nil {
+			return nil, err
+		}
+	}
+	roles, err := c.serviceRoles()
+	if err != nil {
+		return nil, err
+	}
+	return p.userClaims(ctx, account{claims: roles}, g.Scopes)
+}
+
+// serviceRoles returns the client's own roles as claims. A self-registered client has none.
+func (c client) serviceRoles() (map[string]any, error) {
+	service, err := keycloakService(c.Client)
+	if err != nil || c.Registered {
+		return nil, err
+	}
+
+	claims, byAPI := map[string]any{}, map[string]any{}
+	if len(service.RealmRoles) > 0 {
+		claims["realm_access"] = map[string]any{"roles": service.RealmRoles}
+	}
+	for api, roles := range service.ClientRoles {
+		byAPI[api] = map[string]any{"roles": roles}
+	}
+	if len(byAPI) > 0 {
+		claims["resource_access"] = byAPI
+	}
+	return claims, nil
+}
+
+// A login without offline_access gets a refresh token too, and its tokens end at the next logout. A store cannot
+// list a user's grants, so each logout stores a new random value, and a grant remembers the one that preceded it.
+
+// logouts has the values of the latest logout of a user and of a session. Each is empty if there was none.
+type logouts struct {
+	User    string    `json:"user,omitempty"`
+	Session string    `json:"session,omitempty"`
+	AsOf    time.Time `json:"as_of"`
+}
+
+// logoutMemory is how long a logout is remembered, and therefore how long such a login can last. It equals the
+// longest session of package server.
+const logoutMemory = 90 * 24 * time.Hour
+
+// bindToLogout prepares a grant that a user has just approved.
+func (p *Provider) bindToLogout(ctx context.Context, c client, g *grant) error {
+	if !loginrules.KeycloakMode(c.tenant) || slices.Contains(g.Scopes, oauth.ScopeOfflineAccess) {
+		return nil
+	}
+	last, err := p.lastLogouts(ctx, g)
+	g.Request.Offline, g.LastLogout = true, &last
+	return err
+}
+
+// recordLogout ends the bound grants of a user or of a session, depending on kind.
+func (p *Provider) recordLogout(ctx context.Context, kind, id string) error {
+	if !loginrules.KeycloakMode(tenantOf(ctx)) || id == "" {
+		return nil
+	}
+	return p.putJSON(ctx, kind, id, rand.Text(), time.Now().Add(logoutMemory+clockSkew))
+}
+
+func (p *Provider) lastLogouts(ctx context.Context, g *grant) (logouts, error) {
+	user, err := p.options.Store.Get(ctx, storeKey(ctx, kindUserLogout, g.Subject))
+	if err != nil {
+		return logouts{}, unavailable(ctx, err)
+	}
+	session, err := p.options.Store.Get(ctx, storeKey(ctx, kindSessionLogout, g.SessionID))
+	if err != nil {
+		return logouts{}, unavailable(ctx, err)
+	}
+	return logouts{string(user), string(session), time.Now()}, nil
+}
+
+// checkNotLoggedOut returns invalid_grant if a logout has ended g.
+func (p *Provider) checkNotLoggedOut(ctx context.Context, c client, g *grant) error {
+	if g.LastLogout == nil {
+		return nil
+	}
+	if !loginrules.KeycloakMode(c.tenant) { // logouts are no longer recorded
+		return because(oauth.InvalidGrant, "the login was in Keycloak mode, which is now off")
+	}
+	if time.Since(g.LastLogout.AsOf) > logoutMemory {
+		return because(oauth.InvalidGrant, "the login has no offline_access, and is older than 90 days")
+	}
+	last, err := p.lastLogouts(ctx, g)
+	isNew := func(value, previous string) bool { return value != "" && value != previous } // the previous one may have expired
+	if isNew(last.User, g.LastLogout.User) || isNew(last.Session, g.LastLogout.Session) {
+		return because(oauth.InvalidGrant, "the user has logged out")
+	}
+	return err
+}

@@ -38,11 +38,12 @@ func NewImport(env *cli.Env) *cobra.Command {
 			"With --out DIR, each object is written to its own file, and each secret to a file in\n" +
 			"DIR/secrets (mode 0600). You can import again when the export changes. Manifests that you\n" +
 			"edited are left alone, and the report lists which of their fields changed in the export.",
-		Example: "  cpctl import keycloak realm.json -t acme --out config\n  cpctl diff -f config",
+		Example: "  cpctl import keycloak realm.json -t acme --keycloak-mode --out config\n  cpctl diff -f config",
 		Args:    cli.SeveralArgs("FILE"),
 	}
 	out := cmd.Flags().String("out", "", "write one file per object to `DIR`")
 	placeholders := cmd.Flags().Bool("placeholders", false, "convert placeholders such as ##HOST## to ${HOST}, for apply --values")
+	keycloakMode := cmd.Flags().Bool("keycloak-mode", false, "make the provider serve Keycloak's endpoints, default scopes and services' roles")
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveDefault
@@ -75,7 +76,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 		if env.Flags.TenantGiven {
 			tenant = env.Flags.Tenant
 		}
-		result, err := importing.Convert(files, importing.Options{Format: format, Tenant: tenant, Placeholders: *placeholders, Now: env.CurrentTime()})
+		result, err := importing.Convert(files, importing.Options{Format: format, Tenant: tenant, Placeholders: *placeholders, KeycloakMode: *keycloakMode, Now: env.CurrentTime()})
 		if err != nil {
 			return err
 		}

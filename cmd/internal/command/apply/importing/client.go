@@ -70,6 +70,7 @@ func (o *Object) finishClient() {
 	o.finishRefreshLifetime("")
 
 	o.add("scopes", o.list("default_scopes")...)
+	o.finishKeycloakService()
 	if len(o.list("scopes")) == 0 && o.logsInUsers() {
 		o.note("scopes", Changed, rules.Breaking, "the source lists no scopes, so the client can request none; add the ones that it needs")
 	}
@@ -113,6 +114,11 @@ func (o *Object) finishGrants() {
 		return
 	}
 
+	if o.mayIntrospect() && o.hasSecret() {
+		o.target["grant_types"] = []string{}
+		o.note("grant_types", Changed, rules.Breaking, "the client has none, so it can only introspect tokens; its ID must be in the `audience` of the clients that call it")
+		return
+	}
 	if !o.usedImplicit {
 		o.reject("%s", cmp.Or(o.whyMissing("grant_types"), "has no grant type, so it cannot get tokens"))
 		return
@@ -122,6 +128,14 @@ func (o *Object) finishGrants() {
 		o.target["token_endpoint_auth_method"] = store.AuthNone
 		o.note("implicit", Changed, rules.Decision, "the client needed no secret, so it is now public; give it a secret if it has a backend")
 	}
+}
+
+// mayIntrospect reports whether a client looks like that of an API, which has credentials only to introspect tokens.
+func (o *Object) mayIntrospect() bool {
+	hadNoGrant := len(o.list("grant_types")) == 0 && o.whyMissing("grant_types") == ""
+	isAPI := hadNoGrant || (isOn(o.get("bearerOnly")) && o.hasSecret()) || o.get("apiConfig") != nil // Keycloak's and Zitadel's fields
+	isBuiltIn := o.isKeycloak() && slices.Contains(rules.KeycloakClients, o.Ref.Name)
+	return isAPI && !isBuiltIn && o.authMethod() != store.AuthNone
 }
 
 // finishAuthMethod validates the authentication method, and discards a secret that it does not use.

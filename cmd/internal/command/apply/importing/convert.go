@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -22,6 +23,8 @@ type Options struct {
 	// Placeholders converts placeholders to variables for "cpctl apply --values", instead of
 	// dropping them.
 	Placeholders bool
+	// KeycloakMode turns on the provider's Keycloak mode for the tenants, and keeps the roles of services.
+	KeycloakMode bool
 	// Now is the time against which the expiry of secrets is checked.
 	Now time.Time
 }
@@ -114,6 +117,12 @@ func (r *Result) addTenant(e *export, slug string) (*Object, error) {
 	r.Format = f.Name
 	root := &Object{Ref: store.Ref{Tenant: slug}, format: f, options: r.options}
 	tenant := newObject(kinds.Tenant, root, f.server, e.settings)
+	if r.options.KeycloakMode {
+		if !tenant.isKeycloak() {
+			return nil, store.Errorf(store.CodeInvalid, "--keycloak-mode needs an export of Keycloak, but this one is from %s", f.Title)
+		}
+		tenant.target["settings"] = map[string]any{loginrules.KeycloakSetting: true}
+	}
 	if e.runnerUp != nil {
 		tenant.note("format", Changed, rules.Decision, "read as %s, but %s fits equally well; specify the format", f.Title, e.runnerUp.Title)
 	}

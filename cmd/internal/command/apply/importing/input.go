@@ -48,6 +48,8 @@ type input struct {
 	exports []*export
 	// settings has the documents with server settings but no clients.
 	settings []document
+	// users has the content of Keycloak's files of users, by realm.
+	users map[string][]any
 	// skipped names the optional files that were not recognized.
 	skipped []string
 }
@@ -55,7 +57,7 @@ type input struct {
 // readInput splits files into exports and detects their formats. specified is the format that the user
 // named, if any.
 func readInput(files []File, specified string) (*input, error) {
-	in := &input{}
+	in := &input{users: map[string][]any{}}
 	documents, err := in.decode(files)
 	for _, f := range formats() {
 		if err == nil && f.Layout != nil {
@@ -142,6 +144,9 @@ func (in *input) classify(documents []document) {
 				moveAPIFields(client)
 			}
 			in.exports = append(in.exports, e)
+		case isUserFile(d.fields):
+			realm := textOf(d.fields["realm"])
+			in.users[realm] = append(in.users[realm], entries(d.fields["users"])...)
 		case isUnrelated(d.fields):
 			continue
 		case settingsFormats(d) != nil:
@@ -230,12 +235,16 @@ func exportOf(fields map[string]any) *export {
 	return nil
 }
 
-// isUnrelated reports whether a document is a Kubernetes resource other than a client, or one of
-// Keycloak's files of users.
+// isUnrelated reports whether a document is a Kubernetes resource other than a client.
 func isUnrelated(fields map[string]any) bool {
 	kind := textOf(fields["kind"])
+	return kind != "" && !strings.HasSuffix(kind, "Client")
+}
+
+// isUserFile reports whether a document has only the name and some users of a Keycloak realm.
+func isUserFile(fields map[string]any) bool {
 	hasUsers := fields["users"] != nil || fields["federatedUsers"] != nil
-	return (kind != "" && !strings.HasSuffix(kind, "Client")) || (hasUsers && len(fields) == 2)
+	return hasUsers && len(fields) == 2
 }
 
 // clientOf returns the client in a resource of Hydra Maester, or else the document itself.

@@ -11,6 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+func (o *Object) isKeycloak() bool { return o.format.Name == "keycloak" }
+
 func convertKeycloakIssuer(o *Object, _ *Note, frontendURL any) {
 	o.target["issuer"] = strings.TrimRight(textOf(frontendURL), "/") + "/realms/" + textOf(o.get("realm"))
 }
@@ -66,9 +68,20 @@ func convertKeycloakScopeMappers(o *Object, _ *Note, _ any) {
 
 // noteKeycloakScopes reports what Keycloak gave a client without a request, and what offline_access meant there.
 func (o *Object) noteKeycloakScopes() {
-	if o.format.Name != "keycloak" {
+	if !o.isKeycloak() {
 		return
 	}
+	hasOffline := o.hasGrant(store.GrantRefreshToken) && slices.Contains(o.list("scopes"), "offline_access")
+	if hasOffline {
+		o.noteKeycloakOfflineTokens()
+	}
+	if o.options.KeycloakMode {
+		if isOn(o.get("attributes.access.token.header.type.rfc9068")) {
+			o.note("access tokens", Changed, rules.Breaking, "their type was at+jwt, but is JWT in Keycloak mode")
+		}
+		return
+	}
+
 	if names := strings.Join(o.list("default_scopes"), " "); names != "" && o.logsInUsers() {
 		o.note("defaultClientScopes", Changed, rules.Breaking, "tokens always had the scopes `%s`; now the application must request those whose claims it needs", names)
 	} else if names != "" {
@@ -79,9 +92,8 @@ func (o *Object) noteKeycloakScopes() {
 	}
 
 	remedy := "add it to `scopes`, and make the application request it"
-	if slices.Contains(o.list("scopes"), "offline_access") {
+	if hasOffline {
 		remedy = "make the application request it"
-		o.noteKeycloakOfflineTokens()
 	}
 	o.note("refresh tokens", Changed, rules.Breaking, "a login with `openid` now gets one only with the scope `offline_access`; %s", remedy)
 }
@@ -177,28 +189,18 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 		return
 	}
 
-	roles, allow, everyone := map[string][]string{}, map[string][]map[string]string{}, map[string]bool{} // by scope
-	collect := func(prefix, claim string, list any) {
-		for _, mapping := range objects(list) {
-			scope := textOf(mapping["clientScope"])
-			for _, role := range words(mapping["roles"]) {
-				roles[scope] = append(roles[scope], prefix+role)
-				allow[scope] = append(allow[scope], map[string]string{claim: role})
-				everyone[scope] = everyone[scope] || (prefix == "" && o.isKeycloakDefaultRole(role))
-			}
+	required := o.keycloakRealm().scopeRoles
+	for _, scope := range sortedKeys(required) {
+		if slices.ContainsFunc(required[scope], func(r role) bool { return r.client == "" && o.isKeycloakDefaultRole(r.name) }) {
+			continue
 		}
-	}
-	collect("", "realm_access.roles", o.get("scopeMappings"))
-	byClient, _ := o.get("clientScopeMappings").(map[string]any)
-	for _, client := range sortedKeys(byClient) {
-		collect(client+"/", "resource_access."+client+".roles", byClient[client])
-	}
-
-	for _, scope := range sortedKeys(roles) {
-		if scope != "" && !everyone[scope] {
-			o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s",
-				strings.Join(roles[scope], " or "), restrictAdvice(kinds.Scope, scope, allow[scope]))
+		var names []string
+		var allow []map[string]string
+		for _, r := range required[scope] {
+			names, allow = append(names, strings.TrimPrefix(r.client+"/"+r.name, "/")), append(allow, r.rule())
 		}
+		o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s",
+			strings.Join(names, " or "), restrictAdvice(kinds.Scope, scope, allow))
 	}
 }
 
@@ -276,5 +278,5 @@ var keycloakMessageKey = lazy.Regexp(`^\$\{[a-z][\w-]*\}$`)
 // ${profileScopeConsentText}.
 func (o *Object) isKeycloakMessageKey(field, text string) bool {
 	isLabel := field == "client_name" || field == "display_name" || field == "description"
-	return o.format.Name == "keycloak" && isLabel && keycloakMessageKey().MatchString(text)
+	return o.isKeycloak() && isLabel && keycloakMessageKey().MatchString(text)
 }

@@ -35,7 +35,7 @@ func TestReportListsChangedLifetimesAndScopesAsActions(t *testing.T) {
 		fmt.Sprintf(keycloak, `"rememberMe":true,"ssoSessionMaxLifespanRememberMe":604800,`, ``):                                               {"remember me", "(604800)"},
 		fmt.Sprintf(keycloak, `"ssoSessionMaxLifespanRememberMe":604800,`, ``):                                                                 {"!remember me"},
 		fmt.Sprintf(keycloak, ``, `,"attributes":{"access.token.lifespan":"-1"}`):                                                              {"!never expired", "!only one"},
-		fmt.Sprintf(keycloak, ``, `,"standardFlowEnabled":false,"serviceAccountsEnabled":true`):                                                {"!scopes", "!offline"},
+		fmt.Sprintf(keycloak, ``, `,"standardFlowEnabled":false,"serviceAccountsEnabled":true`):                                                {"!defaultClientScopes", "!offline"},
 		fmt.Sprintf(dex, `"absoluteLifetime":"3960h"`):                                                                                         {"lasted 3960h" + session + "2160h`", "`recheck`"},
 		fmt.Sprintf(dex, `"absoluteLifetime":"12h"`):                                                                                           {"!with the session"},
 		fmt.Sprintf(dex, `"validIfNotUsedFor":"1000h"`):                                                                                        {"had no absolute lifetime" + session + "1000h`"},

@@ -52,6 +52,8 @@ type Object struct {
 	rejectedScopes map[string]bool
 	// grantsByClient caches the result of [Object.auth0Grants].
 	grantsByClient map[string][]map[string]any
+	// realm caches the result of [Object.keycloakRealm].
+	realm *realm
 }
 
 // newObject converts source to an object of the given kind that belongs to tenant.

@@ -18,14 +18,62 @@ import (
 func (r *Result) noteProviderDifferences() {
 	hasLogins := map[*Object]bool{}
 	for _, o := range r.Objects {
-		if o.Ref.Kind != kinds.Client || o.Rejected != "" {
-			continue
+		switch tenant := r.byName[o.tenant.Name]; {
+		case o.Ref.Kind == kinds.Tenant:
+			o.noteEndpoints()
+			if o.isKeycloak() {
+				o.noteKeycloakRealm()
+			}
+		case o.Ref.Kind == kinds.Client && o.Rejected == "":
+			o.noteUnsupported()
+			r.noteAccessTokenClaims(o)
+			if o.logsInUsers() && !hasLogins[tenant] {
+				hasLogins[tenant] = true
+				tenant.noteSubjects()
+				tenant.notePeople()
+			}
+		case o.Ref.Kind == kinds.Client && o.mayIntrospect():
+			tenant.note(o.Name, NotImported, rules.Breaking, "if this is an API that introspects tokens, create a client for it with `grant_types: []`")
 		}
-		o.noteUnsupported()
-		if tenant := r.byName[o.tenant.Name]; o.logsInUsers() && !hasLogins[tenant] {
-			hasLogins[tenant] = true
-			tenant.noteSubjects()
+	}
+}
+
+func (o *Object) noteEndpoints() {
+	if !o.options.KeycloakMode {
+		o.note("endpoints", Changed, rules.Breaking, "%s stop working; the provider has /authorize, /oauth/token (for forms, not JSON), /jwks.json, "+
+			"/userinfo, /oauth/introspect, /revoke and /end_session; update fixed URLs, and restart applications that use discovery", o.format.ChangedEndpoints)
+	}
+	o.note("introspection", Changed, rules.Breaking, "an API that uses it needs a client whose ID is in the `audience` of the clients that call it")
+}
+
+// anotherSSO describes what happens to people if the old server does not stay as the SSO.
+const anotherSSO = "with another SSO, disabled people can log in if it admits them, local accounts cannot, and its roles and groups count as the old ones of the same name"
+
+func (o *Object) notePeople() {
+	if o.isKeycloak() {
+		o.noteKeycloakPeople()
+		o.noteKeycloakAudiences()
+	} else {
+		o.note("people", NotImported, rules.Decision, "%s", anotherSSO)
+	}
+}
+
+// noteAccessTokenClaims reports the scopes whose claims a client's access tokens may not have had. Only Keycloak's
+// export shows which they had; see [Object.noteKeycloakOmissions].
+func (r *Result) noteAccessTokenClaims(o *Object) {
+	if o.format.ClaimsInAccessTokens || !o.logsInUsers() {
+		return
+	}
+	var revealing []string
+	for _, name := range o.list("scopes") {
+		scope := r.byName[store.Ref{Kind: kinds.Scope, Tenant: o.Ref.Tenant, Name: name}.String()]
+		hasOwnClaims := scope != nil && len(scope.list("claims")) > 0
+		if hasOwnClaims || slices.Contains([]string{"address", "email", "phone", "profile"}, name) {
+			revealing = append(revealing, name)
 		}
+	}
+	if slices.Sort(revealing); len(revealing) > 0 {
+		o.note("access tokens", Changed, rules.Decision, "APIs now see the claims of the scopes `%s`, which the old server may have given only to the application", strings.Join(revealing, " "))
 	}
 }
 
@@ -48,8 +96,9 @@ func (o *Object) noteUnsupported() {
 	}
 	for _, grant := range o.list("grant_types") {
 		if grant == store.GrantTokenExchange {
-			o.note(grant, Changed, rules.Notice, "cpctl-provider exchanges only the tenant's own access tokens, for a confidential client that is in "+
+			o.note(grant, Changed, rules.Breaking, "cpctl-provider exchanges only the tenant's own access tokens, for a confidential client that is in "+
 				"their audience or is their resource's `introspection_client`; the client's `audience` must list the APIs that it calls")
+			o.note("scopes", Changed, rules.Breaking, "an exchange grants only scopes that the caller's token has too, and fails if there is none; give the callers the scopes that this client needs")
 		} else if !slices.Contains(providerGrants, grant) {
 			o.note(grant, Changed, rules.Notice, "cpctl-provider does not support this grant")
 		}

@@ -40,13 +40,13 @@ func TestReportIgnoresHarmlessDefaults(t *testing.T) {
 		"offlineSessionIdleTimeout":%d,"clients":[{"clientId":"a","redirectUris":["*"]}]}`
 
 	report := reportOf(t, false, fmt.Sprintf(realm, 2592000))
-	wantParts(t, "defaults", report, "!"+sectionTitles[decisions], "!loginTheme", "!realm_access", "tenant:\n    - issuer: ", "browserFlow, roles")
-	if !strings.HasPrefix(report, sectionTitles[actions]+"\n  a:\n    - redirect URI *: ") {
-		t.Errorf("the report does not start with the broken login:\n%s", report)
+	wantParts(t, "defaults", report, "!offlineSessionIdleTimeout: ", "!loginTheme", "!realm_access", "tenant:\n    - issuer: ", "browserFlow, roles")
+	if before, _, _ := strings.Cut(report, sectionTitles[actions]+"\n  a:\n    - redirect URI *: "); strings.Count(before, "\n    - ") != 2 {
+		t.Errorf("want only the decisions about logout and people before the broken login:\n%s", report)
 	}
 
 	wantParts(t, "wide", reportOf(t, true, fmt.Sprintf(realm, 2592000)), "loginTheme", "realm_access")
-	wantParts(t, "changed", reportOf(t, false, fmt.Sprintf(realm, 600)), sectionTitles[decisions]+"\n  tenant: offlineSessionIdleTimeout: ")
+	wantParts(t, "changed", reportOf(t, false, fmt.Sprintf(realm, 600)), sectionTitles[decisions]+"\n  tenant:\n    - offlineSessionIdleTimeout: ")
 }
 
 func TestReportSummarizesRestrictiveDefaults(t *testing.T) {

@@ -96,6 +96,9 @@ func (in *input) addSettings() error {
 		if settings != nil {
 			e.settings = mergeSettings(e.settings, settings)
 		}
+		if users := in.users[e.realm()]; users != nil && e.realm() != "" {
+			e.settings = mergeSettings(e.settings, map[string]any{"users": users})
+		}
 	}
 	return nil
 }

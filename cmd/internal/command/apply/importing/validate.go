@@ -101,6 +101,10 @@ func (o *Object) dropInvalidField(invalid store.Field) {
 		severity = rules.Breaking
 	}
 
+	if field == "settings" { // they can withhold scopes
+		severity = rules.Decision
+	}
+
 	index := 0
 	list := o.list(field)
 	_, err := fmt.Sscanf(invalid.Path, field+"[%d]", &index)

@@ -11,6 +11,8 @@ func appAuth() *Format {
 		CannotBeUpstream:    true,
 		Server:              otherServer(),
 		Client:              appAuthClient(),
+
+		ChangedEndpoints: "the endpoint URLs in this file",
 	}
 }
 

@@ -15,6 +15,8 @@ func auth0() *Format {
 		Loopback:      ExactPort,
 		Server:        auth0Server(),
 		Client:        auth0Client(),
+
+		ChangedEndpoints: "/.well-known/jwks.json, /oauth/revoke, /oauth/device/code, /oidc/logout and /v2/logout",
 	}
 }
 

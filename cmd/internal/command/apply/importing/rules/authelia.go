@@ -14,6 +14,8 @@ func authelia() *Format {
 		Server:             autheliaServer(),
 		Client:             autheliaClient(),
 		Scope:              autheliaScope(),
+
+		ChangedEndpoints: "the paths under /api/oidc",
 	}
 }
 

@@ -12,6 +12,9 @@ func dex() *Format {
 		Server:             dexServer(),
 		Client:             dexClient(),
 		Scope:              dexScope(),
+
+		ChangedEndpoints:     "/auth, /token, /token/introspect and /device/code",
+		ClaimsInAccessTokens: true,
 	}
 }
 

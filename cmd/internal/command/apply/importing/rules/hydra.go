@@ -15,6 +15,8 @@ func hydra() *Format {
 		Loopback:           AnyPortOnIP,
 		Server:             hydraServer(),
 		Client:             hydraClient(),
+
+		ChangedEndpoints: "/.well-known/jwks.json and the paths under /oauth2 and /admin",
 	}
 }
 

@@ -14,6 +14,8 @@ func identityServer() *Format {
 		Server:              append(identityServerResources(), otherServer()...),
 		Client:              identityServerClient(),
 		Scope:               identityServerScope(),
+
+		ChangedEndpoints: "/.well-known/openid-configuration/jwks and the paths under /connect",
 	}
 }
 

@@ -1,5 +1,8 @@
 package rules
 
+// KeycloakClients are built into every realm.
+var KeycloakClients = []string{"account", "account-console", "admin-cli", "broker", "realm-management", "security-admin-console"}
+
 func keycloak() *Format {
 	return &Format{
 		Name:  "keycloak",
@@ -14,6 +17,8 @@ func keycloak() *Format {
 		Scope:        keycloakScope(),
 
 		ShortestLifetimeApplies: true,
+		ChangedEndpoints:        "the paths under /protocol/openid-connect",
+		ClaimsInAccessTokens:    true,
 	}
 }
 
@@ -210,7 +215,8 @@ func keycloakServer() []Rule {
 			Text: "the SSO manages one-time passwords", Source: "OTPPolicy.java"},
 		{Field: "webAuthnPolicy*", Action: Drop, Severity: Minor,
 			Text: "the SSO manages security keys", Source: "DefaultExportImportManager.java"},
-		{Field: "users", Action: Drop, Severity: Minor, Text: "the SSO manages users", Source: "DefaultExportImportManager.java"},
+		{Field: "users", Action: Drop, Severity: Minor,
+			Text: "the SSO manages people, whom the report counts; a service account's state and roles apply to its client", Source: "DefaultExportImportManager.java"},
 		{Field: "federatedUsers", Action: Drop, Severity: Minor,
 			Text: "the SSO manages users", Source: "DefaultExportImportManager.java"},
 		{Field: "groups", Action: Drop, Severity: Minor,
@@ -349,7 +355,7 @@ func keycloakClient() []Rule {
 	return []Rule{
 		{Field: "clientId", DefaultFrom: "id", Action: Copy, To: []string{"client_id"}, Source: "ClientRepresentation.java"},
 		{Field: "clientId", Action: Reject,
-			When: []Condition{Is("clientId", "account", "account-console", "admin-cli", "broker", "realm-management", "security-admin-console")},
+			When: []Condition{Is("clientId", KeycloakClients...)},
 			Text: "is built into Keycloak", Source: "ClientRepresentation.java"},
 		{Field: "name", Action: Copy, To: []string{"client_name"}, Source: "RepresentationToModel.java"},
 		{Field: "description", Action: Copy, To: []string{"description"}, Source: "RepresentationToModel.java"},
@@ -431,7 +437,7 @@ func keycloakClient() []Rule {
 		{Field: "standardFlowEnabled", Type: Bool, Default: "true", Action: Copy, To: []string{"grant_types"}, Value: "authorization_code",
 			Source: "JpaRealmProvider.java"},
 		{Field: "attributes.use.refresh.tokens", Type: Bool, Default: "true", Action: Copy, To: []string{"grant_types"}, Value: "refresh_token",
-			Text: "only for clients that users log in to, which must now request `offline_access`", Source: "OIDCAdvancedConfigWrapper.java"},
+			Text: "only for clients that users log in to, which must request `offline_access` unless you pass `--keycloak-mode`", Source: "OIDCAdvancedConfigWrapper.java"},
 		{Field: "serviceAccountsEnabled", Type: Bool, Default: "false", Action: Copy, To: []string{"grant_types"}, Value: "client_credentials",
 			Source: "ClientEntity.java"},
 		{Field: "attributes.oauth2.device.authorization.grant.enabled", Type: Bool, Default: "false", Action: Copy, To: []string{"grant_types"}, Value: "urn:ietf:params:oauth:grant-type:device_code",
@@ -500,7 +506,7 @@ func keycloakClient() []Rule {
 		{Field: "defaultClientScopes", Action: Copy, To: []string{"default_scopes"},
 			DefaultIf: []Default{{From: "defaultDefaultClientScopes", When: []Condition{IsOff("optionalClientScopes")}}},
 			Except:    []string{"acr", "basic", "role_list", "service_account", "web-origins", "saml_organization"},
-			Text:      "tokens always had these scopes; now only a request without `scope` gets them", Source: "RepresentationToModel.java"},
+			Text:      "tokens always had these scopes; without `--keycloak-mode`, only a request that has no `scope` gets them", Source: "RepresentationToModel.java"},
 		{Field: "defaultClientScopes", Action: Drop,
 			When: []Condition{Is("defaultClientScopes", "acr", "basic", "service_account", "web-origins")},
 			Text: "Keycloak's scopes acr, basic, service_account and web-origins are not imported, and are ignored in requests", Source: "RepresentationToModel.java"},
@@ -527,8 +533,9 @@ func keycloakClient() []Rule {
 			Text: "audience mappers and pairwise subjects are imported; other claims must be assigned to scopes", Source: "AudienceProtocolMapper.java"},
 		{Field: "mappers of scopes", Implicit: true, Default: "on", Action: Convert, Converter: KeycloakScopeMappers, To: []string{"audience"},
 			Text: "the mappers of a client's default scopes apply to the client", Source: "DefaultClientSessionContext.java"},
-		{Field: "fullScopeAllowed", DefaultText: "the opposite of `consentRequired`", Action: Drop, Harmless: []string{"true"}, Severity: Decision,
-			Text: "tokens had only the roles mapped to this client; the authorization server must enforce that", Source: "RepresentationToModel.java"},
+		{Field: "fullScopeAllowed", Type: Bool, Default: "true", Action: Drop, Harmless: []string{"true"}, Severity: Decision,
+			DefaultIf: []Default{{Value: "false", When: []Condition{IsOn("consentRequired")}}},
+			Text:      "tokens had only the roles mapped to this client, but now have all of a person's roles, unless you remove the scope `roles`", Source: "RepresentationToModel.java"},
 		{Field: "clientTemplate", Action: Drop,
 			Text: "the client also had the scope with this name; add it to `scopes`", Source: "RepresentationToModel.java"},
 		{Field: "useTemplateConfig", Action: Drop, Severity: Minor,
@@ -625,8 +632,8 @@ func keycloakClient() []Rule {
 		{Field: "attributes.sectorIdentifierUri", Action: Copy, To: []string{"sector_identifier_uri"}, Source: "OIDCConfigAttributes.java"},
 		{Field: "attributes.id.token.as.detached.signature", Type: Bool, Default: "false", Action: Drop,
 			Text: "the authorization endpoint returns no ID tokens; use signed responses (JARM)", Source: "OIDCAdvancedConfigWrapper.java"},
-		{Field: "attributes.client.use.lightweight.access.token.enabled", Type: Bool, Default: "false", Action: Drop,
-			Text: "access tokens will contain more claims, unless the authorization server omits them", Source: "Constants.java"},
+		{Field: "attributes.client.use.lightweight.access.token.enabled", Type: Bool, Default: "false", Action: Drop, Severity: Decision,
+			Text: "access tokens omitted most claims, but now have those of all their scopes", Source: "Constants.java"},
 		{Field: "attributes.client.introspection.response.allow.jwt.claim.enabled", Default: "false", Action: Drop, Severity: Minor,
 			Text: "the authorization server controls token introspection", Source: "Constants.java"},
 		{Field: "attributes.allow.token.introspection.without.audience.check", Default: "false", Action: Drop, Severity: Minor,
@@ -685,7 +692,7 @@ func keycloakScope() []Rule {
 			Otherwise: "never",
 			Source:    "ClientScopeModel.java"},
 		{Field: "attributes.include.in.token.scope", Default: "true", Action: Drop, Harmless: []string{"true"}, Severity: Minor,
-			Text: "the authorization server decides which scopes a token lists", Source: "ClientScopeModel.java"},
+			Text: "tokens list all their scopes, which is reported as a decision except for `roles`", Source: "ClientScopeModel.java"},
 		{Field: "protocolMappers", Action: Convert, Converter: KeycloakMappers, To: []string{"claims"},
 			Text: "the names of the mapped claims, including nested ones", Source: "OIDCAttributeMapperHelper.java"},
 		{Field: "built-in mappers", Implicit: true, Action: Copy, To: []string{"claims"},

@@ -10,6 +10,8 @@ func matrix() *Format {
 		Loopback:            AnyPortIfOmitted,
 		Server:              otherServer(),
 		Client:              matrixClient(),
+
+		ChangedEndpoints: "the paths under /oauth2",
 	}
 }
 

@@ -17,6 +17,8 @@ func okta() *Format {
 		Loopback:            ExactPort,
 		Server:              otherServer(),
 		Client:              oktaClient(),
+
+		ChangedEndpoints: "the paths under /oauth2",
 	}
 }
 

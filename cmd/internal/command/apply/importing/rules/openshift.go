@@ -13,6 +13,8 @@ func openShift() *Format {
 		CannotBeUpstream:    true,
 		Server:              otherServer(),
 		Client:              openShiftClient(),
+
+		ChangedEndpoints: "/oauth/authorize and /oauth/token/request",
 	}
 }
 

@@ -48,6 +48,11 @@ type Format struct {
 	// clients. It is empty if the server has no such settings.
 	SettingsHint string
 
+	// ChangedEndpoints lists the server's paths that cpctl-provider does not have, for the report.
+	ChangedEndpoints string
+	// ClaimsInAccessTokens is true if access tokens have the claims of their scopes by default, as cpctl-provider's do.
+	ClaimsInAccessTokens bool
+
 	// CannotBeUpstream is true if the files are not those of an OpenID provider, which could keep
 	// identifying people for cpctl-provider.
 	CannotBeUpstream bool

@@ -11,6 +11,8 @@ func spring() *Format {
 		Loopback:            AnyPortOnIP,
 		Server:              otherServer(),
 		Client:              springClient(),
+
+		ChangedEndpoints: "/connect/logout and the paths under /oauth2",
 	}
 }
 

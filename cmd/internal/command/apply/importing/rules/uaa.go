@@ -13,6 +13,8 @@ func uaa() *Format {
 		Loopback:            ExactPort,
 		Server:              otherServer(),
 		Client:              uaaClient(),
+
+		ChangedEndpoints: "/oauth/authorize, /token_keys, /introspect, /check_token and /logout.do",
 	}
 }
 

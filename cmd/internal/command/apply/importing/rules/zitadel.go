@@ -15,6 +15,8 @@ func zitadel() *Format {
 		Loopback:            AnyPortIfNative,
 		Server:              otherServer(),
 		Client:              zitadelClient(),
+
+		ChangedEndpoints: "the paths under /oauth/v2 and /oidc/v1",
 	}
 }
 

@@ -1,0 +1,110 @@
+package importing
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
+)
+
+// This file reports what changes for a whole Keycloak realm. The methods' receiver is the tenant.
+
+func (o *Object) noteKeycloakRealm() {
+	if !o.options.KeycloakMode {
+		o.note("Keycloak mode", Changed, rules.Breaking, "import with `--keycloak-mode` to keep the endpoints, default scopes and refresh tokens; "+
+			"without it, Spring APIs reject the token type at+jwt, keycloak-js cannot log in, and services lose their roles")
+	}
+	o.note("access tokens", Changed, rules.Breaking, "they have `client_id` instead of `azp`; a service's have its client ID as `sub`, and no hard-coded claims")
+	for _, scope := range objects(o.get("clientScopes")) {
+		if name := textOf(scope["name"]); !o.rejectedScopes[name] {
+			o.noteKeycloakOmissions(name, scope)
+		}
+	}
+}
+
+// noteKeycloakOmissions reports a scope or claims that Keycloak kept out of some tokens. The provider lists every
+// granted scope, and puts its claims in all tokens.
+func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
+	field := "scope " + name
+	attributes, _ := scope["attributes"].(map[string]any)
+	if listed := attributes["include.in.token.scope"]; listed != nil && !isOn(listed) && name != "roles" {
+		o.note(field, Changed, rules.Decision, "access tokens did not list this scope, but now do; remove it from the clients if an API grants access for it")
+	}
+
+	var addedToAccess, addedToID, removedFromID []string
+	for _, mapper := range objects(scope["protocolMappers"]) {
+		config, _ := mapper["config"].(map[string]any)
+		claim := keycloakClaim(textOf(config["claim.name"]), textOf(config["usermodel.clientRoleMapping.clientId"]))
+		if claim = cmp.Or(claim, keycloakFixedClaims[textOf(mapper["protocolMapper"])]); claim == "" {
+			continue
+		}
+		if !isOn(config["access.token.claim"]) {
+			addedToAccess = append(addedToAccess, claim)
+		}
+		isRole := name == "roles" || loginrules.IsKeycloakRoleClaim(claim)
+		switch was, is := isOn(config["id.token.claim"]), !(isRole && o.options.KeycloakMode); {
+		case is && !was:
+			addedToID = append(addedToID, claim)
+		case was && !is:
+			removedFromID = append(removedFromID, claim)
+		}
+	}
+	if len(addedToAccess) > 0 {
+		o.note(field, Changed, rules.Decision, "access tokens now also have %s; remove from the scope's `claims` what APIs must not see", strings.Join(addedToAccess, ", "))
+	}
+	if len(addedToID) > 0 {
+		o.note(field, Changed, rules.Decision, "ID tokens now also have %s; an API that relies on these claims must check the audience, or it accepts ID tokens", strings.Join(addedToID, ", "))
+	}
+	if len(removedFromID) > 0 {
+		o.note(field, Changed, rules.Breaking, "ID tokens no longer have %s; applications must read the access token or userinfo", strings.Join(removedFromID, ", "))
+	}
+}
+
+// keycloakFixedClaims has the claims of the mappers that have no claim.name.
+var keycloakFixedClaims = map[string]string{"oidc-full-name-mapper": "name", "oidc-address-mapper": "address"}
+
+// noteKeycloakPeople counts the people whose access depends on the realm.
+func (o *Object) noteKeycloakPeople() {
+	o.note("logout", Changed, rules.Decision, "it no longer ends the session at Keycloak or another SSO, which matters on shared computers")
+	r := o.keycloakRealm()
+	if len(r.people) == 0 {
+		o.note("people", NotImported, rules.Decision, "%s; to count them, %s", anotherSSO, keycloakUsersHint)
+		return
+	}
+
+	defaults := r.expand(append(listRoles(o.get("defaultRoles"), nil), role{"", textOf(valueAt(o.get("defaultRole"), "name"))}))
+	disabled, local, withRoles := 0, 0, 0
+	for _, person := range r.people {
+		if !isOn(person["enabled"]) {
+			disabled++
+		}
+		if isEmpty(person["federatedIdentities"]) && isEmpty(person["federationLink"]) {
+			local++
+		}
+		held, _ := r.rolesOf(person)
+		for role := range held {
+			if !defaults[role] {
+				withRoles++
+				break
+			}
+		}
+	}
+	o.note("people", NotImported, rules.Decision, "the realm has %d (%d disabled, %d local, %d with roles of their own); %s; keep the realm as the SSO to avoid that",
+		len(r.people), disabled, local, withRoles, anotherSSO)
+}
+
+// noteKeycloakAudiences reports the APIs that were in a token's audience because the person had one of their roles.
+func (o *Object) noteKeycloakAudiences() {
+	allow := map[string][]map[string]string{}
+	eachByOwner(nil, valueAt(o.get("roles"), "client"), func(api string, definition map[string]any) {
+		if !slices.Contains(rules.KeycloakClients, api) {
+			allow[api] = append(allow[api], role{api, textOf(definition["name"])}.rule())
+		}
+	})
+	for _, api := range sortedKeys(allow) {
+		o.note("audience "+api, NotImported, rules.Breaking, "tokens had it if the person had one of its roles; if the API checks `aud`, add it to its callers' `audience`, and %s",
+			restrictAdvice("resource", api, allow[api]))
+	}
+}

@@ -1,0 +1,226 @@
+package importing
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// This file resolves the roles of a Keycloak realm, and applies them to its service accounts.
+
+// role is a role of a client, or of the realm if client is empty.
+type role struct{ client, name string }
+
+// rule returns the access rule that matches the holders of r.
+func (r role) rule() map[string]string {
+	if r.client == "" {
+		return map[string]string{"realm_access.roles": r.name}
+	}
+	return map[string]string{"resource_access." + r.client + ".roles": r.name}
+}
+
+// listRoles reads a list of realm roles, and an object with a list for each client.
+func listRoles(ofRealm, ofClients any) (roles []role) {
+	for _, name := range words(ofRealm) {
+		roles = append(roles, role{"", name})
+	}
+	byClient, _ := ofClients.(map[string]any)
+	for client, names := range byClient {
+		for _, name := range words(names) {
+			roles = append(roles, role{client, name})
+		}
+	}
+	return roles
+}
+
+// realm is an index of the users and roles in an export.
+type realm struct {
+	people []map[string]any
+	// serviceAccounts has the other users, by client ID.
+	serviceAccounts map[string]map[string]any
+	// composites has every role that the export defines, with the roles that it includes.
+	composites map[role][]role
+	// groups has the roles of each group and its ancestors, by path.
+	groups map[string][]role
+	// scopeRoles has the roles of which a scope requires one.
+	scopeRoles map[string][]role
+	// clientRoles has the roles that a client's tokens can show without fullScopeAllowed.
+	clientRoles map[string][]role
+}
+
+// keycloakRealm returns the index for a tenant.
+func (o *Object) keycloakRealm() *realm {
+	if o.realm != nil {
+		return o.realm
+	}
+	r := &realm{
+		serviceAccounts: map[string]map[string]any{}, composites: map[role][]role{},
+		groups: map[string][]role{}, scopeRoles: map[string][]role{}, clientRoles: map[string][]role{},
+	}
+	for _, user := range objects(o.get("users")) {
+		if client := textOf(user["serviceAccountClientId"]); client != "" {
+			r.serviceAccounts[client] = user
+		} else {
+			r.people = append(r.people, user)
+		}
+	}
+	r.addGroups("", o.get("groups"))
+	eachByOwner(valueAt(o.get("roles"), "realm"), valueAt(o.get("roles"), "client"), func(owner string, definition map[string]any) {
+		defined := role{owner, textOf(definition["name"])}
+		r.composites[defined] = listRoles(valueAt(definition, "composites.realm"), valueAt(definition, "composites.client"))
+		r.clientRoles[owner] = append(r.clientRoles[owner], defined)
+	})
+	eachByOwner(o.get("scopeMappings"), o.get("clientScopeMappings"), func(owner string, mapping map[string]any) {
+		index, key := r.scopeRoles, textOf(mapping["clientScope"])
+		if key == "" {
+			index, key = r.clientRoles, textOf(mapping["client"])
+		}
+		for _, name := range words(mapping["roles"]) {
+			index[key] = append(index[key], role{owner, name})
+		}
+	})
+	o.realm = r
+	return r
+}
+
+// eachByOwner visits the items of the realm's list, with an empty owner, and then those of each client's list.
+func eachByOwner(ofRealm, ofClients any, visit func(owner string, item map[string]any)) {
+	for _, item := range objects(ofRealm) {
+		visit("", item)
+	}
+	byClient, _ := ofClients.(map[string]any)
+	for _, client := range sortedKeys(byClient) {
+		for _, item := range objects(byClient[client]) {
+			visit(client, item)
+		}
+	}
+}
+
+func (r *realm) addGroups(parent string, groups any) {
+	for _, group := range objects(groups) {
+		path := parent + "/" + textOf(group["name"])
+		r.groups[path] = slices.Concat(r.groups[parent], listRoles(group["realmRoles"], group["clientRoles"]))
+		r.addGroups(path, group["subGroups"])
+	}
+}
+
+// expand returns roles and all that they include.
+func (r *realm) expand(roles []role) map[role]bool {
+	all := map[role]bool{}
+	for queue := slices.Clone(roles); len(queue) > 0; queue = queue[1:] {
+		if !all[queue[0]] {
+			all[queue[0]] = true
+			queue = append(queue, r.composites[queue[0]]...)
+		}
+	}
+	return all
+}
+
+// rolesOf returns the roles of a user, who may be nil. Unless complete is true, the export lacks the user, the
+// definitions of roles or a group, so there may be more.
+func (r *realm) rolesOf(user map[string]any) (held map[role]bool, complete bool) {
+	roles := listRoles(user["realmRoles"], user["clientRoles"])
+	complete = user != nil && len(r.composites) > 0
+	for _, path := range words(user["groups"]) {
+		inherited, found := r.groups["/"+strings.TrimPrefix(path, "/")]
+		roles, complete = append(roles, inherited...), complete && found
+	}
+	return r.expand(roles), complete
+}
+
+// permits reports whether the holder of some roles gets a scope.
+func (r *realm) permits(held map[role]bool, scope string) bool {
+	for required := range r.expand(r.scopeRoles[scope]) {
+		if held[required] {
+			return true
+		}
+	}
+	return len(r.scopeRoles[scope]) == 0
+}
+
+// finishKeycloakService limits a client's own tokens to what its service account allowed.
+func (o *Object) finishKeycloakService() {
+	if !o.isKeycloak() || !o.hasGrant(store.GrantClientCredentials) {
+		return
+	}
+	const field = "service account"
+	r := o.tenant.keycloakRealm()
+	account, onlyService := r.serviceAccounts[o.Ref.Name], len(o.list("grant_types")) == 1
+	switch {
+	case account == nil:
+		o.note(field, NotImported, rules.Decision, "not in the input, so the client gets tokens even if the account was disabled, and has no roles; %s", keycloakUsersHint)
+	case !isOn(account["enabled"]) && onlyService:
+		o.target["enabled"] = false
+		o.note(field, Changed, rules.Notice, "it was disabled, so the client is disabled")
+	case !isOn(account["enabled"]):
+		o.remove("grant_types", store.GrantClientCredentials)
+		o.note(field, Changed, rules.Notice, "it was disabled, so the client does not get the grant client_credentials")
+	}
+
+	var service loginrules.KeycloakService
+	held, complete := r.rolesOf(account)
+	lacksRole := func(scope string) bool { return scope != "offline_access" && !r.permits(held, scope) } // a service gets no refresh token
+	lacking := slices.DeleteFunc(slices.Clone(o.list("scopes")), func(scope string) bool { return !lacksRole(scope) })
+	if names := strings.Join(lacking, " "); names != "" && !complete {
+		o.note(field, Changed, rules.Decision, "the input does not show whether it had the roles for the scopes `%s`; remove them if not, because `login.restrict` does not apply to services", names)
+	} else if names != "" && onlyService {
+		o.target["scopes"] = slices.DeleteFunc(o.list("scopes"), lacksRole)
+		o.target["default_scopes"] = slices.DeleteFunc(o.list("default_scopes"), lacksRole)
+		o.note(field, Changed, rules.Notice, "it lacked the roles for the scopes `%s`, so they are removed", names)
+	} else if names != "" {
+		service.WithheldScopes = lacking
+		o.note(field, Changed, rules.Decision, "it lacked the roles for the scopes `%s`; cpctl-provider 0.9.0 or later withholds them from the client's own tokens, and any other server must do so too", names)
+	}
+
+	if o.options.KeycloakMode {
+		service.RealmRoles, service.ClientRoles = o.rolesInTokens(r, held)
+		if onlyService && o.resolvesAudience() { // otherwise people without those roles would get the audience too
+			o.add("audience", slices.DeleteFunc(sortedKeys(service.ClientRoles), func(api string) bool { return api == o.Ref.Name })...)
+		}
+	}
+	if !isEmpty(service) {
+		o.target["settings"] = map[string]any{loginrules.KeycloakSetting: service}
+	}
+}
+
+const keycloakUsersHint = "export with `--file`, or name the files REALM-users-N.json as arguments too"
+
+// rolesInTokens returns those of a service's roles that its tokens showed by default.
+func (o *Object) rolesInTokens(r *realm, held map[role]bool) (ofRealm []string, ofClients map[string][]string) {
+	mapped := slices.Clone(r.clientRoles[o.Ref.Name])
+	for _, scope := range o.list("default_scopes") {
+		mapped = append(mapped, r.scopeRoles[scope]...)
+	}
+	visible, byOwner := r.expand(mapped), map[string][]string{}
+	for role := range held {
+		if visible[role] || isOn(o.get("fullScopeAllowed")) {
+			byOwner[role.client] = append(byOwner[role.client], role.name)
+		}
+	}
+	for _, names := range byOwner {
+		slices.Sort(names)
+	}
+	ofRealm = byOwner[""]
+	delete(byOwner, "")
+	return ofRealm, byOwner
+}
+
+// resolvesAudience reports whether the audience of a client's tokens had the APIs at which their subject has roles.
+func (o *Object) resolvesAudience() bool {
+	scopes, mappers := objects(o.tenant.get("clientScopes")), objects(o.get("protocolMappers"))
+	if scopes == nil && slices.Contains(o.list("default_scopes"), "roles") { // as in a new realm
+		return true
+	}
+	for _, scope := range scopes {
+		if slices.Contains(o.list("default_scopes"), textOf(scope["name"])) {
+			mappers = append(mappers, objects(scope["protocolMappers"])...)
+		}
+	}
+	return slices.ContainsFunc(mappers, func(mapper map[string]any) bool {
+		config, _ := mapper["config"].(map[string]any)
+		return mapper["protocolMapper"] == "oidc-audience-resolve-mapper" && textOf(config["access.token.claim"]) != "false"
+	})
+}

@@ -114,6 +114,9 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 	if name := person.MissingClaim(t.Login.Deny); name != "" {
 		slog.Warn("a rule of login.deny cannot match, because the upstream did not send its claim", "tenant", t.Slug, "subject", session.Subject, "claim", name)
 	}
+	if name, path := groupWithoutPath(t.Login.Deny, user); name != "" {
+		slog.Warn("a rule of login.deny does not match a group, because it lacks the full path", "tenant", t.Slug, "subject", session.Subject, "rule", name, "group", path)
+	}
 	saved := account{
 		Upstream: u.name, Issuer: u.Issuer, Claims: exactClaims{user}, Started: time.Now(), Expires: session.Expires,
 		Revocations: loginrules.MatchingRevocations(t.Login, person),
@@ -123,6 +126,22 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 		saved.Grant = grant.seal(s.aead, key)
 	}
 	return s.put(ctx, key, saved, saved.Expires)
+}
+
+// groupWithoutPath finds a rule that has only the name of a group, such as contractors, while the user's claim
+// has a path, such as /contractors. It returns both, or empty strings.
+func groupWithoutPath(rules []loginrules.Rule, user claims.Set) (name, path string) {
+	groups := claims.Texts(user["groups"])
+	for _, rule := range rules {
+		for _, path := range groups {
+			name := rule["groups"]
+			isPart := name != "" && strings.HasPrefix(path, "/") && strings.Contains(path+"/", "/"+name+"/")
+			if isPart && !slices.Contains(groups, name) {
+				return name, path
+			}
+		}
+	}
+	return "", ""
 }
 
 func newSession(t *reader.Tenant, user claims.Set) *server.Session {

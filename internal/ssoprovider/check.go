@@ -180,7 +180,13 @@ func (p *Provider) checkUpstream(ctx context.Context, u *upstream, slugs []strin
 	}
 
 	if reason := u.whyNoRefreshToken(m); u.recheck > 0 && reason != "" {
-		r.warnf("recheck may not work, so sessions would end after 12 hours: %s", reason)
+		r.warnf("recheck may not work, so sessions would end within 12 hours: %s", reason)
+	}
+	for _, scope := range u.Scopes {
+		// This is only a warning, because an upstream need not list all its scopes.
+		if m.Scopes != nil && !slices.Contains(claims.Texts(m.Scopes), scope) {
+			r.warnf("logins may fail, because the upstream's scopes_supported do not include %s; if they do fail, remove it from scopes", scope)
+		}
 	}
 
 	// Most token endpoints authenticate the client before they reject a code that they never issued.

@@ -115,6 +115,9 @@ func (u *upstream) exchange(ctx context.Context, config *oauth2.Config, code, ve
 	if e, ok := errors.AsType[*tokenError](err); ok && e.code != "invalid_grant" && config.ClientSecret != "" {
 		if tokens, err = requestTokens(ctx, config, !inForm, code, verifier); err == nil {
 			u.secretInForm.Store(!inForm)
+		} else if !e.rejectsClient() && err.Error() != e.Error() {
+			// The first request may have spent the code, and then only its response has the reason.
+			err = fmt.Errorf("%v; on a second attempt, %w", e, err)
 		}
 	}
 	return tokens, err

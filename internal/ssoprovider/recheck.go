@@ -193,6 +193,9 @@ func (r recheck) run(ctx context.Context, a account) error {
 		if unconfirmed != "" {
 			failure = fmt.Errorf("a rule names the claim %q, which was not renewed: %w", unconfirmed, failure)
 		} else if !errors.Is(failure, errUserinfoRefused) {
+			if errors.Is(failure, errInvalidIDToken) {
+				r.log.Warn("a recheck used only userinfo", "upstream", r.upstream.name, "error", fmt.Sprintf("%.*s", maxReason, failure))
+			}
 			failure = nil
 		}
 	}

@@ -26,6 +26,9 @@ var errSessionEnded = errors.New("the upstream no longer confirms the session")
 // page looks the same.
 var errUserinfoRefused = errors.New("the upstream refused its own access token, so the user may be disabled")
 
+// errInvalidIDToken does not fail a recheck that userinfo can confirm, because some upstreams repeat an expired token.
+var errInvalidIDToken = errors.New("the new ID token could not be verified")
+
 // endsSession reports whether the upstream has rejected a refresh because the user must log in again. Entra ID,
 // Auth0 and Google have their own codes for that.
 func (e *tokenError) endsSession() bool {
@@ -79,7 +82,7 @@ func (m *metadata) renewedClaims(ctx context.Context, clientID string, tokens *o
 	if raw, _ := tokens.Extra("id_token").(string); raw != "" {
 		switch user, id, err := m.idTokenClaims(ctx, clientID, raw); {
 		case err != nil:
-			idErr = err
+			idErr = fmt.Errorf("%w: %w", errInvalidIDToken, err)
 		case user.Text("iat") == previous.IDToken.Text("iat") && !id.IssuedAt.IsZero() && time.Since(id.IssuedAt) > time.Minute:
 			// The upstream has repeated an old ID token.
 		default:

@@ -12,9 +12,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 const (
@@ -89,6 +93,44 @@ func TestUnusualSSOs(t *testing.T) {
 		for code, advice := range map[string]string{"invalid_scope": "not set up correctly", "server_error": "try again"} {
 			u.get(sso.authenticate(u.authorize(""), ssoLogin{})+"&error="+code).want(http.StatusForbidden, advice)
 		}
+	})
+
+	t.Run("unlisted scope", func(t *testing.T) {
+		configure(map[string]any{"scopes_supported": []string{"openid", "email"}}, "")
+		runProvider(t, nil, append(flags, "--check")...).want(0, "warning: logins may fail", "do not include groups").lacks("include email")
+		configure(nil, "")
+		runProvider(t, nil, append(flags, "--check")...).want(0).lacks("scopes_supported")
+	})
+
+	t.Run("refusal that spends the code", func(t *testing.T) {
+		var spent atomic.Bool
+		sso.Config.Handler.(*http.ServeMux).HandleFunc("/refusing", func(w http.ResponseWriter, _ *http.Request) {
+			code := "not_allowed"
+			if spent.Swap(true) {
+				code = "invalid_grant"
+			}
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusBadRequest)
+			json.NewEncoder(w).Encode(map[string]string{"error": code})
+		})
+		configure(map[string]any{"token_endpoint": sso.URL + "/refusing"}, "")
+		p := startReplica(t, flags...)
+		try(t, p, ssoLogin{}).want(http.StatusForbidden)
+		p.wantLog(t, "not_allowed", "invalid_grant")
+	})
+
+	t.Run("recheck with another issuer", func(t *testing.T) {
+		w.writeRecheck("1s")
+		sso.change(func(l *ssoLogin) { l.idToken["iss"] = "https://other.test" })
+		defer sso.change(nil)
+		p := startReplica(t, flags...)
+		h := holdings{user: newUser(t, p)}
+		h.tokens = h.logIn(sso, person("ana"))
+		poll.Until(t, live.Patience, "the session has been rechecked", func() bool {
+			h.refreshHeld().want(http.StatusOK)
+			return sso.refreshes.Load() > 0
+		})
+		p.wantLog(t, "level=WARN", "used only userinfo", "other.test")
 	})
 
 	t.Run("malformed key", func(t *testing.T) {

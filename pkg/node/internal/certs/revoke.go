@@ -36,7 +36,8 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 			WithHint("to revoke all certificates of the trust: cpctl trust delete %s", store.ShellWord(trust.Name))
 	}
 	if c.Serial == "" {
-		return c, 0, store.Errorf(store.CodeNotFound, "certificate %q not found", serial).WithHint("see: cpctl cert list")
+		return c, 0, store.Errorf(store.CodeNotFound, "certificate %q not found", serial).
+			WithHint("see: cpctl cert list\nto revoke a login through an SSO or another trust, delete that trust; see: cpctl trust list")
 	}
 
 	for _, m := range i.Node.Members() {

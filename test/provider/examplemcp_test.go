@@ -5,7 +5,9 @@ package provider
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -13,8 +15,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -60,6 +64,14 @@ func (p *tap) lastToken() string {
 	return p.last
 }
 
+// rpc sends one MCP request outside a session.
+func (g *gateProcess) rpc(token, method, params string, headers ...string) page {
+	g.t.Helper()
+	r := g.request("POST", "/mcp", token, append(headers, "Content-Type", "application/json", "Accept", "application/json, text/event-stream")...)
+	r.Body = io.NopCloser(strings.NewReader(fmt.Sprintf(`{"jsonrpc": "2.0", "id": 1, "method": %q, "params": %s}`, method, params)))
+	return g.do(r)
+}
+
 // The official TypeScript SDK calls examples/mcp, which the guide's commands set up, and which exchanges with openid-client.
 func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 	long.Test(t) // it installs npm packages
@@ -90,6 +102,7 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 	if out, err := shell(blocks[0]).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	w.cpctl("client", "update", "ledger-mcp", "-t", "acme", "--add", "audience=https://crm.acme.example", "--wait") // the server must now name its API
 	for line := range strings.Lines(blocks[1]) {
 		providertest.Start(t, shell("exec "+strings.TrimSuffix(line, "&\n")+"> >(tee -a output)")).Next("ready")
 	}
@@ -137,7 +150,8 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 		}
 	})
 
-	const entries = `[{"text":"rent","by":"corp|ana","via":"ledger-mcp"}]`
+	const entry = `{"text":"rent","by":"corp|ana","via":"ledger-mcp"}`
+	const entries = "[" + entry + "]"
 	call(admin, add, "result", entries)
 	adminOwn, adminExchanged := toServer.lastToken(), toAPI.lastToken()
 	reader := logIn("ben")
@@ -151,7 +165,27 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 		return strings.Contains(readFile(t, filepath.Join(dir, "output")), readerClient)
 	})
 
+	// The admin's exchanged token lacks a scope that the server gets back, so the API refuses it, and the server replaces it.
+	w.cpctl("client", "update", "ledger-mcp", "-t", "acme", "--remove", "scopes=ledger:write", "--wait-all")
+	call(admin, add, "error", "The ledger responded with 403.")
+	w.cpctl("client", "update", "ledger-mcp", "-t", "acme", "--add", "scopes=ledger:write", "--wait-all")
+	const twoEntries = "[" + entry + "," + entry + "]"
+	call(admin, add, "result", twoEntries)
+
+	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "scopes=ledger:read", "--add", "audience=http://"+serverGate+"/mcp", "--wait-all")
+	unseen := newUser(t, p).post(p.url+"/oauth/token", "grant_type", "client_credentials", "client_id", "batch", "client_secret", w.batchSecret)
+	if _, err := exec.LookPath("curl"); err == nil {
+		variables := fmt.Sprintf("SECRET=$(cat ledger-mcp.secret) ISSUER=%s TOKEN=%s\n", p.url, unseen.field("access_token"))
+		out, err := shell(variables + providertest.ManualBlocks(t, "reference/provider.md", "Token exchange", "sh")[0]).Output()
+		if err != nil || !strings.Contains(string(out), `"scope":"ledger:read","issued_token_type"`) {
+			t.Errorf("the manual's exchange returned %s, %v", out, err)
+		}
+	}
+
+	// Without the provider, only a token that the server has not yet exchanged fails.
 	p.Kill()
+	call(reader, list, "result", twoEntries)
+	atServer.rpc(unseen.field("access_token"), "tools/call", list).want(http.StatusOK, "temporarily unavailable")
 	atAPI.send("GET", "/entries", adminExchanged).want(http.StatusOK)
 	w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub=ana", "--yes", "--wait-all")
 	atServer.send("POST", "/mcp", adminOwn).want(http.StatusUnauthorized)
@@ -179,11 +213,63 @@ func TestDevGatePassesTheTokenForAnExchange(t *testing.T) {
 ---
 {kind: client, tenant: acme, client_id: server, grant_types: ["`+grant+`"], scopes: [read], audience: [inner]}
 `)
-	d := startDev(t, devCommand(dir, "-f", manifests, "--listen", host+":18080", "--url", "http://localhost:18080", "--gate", api.URL+"/mcp"))
+	d := startDev(t, devCommand(dir, "-f", manifests, "--listen", host+":18080", "--url", "http://localhost:18080",
+		"--gate", api.URL+"/first", "--gate", api.URL+"/mcp"))
+	d.wantLog(t, "warning: --gate", "/first is ignored")
 	u, acme := newDevUser(t, d), "http://"+host+":18080/acme"
 	token := u.devToken(acme, "agent", "grant_type", "client_credentials").want(http.StatusOK).field("access_token")
 	g := &gateProcess{t: t, url: "http://" + host + ":18081", client: http.DefaultClient}
 	g.send("GET", "/mcp", token).want(http.StatusOK, "Authorization: Bearer "+token)
 	exchanged := u.devToken(acme, "server", "grant_type", grant, "subject_token", token, "subject_token_type", "urn:ietf:params:oauth:token-type:access_token")
 	payload(t, exchanged.want(http.StatusOK).field("access_token")).want(http.StatusOK, `"sub":"agent"`, `"aud":["inner"]`)
+}
+
+// adjacentAddresses returns two free ports in a row, below the range from which the kernel gives ports to other tests.
+func adjacentAddresses() (first, second string) {
+	isFree := func(address string) bool {
+		listener, err := net.Listen("tcp", address)
+		return err == nil && listener.Close() == nil
+	}
+	for {
+		port := 10_000 + rand.IntN(5000)
+		if first, second = fmt.Sprint("127.0.0.1:", port), fmt.Sprint("127.0.0.1:", port+1); isFree(first) && isFree(second) {
+			return first, second
+		}
+	}
+}
+
+func TestDevRunsTheChainOfTheManual(t *testing.T) {
+	long.Test(t) // it installs npm packages
+	t.Parallel()
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip(err)
+	}
+	dir, repository := t.TempDir(), providertest.Repository(t)
+	must(t, os.Symlink(providertest.InstallNPM(t, repository+"/examples/mcp"), dir+"/mcp"))
+	must(t, os.Symlink(live.Self(), dir+"/cpctl")) // see TestMain
+	listen, serverGate := adjacentAddresses()
+	addresses := strings.NewReplacer("127.0.0.1:8080", listen, "127.0.0.1:8081", serverGate,
+		"127.0.0.1:8083", live.ReserveAddress(t), "127.0.0.1:3002", live.ReserveAddress(t), "127.0.0.1:3003", live.ReserveAddress(t))
+	const manual, heading = "reference/dev.md", "Test a token exchange"
+	writeFile(t, dir, "ledger.yaml", addresses.Replace(providertest.ManualBlocks(t, manual, heading, "yaml")[0]))
+	blocks := providertest.ManualBlocks(t, manual, heading, "sh")
+	d := startDev(t, devCommand(dir, append(strings.Fields(addresses.Replace(blocks[0]))[2:], "--listen", listen)...))
+
+	shell := exec.Command("bash")
+	shell.Dir, shell.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"), "CPCTL_TIMEOUT=2m")
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	s := &terminal{Process: providertest.Start(t, shell), t: t}
+	t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // this also ends the shell's jobs
+	export := regexp.MustCompile(`export CPCTL_SERVER=.*\n`).FindString(readFile(t, d.logFile))
+	for line := range strings.Lines(export + addresses.Replace(blocks[1])) {
+		s.follow(providertest.Step{Command: strings.TrimSpace(line)})
+	}
+
+	u, acme := newDevUser(t, d), d.url+"/acme"
+	client := u.read(u.Post(acme+"/register", "application/json",
+		strings.NewReader(`{"redirect_uris": ["http://localhost:3000/callback"], "token_endpoint_auth_method": "none"}`))).field("client_id")
+	code := u.post(u.authorizeAtDev(acme, client, "login_hint=ana").address, "answer", "yes").parameter("code")
+	tokens := u.post(acme+"/oauth/token", "grant_type", "authorization_code", "client_id", client, "code", code, "code_verifier", u.verifier).want(http.StatusOK)
+	g := &gateProcess{t: t, url: "http://" + serverGate, client: http.DefaultClient}
+	g.rpc(tokens.field("access_token"), "tools/call", `{"name": "add_entry", "arguments": {"text": "rent"}}`).want(http.StatusOK, "dev|ana", "ledger-mcp")
 }

@@ -130,6 +130,9 @@ func TestManual(t *testing.T) {
 				b.Wait("Your device is connected")
 			}
 		}
+		findSubject := providertest.ManualSteps(t, guide, "Lock someone out")[0]
+		asAnna := strings.NewReplacer("former", "anna", "7f3a9c", "anna")
+		followAndCompare(providertest.Step{Command: asAnna.Replace(findSubject.Command), Output: asAnna.Replace(findSubject.Output)})
 		s.follow(providertest.ManualSteps(t, guide, "Protect an MCP server")...)
 		s.follow(providertest.Step{Command: `cpctl tenant update acme --add 'resources={"uri": "` + server + `"}' --wait`})
 

@@ -27,7 +27,7 @@ import (
 type options struct {
 	files, values      []string
 	users, listen, url string
-	gate               string
+	gates              []string // only the last one counts
 }
 
 // NewDev returns the command "cpctl dev". The function version returns the cpctl version that the node reports.
@@ -69,7 +69,7 @@ issuers and clients. It ignores contexts and CPCTL_* variables.`,
 	fs.StringVar(&o.users, "users", "", "read test users from `FILE`, a YAML list of their claims (default: ana and ben)")
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:8080", "serve the issuers on `HOST:PORT`; port 0 picks a free port")
 	fs.StringVar(&o.url, "url", "", "base `URL` of the issuers, such as http://id.localhost:8080 (default: from --listen)")
-	fs.StringVar(&o.gate, "gate", "", "put a gate in front of the local MCP server or API at `URL`, on the port after that of --listen")
+	fs.StringArrayVar(&o.gates, "gate", nil, "put a gate in front of the local MCP server or API at `URL`, on the port after that of --listen")
 	return cmd
 }
 
@@ -115,8 +115,8 @@ func (o *options) run(ctx context.Context, env *cli.Env, version string) (err er
 	if manifests = manifests.adapt(base); o.users != "" {
 		manifests.admit(env, users)
 	}
-	if o.gate != "" {
-		if p.gate, err = o.openGate(base); err != nil {
+	if server := o.gatedServer(env); server != "" {
+		if p.gate, err = o.openGate(base, server); err != nil {
 			return err
 		}
 		defer p.gate.listener.Close()

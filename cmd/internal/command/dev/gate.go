@@ -33,11 +33,25 @@ type localGate struct {
 	server   *gateserver.Server
 }
 
+// gatedServer returns the URL of the last --gate, and warns about the others.
+func (o *options) gatedServer(env *cli.Env) string {
+	if len(o.gates) == 0 {
+		return ""
+	}
+	last := o.gates[len(o.gates)-1]
+	for _, other := range o.gates {
+		if other != last && other != "" {
+			env.Note("warning: --gate %s is ignored, because only the last one counts; start more gates with: cpctl gate", store.ShellWord(other))
+		}
+	}
+	return last
+}
+
 // openGate listens on the port after that of --listen, or on a free one if that is 0.
-func (o *options) openGate(base string) (*localGate, error) {
-	target, err := url.Parse(o.gate)
+func (o *options) openGate(base, server string) (*localGate, error) {
+	target, err := url.Parse(server)
 	if err == nil {
-		_, err = gate.New(nil, gate.Options{Tenant: "any", Resource: o.gate})
+		_, err = gate.New(nil, gate.Options{Tenant: "any", Resource: server})
 	}
 	if err != nil {
 		return nil, cli.Usagef("--gate must be an http or https URL without a query").WithHint("pass your server's URL, such as http://127.0.0.1:3000/mcp")

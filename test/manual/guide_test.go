@@ -56,7 +56,7 @@ func TestGuide(t *testing.T) {
 	unreachable := "http://" + live.ReserveAddress(t)
 	noSSO := strings.NewReplacer("https://sso.acme.example", unreachable, "https://sso.globex.example", unreachable)
 	needsSSO := func(b block) bool {
-		return strings.Contains(b.text(), "upstreams.yaml --check") || strings.Contains(b.text(), "/userinfo")
+		return strings.Contains(b.text(), "upstreams.yaml --check") || strings.Contains(b.text(), "/userinfo") || strings.Contains(b.text(), "'subject=")
 	}
 	for _, page := range pages {
 		for _, b := range allBlocks(t, page) {

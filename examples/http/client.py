@@ -1,15 +1,17 @@
 """Create, check, disable and delete one client: client.py unix:SOCKET, or client.py HOST:PORT PEM-FILE."""
+from __future__ import annotations
+
 import http.client
 import json
 import socket
 import ssl
 import sys
 import uuid
-from typing import Any, Optional
+from typing import Any
 
 
 class Node(http.client.HTTPConnection):
-    def __init__(self, address: str, pem: Optional[str] = None) -> None:
+    def __init__(self, address: str, pem: str = "") -> None:
         super().__init__("node")
         self.address, self.pem = address, pem
 
@@ -24,7 +26,7 @@ class Node(http.client.HTTPConnection):
         host, port = self.address.rsplit(":", 1)
         self.sock = tls.wrap_socket(socket.create_connection((host, int(port))))
 
-    def call(self, method: str, path: str, body: Any = None, headers: Optional[dict[str, str]] = None) -> tuple[Any, str]:
+    def call(self, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None) -> tuple[Any, str]:
         """Send a request, and return the response's JSON and ETag."""
         self.request(method, path, None if body is None else json.dumps(body), headers or {})
         response = self.getresponse()

@@ -62,6 +62,10 @@ func checkBlock(b block, testedGo string) error {
 			return errors.New("this Go code is not in test/manual/reader_test.go")
 		}
 		return nil
+	case "python":
+		if b.page == "docs/reference/python.md" || b.page == "docs/reference/gate.md" {
+			return nil // the peer tests of test/provider run these
+		}
 	case "json":
 		return json.Unmarshal([]byte(text), new(any))
 	case "yaml":

@@ -43,7 +43,7 @@ func newCIProject(t *testing.T) *ciProject {
 	p.fake("go", fakeGo)
 	p.fake("test.out", "")
 	p.fake("test.status", "0")
-	for _, name := range []string{"apt-get", "micromamba"} {
+	for _, name := range []string{"apt-get", "micromamba", "python3"} {
 		p.fake(name, "#!/bin/sh\nexit 1\n")
 	}
 	p.fake("git", "#!/bin/sh\n") // reports no differences

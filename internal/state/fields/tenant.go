@@ -12,7 +12,7 @@ var tenantTexts = []text{
 	{"contacts", "people responsible for the tenant", "Usually email addresses.", "", nil},
 
 	{"token_policy", "default and maximum token lifetimes", "A client may set its own lifetimes, up to the maximums.", "", nil},
-	{"token_policy.access_token_ttl", "default lifetime of access tokens", "Applies to clients that do not set their own. It is sent as expires_in in the token response.",
+	{"token_policy.access_token_ttl", "default lifetime of access tokens", "Applies to clients that do not set their own. It is sent as expires_in in the token response, less up to five seconds for a person's token that is bound to a resource.",
 		"RFC 6749 section 5.1", []string{"access_token_lifespan", "token_lifetime", "access_token_lifetime"}},
 	{"token_policy.id_token_ttl", "default lifetime of ID tokens", "Applies to clients that do not set their own.", "OpenID Connect Core 1.0 section 2", []string{"id_token_lifetime"}},
 	{"token_policy.refresh_token_ttl", "default lifetime of refresh tokens", "It counts from the login, and applies to clients that do not set their own.", "RFC 6749 section 1.5",

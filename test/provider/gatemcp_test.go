@@ -76,15 +76,21 @@ func (c sdkClient) openStream() {
 
 // startManualProxy runs the configuration in docs/reference/gate.md, with other addresses.
 func startManualProxy(t *testing.T, name, address string, replacements ...string) {
-	program, err := exec.LookPath(strings.ToLower(name))
+	language := map[string]string{"nginx": "nginx", "Caddy": "caddyfile"}[name]
+	config := providertest.ManualBlocks(t, "reference/gate.md", name, language)[0]
+	runProxy(t, strings.ToLower(name), address, strings.NewReplacer(append(replacements, "127.0.0.1:8000", address)...).Replace(config))
+}
+
+// runProxy starts nginx, caddy, traefik or envoy, and waits until it listens.
+func runProxy(t *testing.T, name, address, config string) {
+	program, err := exec.LookPath(name)
 	if err != nil {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
-	language := map[string]string{"nginx": "nginx", "Caddy": "caddyfile"}[name]
-	config := strings.NewReplacer(append(replacements, "127.0.0.1:8000", address)...).Replace(providertest.ManualBlocks(t, "reference/gate.md", name, language)[0])
 	var cmd *exec.Cmd
-	if name == "nginx" {
+	switch name {
+	case "nginx":
 		if out, err := exec.Command(program, "-v").CombinedOutput(); err != nil {
 			t.Skipf("nginx does not run here: %v\n%s", err, out) // an unpacked package may lack its libraries
 		}
@@ -93,11 +99,16 @@ func startManualProxy(t *testing.T, name, address string, replacements ...string
 		}
 		config = "daemon off; master_process off; pid nginx.pid; events {}\nhttp {\naccess_log off;\n" + config + "}"
 		cmd = exec.Command(program, "-p", dir, "-e", "stderr", "-c", writeFile(t, dir, "config", config))
-	} else {
+	case "caddy":
 		host, _, _ := net.SplitHostPort(address)
 		config = "{\nadmin off\n}\n" + strings.Replace(config, "{\n", "{\nbind "+host+"\n", 1)
 		cmd = exec.Command(program, "run", "--adapter", "caddyfile", "--config", writeFile(t, dir, "config", config))
 		cmd.Env = []string{"HOME=" + dir}
+	case "traefik":
+		cmd = exec.Command(program, "--providers.file.filename="+writeFile(t, dir, "routes.yaml", config), "--entrypoints.web.address="+address,
+			"--global.checknewversion=false", "--global.sendanonymoususage=false")
+	case "envoy":
+		cmd = exec.Command(program, "-c", writeFile(t, dir, "envoy.yaml", config), "--concurrency", "1", "--disable-hot-restart", "-l", "error")
 	}
 	providertest.Start(t, cmd)
 	poll.Until(t, live.Patience, name+" listens", func() bool {

@@ -140,20 +140,24 @@ func TestRegistrationAcceptsOnlySupportedFeatures(t *testing.T) {
 	}
 }
 
-func TestRegistrationDropsTokenExchange(t *testing.T) {
+// cpctl-provider refuses the exchanges of such a client, but another authorization server may allow them.
+func TestRegistrationKeepsTokenExchangeIfTheTenantAllowsIt(t *testing.T) {
 	const exchange = `"` + store.GrantTokenExchange + `"`
 	img, tenant := tenantWith(t, bothEndpoints+`, "registration_scopes": ["openid"], "oauth_policy": {"grant_types_allowed": ["authorization_code", `+exchange+`]}`)
 	read := func(grants string) (*registration, error) {
 		body := `{"redirect_uris": ["https://a.example/cb"], "grant_types": [` + grants + `]}`
 		return New(Options{}).read(httptest.NewRequest("POST", "/", strings.NewReader(body)), img, tenant, nil, true)
 	}
-	reg, err := read(exchange + `, "authorization_code"`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkFields(t, fieldsOf(reg.client), `{"grant_types": ["authorization_code"]}`)
-	if _, err := read(exchange); err == nil || !strings.Contains(err.Error(), "grant_types") {
-		t.Errorf("with only that grant: got %v", err)
+	for requested, want := range map[string]string{
+		`"authorization_code", ` + exchange: `"authorization_code", ` + exchange,
+		`"client_credentials", ` + exchange: exchange,
+		exchange:                            exchange,
+	} {
+		reg, err := read(requested)
+		if err != nil {
+			t.Fatalf("%s: %v", requested, err)
+		}
+		checkFields(t, fieldsOf(reg.client), `{"grant_types": [`+want+`]}`)
 	}
 }
 

@@ -87,8 +87,8 @@ func (reg *registration) complete(t *store.Tenant, current *store.Client) (err e
 }
 
 // dropExtraGrants removes the grant and response types that the client cannot have (RFC 7591 section
-// 3.2.1), because many programs send one fixed list to every server. Token exchange is only for an operator's
-// clients. If nothing usable would remain, it leaves the list as it is, so that validation explains what is wrong.
+// 3.2.1), because many programs send one fixed list to every server. If nothing usable would remain,
+// it leaves the list as it is, so that validation explains what is wrong.
 func (reg *registration) dropExtraGrants(allowed []string, allowMachine bool) {
 	var responses, requested, grants []string
 	if json.Unmarshal(reg.patch["response_types"], &responses) == nil && slices.Contains(responses, "code") {
@@ -101,7 +101,7 @@ func (reg *registration) dropExtraGrants(allowed []string, allowMachine bool) {
 	allowMachine = allowMachine && reg.text("token_endpoint_auth_method") != store.AuthNone
 	for _, grant := range requested {
 		usable := slices.Contains(allowed, grant) && (allowMachine || grant != store.GrantClientCredentials)
-		if usable && grant != store.GrantTokenExchange && !slices.Contains(grants, grant) {
+		if usable && !slices.Contains(grants, grant) {
 			grants = append(grants, grant)
 		}
 	}
@@ -114,11 +114,9 @@ func (reg *registration) dropExtraGrants(allowed []string, allowMachine bool) {
 	}
 }
 
-// canGetFirstToken reports whether there is a grant type that needs no earlier token.
+// canGetFirstToken reports whether there is a grant type other than refresh_token.
 func canGetFirstToken(grants []string) bool {
-	return slices.ContainsFunc(grants, func(grant string) bool {
-		return grant != store.GrantRefreshToken && grant != store.GrantTokenExchange
-	})
+	return slices.ContainsFunc(grants, func(grant string) bool { return grant != store.GrantRefreshToken })
 }
 
 // chooseScopes gives the client the allowed scopes that it requests, or all of them if it requests

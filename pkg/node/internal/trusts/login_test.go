@@ -80,6 +80,26 @@ func TestLoginNamesTheCheckThatFailed(t *testing.T) {
 	}
 }
 
+func TestLoginChecksClientIDWithoutAzp(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	trust := w.trust("staff")
+	trust.ClientID = "cpctl"
+	w.create(trust)
+
+	for _, claims := range []map[string]any{
+		{"aud": "cpctl"},
+		{"aud": "cpctl", "client_id": "cpctl"},
+		{"aud": "cpctl", "client_id": "wiki", "azp": "cpctl"},
+	} {
+		_, err := w.login("staff", w.jwt(claims), w.csr())
+		check(t, err)
+	}
+	if _, err := w.login("staff", w.jwt(map[string]any{"aud": "cpctl", "client_id": "wiki"}), w.csr()); failedCheck(err) != "audience" {
+		t.Errorf("another client's token: got %v, want a failed audience check", err)
+	}
+}
+
 func TestLoginAcceptsALargeJWTWithSeveralAudiences(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -1,6 +1,7 @@
 package trusts
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/sha256"
@@ -197,9 +198,10 @@ func verifySignature(ctx context.Context, issuer, jwt string, keys []crypto.Publ
 }
 
 func (v *verdict) checkAudience(t *mutation.Trust, audience []string, all claims.Set) {
-	// A token belongs to the client in azp (OpenID Connect Core 1.0, section 3.1.3.7). This also
-	// rejects another client's access token that names the trust's client as its only audience.
-	if party := all.Text("azp"); t.ClientID != "" && party != "" && party != t.ClientID {
+	// A token belongs to the client in azp (OpenID Connect Core 1.0, section 3.1.3.7), or else in client_id
+	// (RFC 9068, section 2.2). This also rejects another client's access token that names the trust's
+	// client as its only audience.
+	if party := cmp.Or(all.Text("azp"), all.Text("client_id")); t.ClientID != "" && party != "" && party != t.ClientID {
 		v.fail(checkAudience, "the JWT was issued to client %.100q, not %q", party, t.ClientID)
 		return
 	}

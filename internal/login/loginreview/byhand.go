@@ -127,6 +127,9 @@ func (c *comparison) compareRecord(ref store.Ref, r *byhand.Record, why string) 
 	}
 	for _, d := range differences {
 		effect := revertedBy(d, r)
+		if d.Field == "login.restrict" {
+			effect = c.liftedRestrictions(d, r)
+		}
 		if effect == "" || slices.Contains(wholeItems, d.Item) {
 			continue
 		}
@@ -140,6 +143,33 @@ func (c *comparison) compareRecord(ref store.Ref, r *byhand.Record, why string) 
 			c.addByHand(ref, fmt.Sprintf("%s was changed by hand, and the manifest %s", name, effect))
 		}
 	}
+}
+
+// liftedRestrictions is like [revertedBy] for the restrictions that were added by hand, and whose targets
+// stay under another one, which may be wider. compareRestrictions reports the targets that become open.
+func (c *comparison) liftedRestrictions(d byhand.Difference, r *byhand.Record) string {
+	items := slices.DeleteFunc(d.Removed(), func(item string) bool { return !r.Added(d, item) })
+	if len(items) == 0 {
+		return ""
+	}
+
+	var names []string
+	after := c.targets(c.after, c.changed)
+	for _, item := range items {
+		var target store.Restriction
+		_ = json.Unmarshal([]byte(item), &target)                            // it comes from a stored tenant
+		exists := after.Has(target) || after.clients[target.Resource] != nil // a client's ID is an audience
+		respelled := slices.ContainsFunc(after.restrict, func(kept store.Restriction) bool {
+			return keyOf(kept) == keyOf(target) && find(loginOf(c.before).Restrict, kept) == nil
+		})
+		if exists && after.isRestricted(target) && !respelled {
+			names = append(names, Name(target))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "removes the restriction of " + strings.Join(names, " and ")
 }
 
 func (c *comparison) addByHand(ref store.Ref, message string) {

@@ -84,6 +84,39 @@ func TestCompareFindsRevertedChangesByHand(t *testing.T) {
 	}
 }
 
+func TestCompareKeepsARestrictionByHandInsideAWiderOne(t *testing.T) {
+	const (
+		wide = `{"login": {"restrict": [{"scope": "read", "allow": [{"groups": "eng"}]}]}}`
+		both = `{"login": {"restrict": [{"scope": "read", "allow": [{"groups": "eng"}]}, {"scope": "write", "allow": []}]}}`
+	)
+	state := func(login string) *store.Image {
+		tenant := strings.Replace(login, `"login": {`, `"slug": "acme", "issuer": "https://id.example", "login": {"upstream": "corp", "allow": [{"groups": "eng"}], `, 1)
+		return stateOf(t, patches{"tenant": tenant, "scope read": `{}`, "scope write": `{"depends_on": ["read"]}`})
+	}
+	byHand := changedByHand(t, state(wide), patches{"tenant": both})
+	fromGit := changedByHand(t, state(both), patches{"tenant": `{"display_name": "Acme"}`})
+
+	for _, c := range []struct {
+		name   string
+		before *store.Image
+		git    patches
+		want   string // a part of the only finding, or "" for none
+	}{
+		{"removed", byHand, patches{"tenant": wide}, "removes the restriction of scope write"},
+		{"removed and open", byHand, patches{"tenant": wide, "scope write": `{"depends_on": []}`}, "scope write is no longer restricted"},
+		{"removed with its target", byHand, patches{"tenant": wide, "scope write": "null"}, ""},
+		{"kept", byHand, patches{"tenant": both}, ""},
+		{"not added by hand", fromGit, patches{"tenant": wide}, ""},
+	} {
+		findings, err := Compare(Change{Before: c.before, Docs: documents(t, c.before, c.git), Manifests: map[string]bool{}, Owner: "git"})
+		if err != nil || len(findings) != min(len(c.want), 1) {
+			t.Errorf("%s: got %q, %v; want %q", c.name, findings, err, c.want)
+		} else if c.want != "" && (Guard(findings) == nil || !strings.Contains(findings[0].Message, c.want)) {
+			t.Errorf("%s: got %q, want a refusal with %q", c.name, findings, c.want)
+		}
+	}
+}
+
 // A misspelled or renamed field would silently lose its exception.
 func TestByHandExceptionsNameExistingFields(t *testing.T) {
 	var known []string

@@ -140,6 +140,7 @@ func (c *comparison) run() error {
 		c.after = doc.Head.(*store.Tenant)
 		c.compareTenant()
 		c.compareLogin()
+		c.compareResources()
 	}
 	c.compareClients()
 	c.compareByHand()
@@ -156,6 +157,10 @@ func (c *comparison) compareTenant() {
 	}
 	if c.before.Gated && !c.after.Gated {
 		c.add(GuardRemoved, "is no longer gated, so its gates refuse every new token, and the APIs behind them go offline")
+	}
+	if isNew := c.before.Slug == ""; !isNew && !c.before.Gated && c.after.Gated {
+		c.add(Advice, "becomes gated, so its access tokens get a header field that Authlib 1.7 and later reject, even in APIs without a gate; "+
+			"in such APIs, set joserfc.jws.default_registry.strict_check_header = False")
 	}
 	if c.before.Login != nil && c.after.Login == nil {
 		c.add(GuardRemoved, "loses its login with all rules and restrictions, so nobody can log in")

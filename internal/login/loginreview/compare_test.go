@@ -248,3 +248,33 @@ func TestCompareWarnsOfAGrowingTenantNearItsLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestCompareWarnsOfInnerAPIsAndGating(t *testing.T) {
+	const exchanges = `"grant_types": ["client_credentials", "` + store.GrantTokenExchange + `"]`
+	img := stateOf(t, patches{
+		"tenant": `{"slug": "acme", "issuer": "https://id.example", "resources": [{"uri": "https://open.example"}],
+			"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "restrict": [{"resource": "https://closed.example", "allow": []}]}}`,
+		"client mcp":   `{` + exchanges + `, "audience": ["https://inner.example", "https://open.example", "https://closed.example"]}`,
+		"client batch": `{"grant_types": ["client_credentials"], "audience": ["https://batch.example"]}`,
+	})
+	add := func(uri string) string {
+		return `{"resources": [{"uri": "https://open.example"}, {"uri": "` + uri + `"}]}`
+	}
+
+	for _, c := range []struct {
+		change patches
+		want   string // a part of the only finding, or "" for none
+	}{
+		{patches{"tenant": add("https://inner.example")}, "every MCP client can now call resource https://inner.example directly"},
+		{patches{"tenant": add("https://inner.example/")}, "client mcp"},
+		{patches{"tenant": add("https://closed.example")}, ""},
+		{patches{"tenant": add("https://batch.example")}, ""},
+		{patches{"tenant": add("https://batch.example"), "client batch": `{` + exchanges + `}`}, "client batch"},
+		{patches{"tenant": `{"gated": true}`}, "Authlib 1.7"},
+	} {
+		findings, err := Compare(Change{Before: img, Docs: documents(t, img, c.change)})
+		if err != nil || Guard(findings) != nil || len(findings) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(findings), c.want) {
+			t.Errorf("%v: got %q, %v; want %q as advice", c.change, findings, err, c.want)
+		}
+	}
+}

@@ -101,6 +101,31 @@ func (c *comparison) compareRestrictions() {
 	}
 }
 
+// compareResources finds the new, unrestricted resources that a client reaches by token exchange. Such an
+// API may rely on the restrictions of that client, which a direct call avoids.
+func (c *comparison) compareResources() {
+	added, old := resourcesIn(c.changed[c.tenant]), resourcesIn(c.stored(c.tenant))
+	maps.DeleteFunc(added, func(key string, _ bool) bool { return old[key] })
+	if len(added) == 0 {
+		return
+	}
+
+	after := c.targets(c.after, c.changed)
+	for _, id := range slices.Sorted(maps.Keys(after.clients)) {
+		if !slices.Contains(after.clients[id].GrantTypes, store.GrantTokenExchange) {
+			continue
+		}
+		for _, audience := range after.clients[id].Audience {
+			target := store.Restriction{Resource: audience}
+			if added[keyOf(target)] && !after.isRestricted(target) {
+				c.add(Advice, "every MCP client can now call %s directly, which client %s reaches by token exchange; "+
+					"to prevent that, remove it from resources, or restrict it in login.restrict", Name(target), id)
+				delete(added, keyOf(target))
+			}
+		}
+	}
+}
+
 // affectsTargets reports whether the change involves a restricted target. Most writes of clients do not.
 func (c *comparison) affectsTargets() bool {
 	if !reflect.DeepEqual(loginOf(c.before).Restrict, loginOf(c.after).Restrict) || !slices.Equal(c.before.Resources, c.after.Resources) {

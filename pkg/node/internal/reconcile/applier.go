@@ -253,7 +253,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	if answer.Refused == nil && a.startRecording(ctx, r, img, answer) {
 		return nil, true, nil
 	}
-	warnOfEarlierChanges(r, answer)
+	warnOfEarlierChanges(r, p, img, answer)
 	answer.RaisedLevel, answer.RevocationUnrecorded = r.effects.RaisedLevel, r.effects.RevocationUnrecorded
 	if r.mode.dryRun() {
 		return answer, false, nil

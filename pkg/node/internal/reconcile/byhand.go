@@ -46,8 +46,15 @@ func (a *Applier) startRecording(ctx context.Context, r *request, img *store.Ima
 }
 
 // warnOfEarlierChanges is for the guarded apply that raises the level, which has no records to check yet.
-func warnOfEarlierChanges(r *request, answer *cluster.Applied) {
-	if r.GuardAccess && r.effects.RaisedLevel == mutation.ByHandLevel && answer.Updated > 0 {
+func warnOfEarlierChanges(r *request, p *plan.Plan, img *store.Image, answer *cluster.Applied) {
+	if !r.GuardAccess || r.effects.RaisedLevel != mutation.ByHandLevel {
+		return
+	}
+	mayRevive := func(o plan.Object) bool {
+		ref, err := store.ParseRef(o.Name)
+		return err == nil && o.Action == plan.Create && img.Get(store.TenantPath(ref.Tenant)) != nil
+	}
+	if answer.Updated > 0 || slices.ContainsFunc(p.Objects, mayRevive) {
 		answer.Warnings = append(answer.Warnings, "--guard-access knows changes by hand only from this apply on; check that its changes revert no earlier lockout")
 	}
 }

@@ -143,7 +143,13 @@ func helpFlags(e *cli.Env) error {
 
 const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
-variable, and the variable takes precedence over the context.`
+variable, and the variable takes precedence over the context.
+
+--data-dir selects the local node even if CPCTL_SERVER or CPCTL_CONTEXT is set, but
+CPCTL_DATA_DIR selects it only if there is no context.
+
+CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
+limits a command that can cover all tenants, such as "restore", "token create" or "export".`
 
 // helpExitCodes prints the table of exit codes.
 func helpExitCodes(e *cli.Env) error {

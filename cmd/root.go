@@ -43,7 +43,13 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 			if err := cli.CheckSwitches(cmd, env.Args, len(names)); err != nil {
 				return err
 			}
-			return env.CompleteFlags(cmd)
+			if err := env.CompleteFlags(cmd); err != nil {
+				return err
+			}
+			if err := cli.AcceptPrintedNames(cmd, names); err != nil {
+				return err
+			}
+			return cli.CheckEmptyFlags(env, cmd)
 		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	})
@@ -53,6 +59,7 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 		}
 		return env.UnknownCommand(cmd, words[0])
 	}
+	cli.SetCommands(env, func() *cobra.Command { return newRoot(new(cli.Env)) })
 	root.SetIn(env.In)
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)

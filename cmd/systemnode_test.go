@@ -1,13 +1,19 @@
 package cmd
 
 import (
+	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // A user without a node of their own is pointed to the system-wide node, unless the
@@ -59,5 +65,50 @@ func TestDataDirIsRequiredWithoutAHome(t *testing.T) {
 				t.Errorf("%s with HOME %q: exit %d, %s", args, home, r.Code, r.Err)
 			}
 		}
+	}
+}
+
+func TestLeaveRefusesBesideAForbiddenSocket(t *testing.T) {
+	system := t.TempDir()
+	socket := filepath.Join(system, "cpctl.sock")
+	w := clitest.NewWorld().At(t, config.Context{Name: "prod", Servers: []string{"h:1"}})
+	asUser := func(e *cli.Env) {
+		e.System = system
+		e.Dial = func(o rpc.Options) cli.Cluster {
+			if o.Servers[0] == "unix:"+socket {
+				return &clitest.Fake{Fail: store.ErrDenied}
+			}
+			return w.Fake
+		}
+	}
+	if r := w.With(asUser, "cluster", "leave", "--yes"); r.Code != 0 {
+		t.Fatalf("without a local node: %+v", r)
+	}
+
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if err := os.Chmod(socket, 0); err != nil {
+		t.Fatal(err)
+	}
+	if os.Geteuid() == 0 { // root may open any socket, so this thread accesses files as another user
+		const nobody = 65534
+		for path := w.Config(); path != filepath.Dir(filepath.Dir(system)); path = filepath.Dir(path) {
+			if err := os.Chown(path, nobody, nobody); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		syscall.Setfsuid(nobody)
+		defer syscall.Setfsuid(0)
+	}
+	if r := w.With(asUser, "cluster", "leave", "--yes"); r.Code != 8 || !strings.Contains(r.Err, socket) {
+		t.Errorf("beside the node: %+v", r)
+	}
+	if r := w.With(asUser, "cluster", "leave", "--yes", "--server", "h:1"); r.Code != 0 {
+		t.Errorf("with --server: %+v", r)
 	}
 }

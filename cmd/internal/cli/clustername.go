@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -178,21 +176,14 @@ func (e *Env) unusedLocalNode() string {
 	if err != nil {
 		return ""
 	}
-	text, err := os.ReadFile(filepath.Join(dir, "node.json"))
-	if err != nil {
-		return "" // no node, or another user's node
-	}
-
-	var node struct {
-		ClusterID string `json:"cluster_id"`
-	}
+	id := nodeClusterID(dir)
 	c, err := e.CurrentContext()
-	if err != nil || json.Unmarshal(text, &node) != nil {
+	if err != nil || id == "" {
 		return ""
 	}
 	socket := filepath.Join(dir, "cpctl.sock")
 	h := ContextHolder(c)
-	sameCluster := h != nil && h.ClusterID == node.ClusterID
+	sameCluster := h != nil && h.ClusterID == id
 	if sameCluster || slices.Contains(c.Servers, "unix:"+socket) {
 		return ""
 	}

@@ -52,6 +52,7 @@ func CompleteNames(env *Env, kind string, most int) Completer {
 // [Patience].
 func CompleteFromServer(e *Env, cmd *cobra.Command, args []string, to string, ask func(context.Context, Cluster) ([]string, error)) []cobra.Completion {
 	e.Flags.quiet, e.Flags.verbose = true, false
+	e.Flags.Timeout = Duration(Patience) // ClientOptions may send a request too
 	o, err := e.ClientOptions()
 	if err != nil {
 		return nil

@@ -26,6 +26,11 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 	if err != nil {
 		return o, err
 	}
+	o.Servers, err = e.checkSockets(o.Servers)
+	if err != nil {
+		return o, err
+	}
+	e.warnOfSelectors(o.Servers)
 	if !slices.ContainsFunc(o.Servers, IsRemote) {
 		o.OtherNode = e.systemNode()
 		o.SuggestLogin = e.lacksContextAndNode()

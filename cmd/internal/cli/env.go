@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -82,6 +83,11 @@ type Env struct {
 	connected       bool   // a client was created, so errors may be due to a wrong address
 	noFallbacks     bool   // set by DisableFallbacks
 	foundTarget     bool   // the command has found its object, so the address is not in doubt
+
+	command          *cobra.Command        // the running command; set by CompleteFlags
+	commands         func() *cobra.Command // see SetCommands; may be nil
+	selectorsChecked bool                  // warnOfSelectors has run
+	lateWarnings     []string              // see warnOfSlip
 
 	caller *pki.Credentials // credentials of the latest connection; nil for a socket
 

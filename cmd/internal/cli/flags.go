@@ -35,7 +35,7 @@ type GlobalFlags struct {
 	Cert      string
 	Key       string
 
-	set    *pflag.FlagSet  // all global flags, after they are parsed
+	set    *pflag.FlagSet  // all global flags
 	filled map[string]bool // flags whose value comes from the environment
 
 	// UnlockFiles has every value of --unlock-file. See [Env.UnlockKeys].
@@ -79,6 +79,7 @@ func FormatsOf(cmd *cobra.Command) []string {
 
 // Add defines the flags.
 func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
+	g.set = fs
 	g.Timeout = Duration(30 * time.Second)
 	fs.StringVarP(&g.server, "server", "s", "", "node `ADDRESS` as HOST:PORT or unix:PATH, or a comma-separated list (default: from the context, or the local node)")
 	fs.StringVar(&g.Context, "context", "", "`NAME` of the context to use (default: the current context)")
@@ -104,7 +105,8 @@ type tenantFlag struct{ flags *GlobalFlags }
 func (f tenantFlag) Type() string   { return "string" }
 func (f tenantFlag) String() string { return f.flags.Tenant }
 
-func (f tenantFlag) Set(slug string) error {
+func (f tenantFlag) Set(name string) error {
+	slug := tenantSlug(name)
 	f.flags.Tenant = slug
 	f.flags.Tenants = append(f.flags.Tenants, slug)
 	return nil
@@ -143,7 +145,7 @@ func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 // cobra has validated the arguments, and also during shell completion.
 func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g, fs := &e.Flags, cmd.Flags()
-	g.set = cmd.Root().PersistentFlags()
+	e.command = cmd
 	if err := e.FillFlags(fs, EnvironmentFlags...); err != nil {
 		return err
 	}

@@ -84,6 +84,9 @@ func (e *Env) Print(doc any, name string, people func() error) error {
 // Document prints v as JSON or YAML. Consecutive YAML documents are separated by "---".
 func (e *Env) Document(v any) error {
 	b, err := output.JSON(v)
+	if err == nil {
+		b, err = e.repeatInWarnings(b)
+	}
 	if err != nil {
 		return err
 	}
@@ -104,7 +107,7 @@ func (e *Env) Document(v any) error {
 
 // Line prints a line of text.
 func (e *Env) Line(s string) error {
-	_, err := fmt.Fprintln(e.Wrapped(), output.Clean(s))
+	_, err := fmt.Fprintln(e.Wrapped(), output.Clean(RepeatSelection(e, s)))
 	return err
 }
 

@@ -49,7 +49,7 @@ func (e *Env) Ask(ctx context.Context, yes bool, q Question) error {
 		question = "on " + name + ": " + question
 	}
 
-	for line := range strings.Lines(q.Warning) {
+	for line := range strings.Lines(RepeatSelection(e, q.Warning)) {
 		writeLine(e.Err, e.errWidth(), 0, strings.TrimSuffix(line, "\n"))
 	}
 	fmt.Fprint(e.Err, output.Indented(output.Clean(question), e.errWidth(), 2))

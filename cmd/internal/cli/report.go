@@ -43,6 +43,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	if more := e.variableHint(p); more != "" {
 		p.Hint = strings.TrimPrefix(p.Hint+"\n"+more, "\n")
 	}
+	p = e.withSelection(p)
 	if e.wantsJSON() {
 		e.Err.Write(p.json())
 		return
@@ -67,7 +68,21 @@ func (p problem) json() []byte {
 }
 
 // Explain formats an error like the text output of [Env.ReportError].
-func (e *Env) Explain(err error) string { return e.text("", problemOf(e.timeoutError(err)), 0) }
+func (e *Env) Explain(err error) string {
+	return e.text("", e.withSelection(problemOf(e.timeoutError(err))), 0)
+}
+
+// withSelection applies [RepeatSelection] to the messages and hints of p.
+func (e *Env) withSelection(p problem) problem {
+	p.Message, p.Hint = RepeatSelection(e, p.Message), RepeatSelection(e, p.Hint)
+	for i, f := range p.Fields { // p.located shares these
+		p.Fields[i].Message, p.Fields[i].Hint = RepeatSelection(e, f.Message), RepeatSelection(e, f.Hint)
+	}
+	for i, f := range p.rest {
+		p.rest[i].Message = RepeatSelection(e, f.Message)
+	}
+	return p
+}
 
 // text formats a problem, wrapped to width. A width of 0 disables wrapping.
 func (e *Env) text(before string, p problem, width int) string {
@@ -190,8 +205,19 @@ func (e *Env) Note(format string, args ...any) {
 // Warn is like [Env.Note], but prints the line even with --quiet.
 func Warn(e *Env, line string) {
 	var b strings.Builder
-	writeLine(&b, e.errWidth(), 0, output.OneLine(line))
+	writeLine(&b, e.errWidth(), 0, output.OneLine(RepeatSelection(e, line)))
 	io.WriteString(e.Err, e.styleOf(e.ErrTerminal).Message(b.String()))
+}
+
+// warnOfSlip prints a warning about the command line. With JSON output, the warning is deferred and printed
+// only on success, because programs parse stderr for the error.
+func (e *Env) warnOfSlip(format string, args ...any) {
+	warning := "warning: " + fmt.Sprintf(format, args...)
+	if e.wantsJSON() {
+		e.lateWarnings = append(e.lateWarnings, warning)
+		return
+	}
+	e.Note("%s", warning)
 }
 
 // NoteLines is like [Env.Note] for several lines, whose indentation it preserves.
@@ -199,7 +225,7 @@ func (e *Env) NoteLines(text string) {
 	if e.Flags.quiet {
 		return
 	}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(RepeatSelection(e, text)) {
 		content := strings.TrimLeft(line, " ")
 		writeLine(e.Err, e.errWidth(), len(line)-len(content), strings.TrimSuffix(content, "\n"))
 	}

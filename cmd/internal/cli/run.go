@@ -22,6 +22,11 @@ func (e *Env) End(ctx context.Context, err error) int {
 	if e.lastNote != "" && (silent || !e.wantsJSON()) {
 		defer e.Note("%s", e.lastNote)
 	}
+	if silent {
+		for _, warning := range e.lateWarnings {
+			e.Note("%s", warning)
+		}
+	}
 	if err == nil {
 		return 0
 	}

@@ -34,7 +34,7 @@ type Setting struct {
 func (e *Env) GivenFlag(flag string) Setting {
 	s := Setting{Name: flag, Source: FromDefault}
 	if e.Flags.set == nil {
-		return s // the command line could not be parsed
+		return s // no flags are defined
 	}
 	if f := e.Flags.set.Lookup(flag); f != nil {
 		s.Value = f.Value.String()
@@ -56,9 +56,14 @@ func (e *Env) ServerSetting() (Setting, error) {
 }
 
 // serverList returns the servers and their source. It uses --server, then the context, then the
-// local node. The --data-dir flag selects the local node instead of the current context.
+// local node. The --data-dir flag takes precedence over variables and the current context.
 func (e *Env) serverList() ([]string, Setting, error) {
-	s := e.GivenFlag("server")
+	s, dir := e.GivenFlag("server"), e.GivenFlag("data-dir")
+	serverTyped := s.Source == FromFlag && s.Value != ""
+	contextTyped := e.Flags.Context != "" && e.GivenFlag("context").Source != FromEnvironment
+	if dir.Source == FromFlag && dir.Value != "" && !serverTyped && !contextTyped {
+		return e.localServer()
+	}
 	if s.Value != "" {
 		return SplitServers(s.Value), s, nil
 	}
@@ -71,15 +76,19 @@ func (e *Env) serverList() ([]string, Setting, error) {
 		return c.Servers, Setting{"server", strings.Join(c.Servers, ","), FromContext, c.Name}, nil
 	}
 
-	if runtime.GOOS != "linux" && e.GivenFlag("data-dir").Value == "" { // nodes run only on Linux
+	if runtime.GOOS != "linux" && dir.Value == "" { // nodes run only on Linux
 		return nil, s, Usagef("no cluster is configured").WithHint("log in: cpctl login HOST:PORT --token-file FILE --name NAME")
 	}
+	return e.localServer()
+}
+
+// localServer returns the socket of the local node. Its source is that of the data directory.
+func (e *Env) localServer() ([]string, Setting, error) {
+	s := e.GivenFlag("data-dir")
 	dir, err := e.DataDir()
 	if err != nil {
 		return nil, s, err
 	}
-
-	s = e.GivenFlag("data-dir") // report where the data directory came from as the socket's source
 	socket := "unix:" + filepath.Join(dir, "cpctl.sock")
 	return []string{socket}, Setting{"server", socket, s.Source, s.From}, nil
 }

@@ -13,6 +13,18 @@ func (e *Env) systemDir() string {
 	return "/var/lib/cpctl"
 }
 
+// LocalDataDirs returns the directories in which a node of this machine may run. Unless the user has named
+// one, they include that of the package's service.
+func LocalDataDirs(e *Env) (dirs []string) {
+	if dir, err := e.DataDir(); err == nil {
+		dirs = append(dirs, dir)
+	}
+	if !e.Root && e.GivenFlag("data-dir").Value == "" {
+		dirs = append(dirs, e.systemDir())
+	}
+	return dirs
+}
+
 // systemNode returns the system-wide data directory if the user probably meant the node that root
 // runs there. That is assumed when such a node exists and the user has no node of their own.
 // Otherwise it returns "".

@@ -90,6 +90,9 @@ func (w *World) With(change func(*cli.Env), args ...string) Result {
 	if change != nil {
 		change(env)
 	}
+	if env.System == "" && !env.Root { // keep commands away from a real node on this machine
+		env.System = w.Env["HOME"] + "/no-system-node"
+	}
 	code := run(w.Ctx, env, args)
 	return Result{code, out.String(), err.String()}
 }

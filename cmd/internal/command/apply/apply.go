@@ -144,7 +144,9 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 		a.maxDeletes = *p.MaxDeletes
 	}
 	a.secretsOut = cmp.Or(a.secretsOut, p.SecretsOut)
-	return p.manifests(), nil
+	all := p.manifests()
+	a.checkTenantFlag(all)
+	return all, nil
 }
 
 // runDryRun shows what would change, as diff does. err is the error from reading the manifests.

@@ -160,7 +160,7 @@ func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) erro
 		if refusal != nil {
 			reason = m.env.Explain(refusal)
 		}
-		_, err = io.WriteString(m.env.Out, difference.Markdown(result, reason))
+		err = showMarkdown(m.env, result, reason)
 	case result != nil:
 		if result.Refused == nil {
 			errors.As(refusal, &result.Refused)
@@ -179,11 +179,21 @@ func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) erro
 	return err
 }
 
+// showMarkdown prints a diff, which may be nil, and the reason why it was refused, if any.
+func showMarkdown(e *cli.Env, a *cluster.Applied, reason string) error {
+	if a != nil {
+		for i, warning := range a.Warnings {
+			a.Warnings[i] = cli.RepeatSelection(e, warning)
+		}
+	}
+	_, err := io.WriteString(e.Out, difference.Markdown(a, reason))
+	return err
+}
+
 // showDifference prints the diff and its summary line.
 func showDifference(e *cli.Env, a *cluster.Applied) error {
 	if e.Flags.Output == cli.FormatMarkdown {
-		_, err := io.WriteString(e.Out, difference.Markdown(a, ""))
-		return err
+		return showMarkdown(e, a, "")
 	}
 	if err := difference.Write(e.Wrapped(), e.Painter(), a.Objects); err != nil {
 		return err

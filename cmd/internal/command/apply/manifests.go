@@ -34,7 +34,7 @@ type manifestFlags struct {
 	strict      bool           // drift counts as a difference
 	offline     bool           // no apply will follow, so secrets are not needed
 
-	warnings []string // about placeholders; printed by warn
+	warnings []string // about placeholders and -t; printed by warn
 }
 
 func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
@@ -107,7 +107,30 @@ func (m *manifestFlags) read() (*manifests, error) {
 		return nil, manifest.Join(err, m.missingSecrets(all), manifest.CheckOffline(all.wanted, all.documents))
 	}
 	m.warnings = all.placeholderWarnings()
+	m.checkTenantFlag(all)
 	return all, nil
+}
+
+// checkTenantFlag adds a warning if manifests name other tenants than -t. That is no error, because a
+// wrapper may pass -t as a default.
+func (m *manifestFlags) checkTenantFlag(all *manifests) {
+	selected := m.env.Flags.Tenant
+	if m.offline || !m.env.Flags.TenantGiven || selected == "" {
+		return
+	}
+	others := map[string]bool{}
+	for i := range all.wanted {
+		others[all.wanted[i].Tenant] = true
+	}
+	delete(others, selected)
+	if len(others) == 0 {
+		return
+	}
+	named := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(others))))
+	if len(others) > 1 {
+		named += fmt.Sprintf(" and %d more", len(others)-1)
+	}
+	m.warnings = append(m.warnings, fmt.Sprintf("the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant", named, store.ShellWord(selected)))
 }
 
 // ReadWithoutSecrets reads manifests as "cpctl apply -f FILES --values VALUES" does, but none of the secrets

@@ -56,6 +56,6 @@ func (a *applyFlags) showSummary(applied *cluster.Applied) error {
 		difference.Summary(applied),
 		fmt.Sprintf("revision %d, %s, %s; for each change, see: cpctl history", applied.Revision, output.Plural(len(tenants), "tenant"), took),
 	}
-	_, err := fmt.Fprintln(a.env.Wrapped(), strings.Join(lines, "\n"))
+	_, err := fmt.Fprintln(a.env.Wrapped(), cli.RepeatSelection(a.env, strings.Join(lines, "\n")))
 	return err
 }

@@ -59,7 +59,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 			req.Overlap = (*store.Duration)(&overlap)
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-			out, err := secret.prepare(env, req)
+			out, err := secret.prepare(ctx, env, c, req)
 			if err != nil {
 				return err
 			}

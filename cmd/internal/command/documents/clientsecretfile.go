@@ -1,6 +1,8 @@
 package documents
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -15,10 +17,13 @@ import (
 
 // secretFlags holds the paths given by --secret-file and --secret-out. A secret is never passed
 // as a flag value, because it would appear in ps and in the shell history.
-type secretFlags struct{ in, out string }
+type secretFlags struct {
+	cmd     *cobra.Command
+	in, out string
+}
 
 func newSecretFlags(cmd *cobra.Command) *secretFlags {
-	s := new(secretFlags)
+	s := &secretFlags{cmd: cmd}
 	cmd.Flags().StringVar(&s.in, "secret-file", "", "import the secret from `FILE`; - reads stdin, without echo on a terminal")
 	cmd.Flags().StringVar(&s.out, "secret-out", "", "write the generated secret to `FILE`, mode 0600; - is stdout")
 	cmd.MarkFlagsMutuallyExclusive("secret-file", "secret-out")
@@ -44,7 +49,7 @@ type secretOut struct {
 
 // prepare reads the secret to import, or opens the file for the generated secret. It runs before
 // the request is sent, because a generated secret that cannot be written is lost.
-func (s *secretFlags) prepare(e *cli.Env, req *mutation.Request) (*secretOut, error) {
+func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*secretOut, error) {
 	switch {
 	case s == nil:
 		return nil, nil
@@ -59,6 +64,8 @@ func (s *secretFlags) prepare(e *cli.Env, req *mutation.Request) (*secretOut, er
 		return nil, nil
 	case s.out == "-":
 		return &secretOut{stdout: true}, e.CheckStdout()
+	case cli.IsEmptyFlag(s.cmd, "secret-out") && !req.DryRun && e.Flags.Output != cli.FormatName:
+		return nil, refusePrintedSecret(ctx, c, *req)
 	case s.out == "" || req.DryRun:
 		return nil, nil
 	}
@@ -69,6 +76,26 @@ func (s *secretFlags) prepare(e *cli.Env, req *mutation.Request) (*secretOut, er
 	}
 
 	return &secretOut{file: f}, nil
+}
+
+// refusePrintedSecret returns the error for an empty --secret-out, unless req generates no secret. Only the
+// leader knows that for a new client, so it takes a dry run.
+func refusePrintedSecret(ctx context.Context, c cli.Cluster, req mutation.Request) error {
+	if req.Op != mutation.OpClientSecretRotate {
+		req.DryRun = true
+		trial, err := c.Write(ctx, &req)
+		if err != nil {
+			return err
+		}
+		var client clientSecrets
+		_ = json.Unmarshal(trial.Document, &client) // there is no document if the request is a retry
+		generates := trial.Outcome == mutation.Created && len(client.Secrets) > 0
+		if !generates && trial.Secret == "" {
+			return nil
+		}
+	}
+	return cli.Usagef("--secret-out is empty, so the secret would be printed; nothing was changed").
+		WithHint("check for an unset variable, or omit the flag to print the secret")
 }
 
 func (o *secretOut) discard() {

@@ -120,7 +120,7 @@ func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error 
 // the requested file.
 func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *input.Subject, secret *secretFlags) error {
 	req := s.Request
-	out, err := secret.prepare(e, req)
+	out, err := secret.prepare(ctx, e, c, req)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -110,9 +109,8 @@ would leave a voter that counts toward the quorum but cannot connect.`,
 }
 
 func runCertRevoke(ctx context.Context, env *cli.Env, args []string, yes bool) error {
-	for i, arg := range args {
-		args[i] = strings.TrimPrefix(arg, "cert/")
-		if err := env.CanConfirm(yes, "revoke certificate "+string(output.Quoted(args[i]))); err != nil {
+	for _, arg := range args {
+		if err := env.CanConfirm(yes, "revoke certificate "+string(output.Quoted(arg))); err != nil {
 			return err
 		}
 	}

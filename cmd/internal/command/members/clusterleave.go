@@ -3,7 +3,9 @@ package members
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path/filepath"
 
@@ -23,7 +25,8 @@ func newClusterLeave(env *cli.Env) *cobra.Command {
 			"exits with 0, so that a service manager does not restart it. A leader transfers leadership\n" +
 			"first.\n\n" +
 			"If the server comes from a context, and another node runs on this machine, the command exits\n" +
-			"with 8. In that case, select the node with --server.\n\n" +
+			"with 8. It also does so if you have no permission for the local node's socket. In both cases,\n" +
+			"select the node with --server.\n\n" +
 			"Starting a node in the same data directory afterward fails, with instructions for rejoining.\n\n" +
 			"Exits with 8 if the remaining members would not have a quorum.",
 		Example: "  cpctl cluster leave --yes\n  cpctl cluster leave --server 10.0.0.3:7700",
@@ -89,22 +92,22 @@ func (n *nodeIdentity) load(ctx context.Context, c cli.Cluster) error {
 }
 
 // bypassedSocket returns unix:PATH for the node that runs on this machine, if a context takes
-// precedence over that node. Otherwise it returns "".
+// precedence over that node. Otherwise it returns "". A socket that the user may not open counts as a node.
 func bypassedSocket(e *cli.Env) string {
 	if s, err := e.ServerSetting(); err != nil || s.Source != cli.FromContext {
 		return ""
 	}
-	dir, err := e.DataDir()
-	if err != nil {
-		return ""
+	for _, dir := range cli.LocalDataDirs(e) {
+		path := filepath.Join(dir, "cpctl.sock")
+		conn, err := net.Dial("unix", path)
+		if err == nil {
+			conn.Close()
+		}
+		if err == nil || errors.Is(err, fs.ErrPermission) {
+			return "unix:" + path
+		}
 	}
-	path := filepath.Join(dir, "cpctl.sock")
-	conn, err := net.Dial("unix", path)
-	if err != nil {
-		return ""
-	}
-	conn.Close()
-	return "unix:" + path
+	return ""
 }
 
 // checkIsLocalNode returns an error unless target, the node at server, is the one at socket.

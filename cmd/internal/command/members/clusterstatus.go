@@ -132,7 +132,7 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 		lines = append(lines, output.Pair{"revocations", fmt.Sprintf("%d dropped from the full list; a restore may make them valid again", st.RevocationsEvicted)})
 	}
 	if st.Rekey != "" {
-		lines = append(lines, output.Pair{"cluster key", "rotation " + st.Rekey + "; continue with: cpctl cluster rekey"})
+		lines = append(lines, output.Pair{"cluster key", "rotation " + st.Rekey + cli.RepeatSelection(e, "; continue with: cpctl cluster rekey")})
 	}
 	if e.Flags.Output == cli.FormatWide {
 		if st.Autoremove != nil {
@@ -152,7 +152,7 @@ func expiringCertsText(e *cli.Env, st *cluster.Status) string {
 	if more := len(st.Ending) + st.EndingOmitted - 1; more > 0 {
 		text += fmt.Sprintf(", and %d more will expire soon", more)
 	}
-	return text + "; see: cpctl cert list"
+	return text + cli.RepeatSelection(e, "; see: cpctl cert list")
 }
 
 // levelText lists the nodes that support a lower cluster level than some other node, as happens
@@ -247,7 +247,7 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 		if reasons {
 			reason := reasonOf(n)
 			if help := reasonHelp[n.Reason]; help != "" && e.OutTerminal && !wide {
-				reason += ": " + help
+				reason += ": " + cli.RepeatSelection(e, help)
 			}
 			row = append(row, reason)
 		}

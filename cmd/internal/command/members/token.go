@@ -372,9 +372,8 @@ func newTokenRevoke(env *cli.Env) *cobra.Command {
 }
 
 func runTokenRevoke(ctx context.Context, env *cli.Env, args []string, yes bool) error {
-	for i, id := range args {
-		args[i] = strings.TrimPrefix(id, "token/")
-		if err := env.CanConfirm(yes, "revoke token "+string(output.Quoted(args[i]))); err != nil {
+	for _, id := range args {
+		if err := env.CanConfirm(yes, "revoke token "+string(output.Quoted(id))); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Servers and libraries suggest commands without knowing how the user selected the cluster. The flags are
+// therefore added when a message is printed, and the code that writes a message never adds them itself.
+
+// selectionFlags select a cluster, and the credentials for it.
+var selectionFlags = []string{"config", "context", "server", "data-dir", "ca", "cert", "key"}
+
+// These lists have commands and groups of commands. All others contact the selected cluster.
+var (
+	// standaloneCommands give --server and --data-dir their own meaning.
+	standaloneCommands = []string{"node", "mirror", "gate", "dev", "demo", "recover"}
+
+	// offlineCommands contact no cluster.
+	offlineCommands = []string{"explain", "schema", "import", "version", "completion", "docs", "snapshot copy"}
+
+	// configCommands manage the file that --config selects.
+	configCommands = []string{"login", "logout", "context list", "context use", "context delete", "context set", "context export"}
+)
+
+// offlineFlags keep any command from contacting a cluster.
+var offlineFlags = []string{"--help", "--from", "--offline", "--dir"}
+
+var (
+	// programName matches the start of a suggested command.
+	programName = regexp.MustCompile("(?:^|[\\s(\"`])cpctl ")
+
+	// nextWord matches a word as [store.ShellWord] writes it, with the space after it.
+	nextWord = regexp.MustCompile(`^(?:'[^']*'(?:\\''[^']*')*|[^\s;"()\x60]+) ?`)
+)
+
+// SetCommands provides the complete command tree, which is built only if a message needs it.
+func SetCommands(e *Env, build func() *cobra.Command) { e.commands = sync.OnceValue(build) }
+
+// commandName returns the path of a command without the program's name, such as "client list".
+func commandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "cpctl ") }
+
+// isAmong reports whether names has a command or one of its parents.
+func isAmong(cmd *cobra.Command, names []string) bool {
+	return cmd != nil && (slices.Contains(names, commandName(cmd)) || isAmong(cmd.Parent(), names))
+}
+
+// RepeatSelection adds the flags that selected the cluster to each command that a message suggests.
+// Errors, notes, prompts, [Env.Line] and the warnings of [Env.Document] pass through it. Other output may
+// contain stored values, which must not change, so a command calls it for any message that it prints there.
+func RepeatSelection(e *Env, message string) string {
+	if e.commands == nil || !strings.Contains(message, "cpctl ") || !slices.ContainsFunc(selectionFlags, e.selectsWith) {
+		return message
+	}
+
+	var b strings.Builder
+	for {
+		at := programName.FindStringIndex(message)
+		if at == nil {
+			return b.String() + message
+		}
+		before, rest := message[:at[1]], message[at[1]:]
+		words, length := commandWords(rest)
+		b.WriteString(before)
+		for _, flag := range e.missingFlags(words) {
+			b.WriteString("--" + flag + " " + store.ShellWord(e.GivenFlag(flag).Value) + " ")
+		}
+		b.WriteString(rest[:length])
+		message = rest[length:]
+	}
+}
+
+// commandWords returns the words of text up to punctuation or the next command, and their length in bytes.
+func commandWords(text string) (words []string, length int) {
+	for {
+		match := nextWord.FindString(text[length:])
+		word := strings.TrimSuffix(match, " ")
+		isValue := len(words) > 0 && strings.HasPrefix(words[len(words)-1], "-")
+		if word == "" || (word == "cpctl" && !isValue) {
+			return words, length
+		}
+		bare := strings.TrimRight(word, ",.:")
+		words, length = append(words, bare), length+len(match)
+		if bare != word && bare != "" { // a dot on its own is a directory
+			return words, length
+		}
+	}
+}
+
+// selectsWith reports whether a flag on the command line affects which cluster is used. An empty one does
+// so if it hides a variable.
+func (e *Env) selectsWith(flag string) bool {
+	s := e.GivenFlag(flag)
+	hasEffect := s.Value != "" || e.getenv(EnvVariable(flag)) != ""
+	return s.Source == FromFlag && hasEffect && !isAmong(e.command, standaloneCommands)
+}
+
+// missingFlags returns the selection flags that a suggested command needs. words follow the program's name.
+func (e *Env) missingFlags(words []string) []string {
+	cmd := e.commands()
+	for cmd != nil && cmd.HasSubCommands() && len(words) > 0 {
+		cmd, words = Subcommand(cmd, words[0]), words[1:]
+	}
+	has := func(flag string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return word == flag || strings.HasPrefix(word, flag+"=") })
+	}
+
+	needed := selectionFlags
+	switch {
+	case cmd == nil || cmd.HasSubCommands():
+		return nil // prose, or a command line that already starts with its flags
+	case isAmong(cmd, standaloneCommands), isAmong(cmd, offlineCommands), slices.ContainsFunc(offlineFlags, has):
+		return nil
+	case isAmong(cmd, configCommands), has("--context"), has("--data-dir"):
+		needed = []string{"config"}
+	case has("--server"), has("-s"):
+		needed = []string{"config", "context", "ca", "cert", "key"}
+	}
+	return slices.DeleteFunc(slices.Clone(needed), func(flag string) bool { return !e.selectsWith(flag) || has("--"+flag) })
+}
+
+// repeatInWarnings applies [RepeatSelection] to the top-level field "warnings" of indented JSON.
+func (e *Env) repeatInWarnings(doc []byte) ([]byte, error) {
+	if !bytes.Contains(doc, []byte("\n  \"warnings\": [\n")) {
+		return doc, nil
+	}
+	fields, err := output.Members(doc)
+	if err != nil {
+		return nil, err
+	}
+	for i, field := range fields {
+		var warnings []string
+		if field.Name != "warnings" || json.Unmarshal(field.Value, &warnings) != nil {
+			continue
+		}
+		for j, warning := range warnings {
+			warnings[j] = RepeatSelection(e, warning)
+		}
+		if fields[i].Value, err = output.JSON(warnings); err != nil {
+			return nil, err
+		}
+	}
+	return output.JSON(output.Object(fields))
+}

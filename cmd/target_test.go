@@ -191,7 +191,7 @@ func TestSuggestionsOfEveryCommandRepeatTheContext(t *testing.T) {
 	unselected := regexp.MustCompile(`cpctl (` + strings.Join(remote, "|") + `)\b.*`)
 	needsNoFlags := regexp.MustCompile(`--(help|from|offline|dir|data-dir|context)\b`)
 	for _, text := range literals(t, "../cmd", "../pkg", "../internal") {
-		for _, command := range unselected.FindAllString(repeat(text.value), -1) {
+		for _, command := range unselected.FindAllString(repeat(strings.ReplaceAll(text.value, "%s", " x")), -1) {
 			if !needsNoFlags.MatchString(command) {
 				t.Errorf("%s: %q does not get the flags", text.at, command)
 			}

@@ -63,7 +63,7 @@ func TestDivergedNodeStopsServingUntilRepaired(t *testing.T) {
 			t.Errorf("check of %s: %+v, drift %+v", n.Name, n, n.Drift)
 		}
 	}
-	if r.Exit != 11 || !strings.Contains(r.Stderr, "cpctl cluster check --repair") {
+	if r.Exit != 11 || !strings.Contains(r.Stderr, " cluster check --repair") {
 		t.Errorf("check: exit %d\n%s", r.Exit, r.Stderr)
 	}
 	r = c.Must(healthy.Server(), "cluster", "check", "--repair")
@@ -104,7 +104,7 @@ func (c *cluster) wantNotServing(affected, healthy *live.Node) {
 	for _, args := range [][]string{{"tenant", "get", "acme"}, {"tenant", "get", "acme", "--stale"}, {"tenant", "create", "new"},
 		{"client", "list", "-t", "acme"}, {"snapshot", "save", filepath.Join(c.Dir, "b.tgz")}, {"token", "list"}} {
 		r := c.Cpctl(affected.Server(), nil, args...)
-		if r.Exit != 11 || !strings.Contains(r.Stderr, `the state of node "`+affected.Name+`" differs from the majority`) || !strings.Contains(r.Stderr, "cpctl cluster check --repair") {
+		if r.Exit != 11 || !strings.Contains(r.Stderr, `the state of node "`+affected.Name+`" differs from the majority`) || !strings.Contains(r.Stderr, " cluster check --repair") {
 			c.t.Errorf("cpctl %s: exit %d\n%s%s", strings.Join(args, " "), r.Exit, r.Stdout, r.Stderr)
 		}
 		if args[1] == "create" {

@@ -41,7 +41,7 @@ func TestVanishedMirrorCountsAfterACrashUntilItIsDismissed(t *testing.T) {
 	n.Start()
 
 	r := w.unconfirmed(`0 of 1 mirror\nunconfirmed: mirror login/m disconnected at .* \(node restarted\)`)
-	hint := regexp.MustCompile(`(?m)^ +cpctl (cluster dismiss login/m)$`).FindStringSubmatch(r.Stderr)
+	hint := regexp.MustCompile(`(?m)^ +cpctl --server \S+ (cluster dismiss login/m)$`).FindStringSubmatch(r.Stderr)
 	if hint == nil || !strings.Contains(r.Stderr, "did not confirm it: login/m") {
 		t.Fatalf("the error lacks the mirror or the command:\n%s", r.Stderr)
 	}
@@ -58,7 +58,7 @@ func TestVanishedMirrorCountsAfterACrashUntilItIsDismissed(t *testing.T) {
 	m.Start()
 	w.mirrorIs("m", cluster.MirrorCurrent)
 	m.Kill()
-	if r := w.run("token revoke --yes", tokenID(t, m.TokenFile)); !strings.Contains(r.Stderr, "cpctl cluster dismiss") {
+	if r := w.run("token revoke --yes", tokenID(t, m.TokenFile)); !strings.Contains(r.Stderr, " cluster dismiss NAME") {
 		t.Errorf("the revocation does not mention the dismissal:\n%s", r.Stderr)
 	}
 	w.unconfirmed("0 of 1 mirror")

@@ -190,7 +190,7 @@ func TestGateWithdrawsWhenItsTokenOrTrustEnds(t *testing.T) {
 	wantNoSecrets(t, filepath.Join(withTrust.DataDir, "data"))
 
 	w.revoke(tokenFile)
-	if r := w.run("trust delete pods --yes"); !strings.Contains(r.Stderr, "cpctl cluster dismiss") {
+	if r := w.run("trust delete pods --yes"); !strings.Contains(r.Stderr, " cluster dismiss NAME") {
 		t.Errorf("the deletion does not mention the dismissal:\n%s", r.Stderr)
 	}
 	for _, dir := range []string{withToken.DataDir, withTrust.DataDir} {

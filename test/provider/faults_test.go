@@ -318,7 +318,7 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 			messages := d.confirm(change{[]string{"restore", a.path, "--yes"}, []string{restrictionChange}, func(state *confirmed, _ string) {
 				state.restriction, state.secret = a.restriction, "" // the secret may be lost without being revoked
 			}})
-			if strings.Contains(messages, "cpctl key rotate") {
+			if strings.Contains(messages, " key rotate -t ") {
 				d.confirm(change{args: strings.Fields("key rotate -t acme")})
 			}
 			endOutage()

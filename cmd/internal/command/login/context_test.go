@@ -228,7 +228,7 @@ func TestContextShowReportsTheSourceOfEachSetting(t *testing.T) {
 		cli.Setting{Name: "cert", Value: w.Env["CPCTL_CERT"] + " (operator/ana of cluster c-1, until 2026-05-12T00:00:00Z, 90d left)", Source: "environment", From: "CPCTL_CERT"})
 
 	w = clitest.NewWorld().At(t)
-	w.Run("context", "show", "--config", "none.yaml").Want(t, 2, "", "cpctl: none.yaml: no such file or directory\n  to create it, run: cpctl login\n")
+	w.Run("context", "show", "--config", "none.yaml").Want(t, 2, "", "cpctl: none.yaml: no such file or directory\n  to create it, run: cpctl --config none.yaml login\n")
 	r := w.Run("context", "show", "--no-headers", "--data-dir", "/d")
 	if r.Code != 0 || !strings.HasPrefix(r.Out, "context    -                  default\n") || !strings.Contains(r.Out, "\nserver     unix:/d/cpctl.sock   flag --data-dir\n") {
 		t.Logf("%q", r.Out)

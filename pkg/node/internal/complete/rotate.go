@@ -122,7 +122,7 @@ func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, cached CachedKeySet, 
 		return true
 	}
 	return tenant != nil && (rotationDue(tenant.KeyPolicy, cached, keys.Activated, keys.Published, now) ||
-		keys.MoreAlgs != strings.Join(moreAlgs(tenant, keys.Alg), " "))
+		keys.MoreAlgs != strings.Join(moreAlgs(tenant, keys.Alg, strings.Fields(keys.MoreAlgs)), " "))
 }
 
 // Tend returns an internal request with which the leader makes the automatic changes that are due
@@ -140,7 +140,7 @@ func (c Completer) Tend(img *store.Image, now store.Time, id, owner, actor strin
 func (r *PendingRequest) followPolicy(ks *store.Keyset, owner *store.Doc, policy store.KeyPolicy, now store.Time) error {
 	var wanted []string
 	if owner != nil {
-		wanted = moreAlgs(owner.Head.(*store.Tenant), keyIn(ks.Keys, store.KeyActive).Alg)
+		wanted = moreAlgs(owner.Head.(*store.Tenant), keyIn(ks.Keys, store.KeyActive).Alg, algsOf(ks.More))
 	}
 
 	for _, alg := range algsOf(ks.More) {
@@ -164,10 +164,15 @@ func (r *PendingRequest) followPolicy(ks *store.Keyset, owner *store.Doc, policy
 }
 
 // moreAlgs returns the algorithms for which a tenant has keys in addition to the default one, sorted.
-func moreAlgs(t *store.Tenant, defaultAlg string) []string {
-	algs := slices.DeleteFunc(slices.Clone(t.MoreKeyAlgs), func(alg string) bool { return alg == defaultAlg })
+// current lists those that have such keys now. If key_policy.alg is among them, it stays until it is the
+// default key's algorithm, which takes two rotations.
+func moreAlgs(t *store.Tenant, defaultAlg string, current []string) []string {
+	algs := slices.Clone(t.MoreKeyAlgs)
+	if slices.Contains(current, t.KeyPolicy.Alg) {
+		algs = append(algs, t.KeyPolicy.Alg)
+	}
 	slices.Sort(algs)
-	return algs
+	return slices.DeleteFunc(slices.Compact(algs), func(alg string) bool { return alg == defaultAlg })
 }
 
 // algsOf returns the algorithms that have an active key, sorted.

@@ -161,7 +161,7 @@ func (p *planner) mergeArchivedKeys(old, doc *store.Doc) (*document, error) {
 
 	now := p.source.Meta().UpdatedAt
 	added := false
-	for _, k := range archived.Keys {
+	for _, k := range slices.Concat(archived.Keys, archived.More) {
 		hasValidTokens := k.State == store.KeyActive || (k.State == store.KeyRetiring && k.VerifyUntil > now)
 		if !hasValidTokens || slices.ContainsFunc(current.All(), func(other *store.Key) bool { return other.KID == k.KID }) {
 			continue

@@ -280,6 +280,7 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		r.problemf("%v", err)
 	}
 	keys, _ := p.cache.Keys(t.Slug) // checkTenant reports missing keys
+	plan := loginrules.KeyPlanOf(t, keys)
 	for _, id := range ids {
 		c, err := p.files.Client(t.Slug, id)
 		if err != nil {
@@ -289,8 +290,16 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		if !c.Enabled || c.Registered {
 			continue
 		}
-		if alg := c.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(loginrules.SigningAlgorithms(t, keys), alg) {
-			r.problemf("client %q needs %s for its ID tokens, which the tenant's more_key_algs lacks", id, alg)
+		if alg := c.IDTokenSignedResponseAlg; alg != "" {
+			const remedy = "cpctl tenant update %s --add more_key_algs=%s"
+			switch gap := plan.Gap(alg); {
+			case strings.HasPrefix(alg, "HS"), alg == "none":
+				r.problemf("client %q needs %s for its ID tokens, which the provider does not support", id, alg)
+			case gap == 0:
+				r.problemf("client %q needs %s for its ID tokens, and the tenant has no such key: "+remedy, id, alg, t.Slug, alg)
+			case gap > 0:
+				r.warnf("client %q needs %s for its ID tokens, and a later rotation retires the last such key: "+remedy, id, alg, t.Slug, alg)
+			}
 		}
 		if t.Login != nil && loginrules.CheckUpstream(c, t.Login.Upstream) != nil {
 			r.problemf("nobody can log in to client %q, because its identity_providers do not include %q", id, t.Login.Upstream)

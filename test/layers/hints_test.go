@@ -42,8 +42,8 @@ var needNoQuotes = map[string][]string{
 	// These are constant parts of the examples in the help.
 	"cmd/internal/command/documents": {"n.kind", "verb.Name()", "n.sample"},
 
-	// These are slugs of published tenants, which need no quotes. The packages do not import pkg/store.
-	"internal/ssoprovider": {"slug"},
+	// These are published slugs and algorithms, which need no quotes. The packages do not import pkg/store.
+	"internal/ssoprovider": {"t.Slug", "alg", "slug"},
 	"pkg/reader":           {"tenant"},
 }
 

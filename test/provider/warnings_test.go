@@ -46,8 +46,9 @@ func TestWritesWarnAboutWhatIsUnusable(t *testing.T) {
 		{update + logoutURI, "does not support backchannel_logout_uri"},
 		{update + " --set backchannel_logout_uri=null --add identity_providers=corp --set subject_type=public", ""},
 		{update + " --set id_token_signed_response_alg=RS256", "--add more_key_algs=RS256"},
+		{update + " --set id_token_signed_response_alg=HS256", "does not support id_token_signed_response_alg=HS256"},
 		{update + " --set id_token_signed_response_alg=ES256", ""},
-		{"tenant update acme --set key_policy.alg=RS256", ""}, // the active key still uses ES256
+		{"tenant update acme --set key_policy.alg=RS256 --add more_key_algs=ES256", ""}, // the active key still uses ES256
 		{update + " --name App", ""},
 		{manifest("{kind: client, tenant: acme, client_id: app, refresh_token_ttl: 7d, dpop_bound_access_tokens: true}"), "does not support dpop_bound_access_tokens"},
 	} {
@@ -63,6 +64,17 @@ func TestWritesWarnAboutWhatIsUnusable(t *testing.T) {
 			t.Errorf("after %s, --check printed:\n%s", step[0], report.text)
 		}
 	}
+}
+
+func TestCheckReportsClientsWithoutAKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	w.cpctl("tenant", "update", "acme", "--set", "key_policy.alg=EdDSA")
+	check := append(w.newMirror(), "--check")
+	w.cpctl("client", "update", "app", "-t", "acme", "--set", "id_token_signed_response_alg=ES256", "--wait")
+	runProvider(t, nil, check...).want(0, `"app" needs ES256`, "a later rotation", "--add more_key_algs=ES256")
+	w.cpctl("client", "update", "app", "-t", "acme", "--set", "id_token_signed_response_alg=EdDSA", "--wait")
+	runProvider(t, nil, check...).want(exitFindings, `"app" needs EdDSA`, "--add more_key_algs=EdDSA")
 }
 
 func TestNativeApplicationMayCallFromItsOwnScheme(t *testing.T) {

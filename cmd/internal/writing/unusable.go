@@ -108,7 +108,7 @@ func WarnRejectedClient(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mut
 func WarnRejectedClients(ctx context.Context, e *cli.Env, c cli.Cluster, clients []Client) {
 	ctx, cancel := context.WithTimeout(ctx, maxAdviceTime)
 	defer cancel()
-	check := clientCheck{c: c, algorithms: map[string][]string{}}
+	check := clientCheck{c: c, mirrored: map[string]bool{}}
 	warnings := 0
 	for _, client := range clients {
 		reason := check.whyRejected(ctx, client)
@@ -125,8 +125,8 @@ func WarnRejectedClients(ctx context.Context, e *cli.Env, c cli.Cluster, clients
 
 // clientCheck sends requests only for the few clients that set a critical field, and only once per tenant.
 type clientCheck struct {
-	c          cli.Cluster
-	algorithms map[string][]string // by tenant; see signingAlgorithms
+	c        cli.Cluster
+	mirrored map[string]bool // by tenant
 }
 
 func (k clientCheck) whyRejected(ctx context.Context, written Client) string {
@@ -137,47 +137,23 @@ func (k clientCheck) whyRejected(ctx context.Context, written Client) string {
 	if json.Unmarshal(output.Object(members), &client) != nil || !client.Enabled {
 		return ""
 	}
-	unsupported, alg := loginrules.UnsupportedFields(&client), client.IDTokenSignedResponseAlg
-	if len(unsupported) == 0 && alg == "" {
+	unsupported := loginrules.UnsupportedFields(&client)
+	if alg := client.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(store.KeyAlgs(), alg) { // the leader warns about a missing key
+		unsupported = append(unsupported, "id_token_signed_response_alg="+alg)
+	}
+	if len(unsupported) == 0 || !k.hasMirrors(ctx, written.Ref.Tenant) {
 		return ""
 	}
-
-	slug := written.Ref.Tenant
-	offered := k.signingAlgorithms(ctx, slug)
-	if offered == nil {
-		return ""
-	}
-	switch {
-	case len(unsupported) > 0:
-		return fmt.Sprintf("it does not support %s; remove that field, unless another server issues the tenant's tokens", unsupported[0])
-	case !slices.Contains(offered, alg):
-		return fmt.Sprintf("the tenant has no keys for its id_token_signed_response_alg; add them: cpctl tenant update %s --add more_key_algs=%s",
-			store.ShellWord(slug), store.ShellWord(alg))
-	}
-	return ""
+	return fmt.Sprintf("it does not support %s; remove that field, unless another server issues the tenant's tokens", unsupported[0])
 }
 
-// signingAlgorithms returns a tenant's algorithms, or nil if it has no mirrors. It counts those with Wait, which
-// unlike Mirrors is open to callers that are bound to a tenant.
-func (k clientCheck) signingAlgorithms(ctx context.Context, slug string) []string {
-	if algorithms, known := k.algorithms[slug]; known {
-		return algorithms
+// hasMirrors counts a tenant's mirrors with Wait, which unlike Mirrors is open to callers that are bound to a tenant.
+func (k clientCheck) hasMirrors(ctx context.Context, slug string) bool {
+	if _, known := k.mirrored[slug]; !known {
+		answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}, SeparateGates: true})
+		k.mirrored[slug] = err == nil && answer.Mirrors.Total() > 0
 	}
-	k.algorithms[slug] = nil
-	if answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}, SeparateGates: true}); err != nil || answer.Mirrors.Total() == 0 {
-		return nil
-	}
-	read := func(kind string, into any) bool {
-		answer, err := k.c.Get(ctx, cluster.GetRequest{Kind: kind, Tenant: slug, Name: slug})
-		return err == nil && json.Unmarshal(answer.Document, into) == nil
-	}
-	var t reader.Tenant
-	var keyset struct{ Keys, More []reader.Key }
-	if read(kinds.Tenant, &t) {
-		read(kinds.Keyset, &keyset) // a new tenant has none
-		k.algorithms[slug] = loginrules.SigningAlgorithms(&t, append(keyset.Keys, keyset.More...))
-	}
-	return k.algorithms[slug]
+	return k.mirrored[slug]
 }
 
 // criticalFields returns the fields that decide whether cpctl-provider rejects a client.

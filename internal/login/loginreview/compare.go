@@ -36,6 +36,7 @@ const (
 	MissingTarget             // a new restriction would restrict nothing
 	Upgrade                   // matters only while an earlier provider runs
 	Advice
+	Notice // says when a change takes effect
 )
 
 // A Finding is a consequence of a change that its author may not expect.
@@ -145,7 +146,7 @@ func (c *comparison) run() error {
 	c.compareClients()
 	c.compareByHand()
 	c.compareRestrictions()
-	return nil
+	return c.compareKeys()
 }
 
 func (c *comparison) compareTenant() {

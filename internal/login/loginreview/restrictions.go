@@ -163,8 +163,8 @@ func (c *comparison) affectsTargets() bool {
 	return false
 }
 
-// targets returns the targets of a version of the tenant, once the documents in changed are written.
-func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Targets {
+// documents returns the documents of the tenant, once those in changed are written.
+func (c *comparison) documents(changed map[store.Ref][]byte) map[store.Ref][]byte {
 	docs := map[store.Ref][]byte{}
 	for doc := range c.Before.Scan("tenants/" + c.tenant.Tenant + "/") {
 		if ref, err := store.ParsePath(doc.Path); err == nil {
@@ -172,9 +172,13 @@ func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Tar
 		}
 	}
 	maps.Copy(docs, changed)
+	return docs
+}
 
+// targets returns the targets of a version of the tenant, once the documents in changed are written.
+func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Targets {
 	targets := NewTargets(t)
-	for ref, doc := range docs {
+	for ref, doc := range c.documents(changed) {
 		switch {
 		case doc != nil && ref.Kind == kinds.Scope:
 			targets.AddScope(ref.Name, field[[]string](doc, "depends_on"))

@@ -1,6 +1,6 @@
 // Package loginreview explains a tenant's login to operators, and finds the mistakes in it that would let
 // people in unnoticed: a restriction whose target does not exist, a deny rule that cannot match, and a
-// change that lifts either.
+// change that lifts either. It also finds the changes of signing keys that would stop logins.
 //
 // Single writes, applies, undos and restores all call [Compare], so that none of them removes a guard
 // silently; start reading there. For an apply, it also evaluates the records of package byhand. Lint uses the

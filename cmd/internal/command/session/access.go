@@ -213,7 +213,7 @@ func (t *tenant) closedBecause(r row) string {
 	if fields := loginrules.UnsupportedFields(c); len(fields) > 0 {
 		return "cpctl-provider does not support the client's " + fields[0]
 	}
-	if alg := c.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(loginrules.SigningAlgorithms(&t.Tenant, t.keys), alg) {
+	if alg := c.IDTokenSignedResponseAlg; alg != "" && loginrules.KeyPlanOf(&t.Tenant, t.keys).Gap(alg) == 0 {
 		return "the tenant has no keys for the client's id_token_signed_response_alg"
 	}
 	if err := loginrules.CheckUpstream(c, t.Login.Upstream); err != nil {

@@ -46,7 +46,7 @@ const maxLoginWarnings = 5
 func (c *Completion) reviewAccess(img *store.Image) error {
 	change := loginreview.Change{Before: img}
 	for _, m := range c.Command.Mutations {
-		if ref := m.Ref(); ref.Kind == kinds.Tenant || ref.Kind == kinds.Client || ref.Kind == kinds.Scope {
+		if ref := m.Ref(); ref.Kind == kinds.Tenant || ref.Kind == kinds.Client || ref.Kind == kinds.Scope || ref.Kind == kinds.Keyset {
 			change.Docs = append(change.Docs, mutation.StageDoc{Path: ref.Path(), Bytes: m.Payload})
 		}
 	}
@@ -54,6 +54,10 @@ func (c *Completion) reviewAccess(img *store.Image) error {
 
 	var missing []store.Field
 	for _, f := range findings {
+		if f.Kind == loginreview.Notice {
+			c.addNote(f.Message)
+			continue
+		}
 		if f.Kind == loginreview.MissingTarget {
 			missing = append(missing, store.Field{Path: f.Path, Message: f.Message})
 		}

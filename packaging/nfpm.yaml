@@ -30,6 +30,7 @@ contents:
   - {src: "${BUILD}/manual/docs/", dst: /usr/share/doc/cpctl/docs/, type: tree, expand: true}
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
+  - {src: packaging/proxies/*, dst: /usr/share/cpctl/proxies/}
   - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
   - {src: packaging/kubernetes/sso/*.yaml, dst: /usr/share/cpctl/kubernetes/sso/}
   # Never change these four files: where an operator has edited one, dpkg would stop the upgrade with a prompt.

@@ -106,6 +106,7 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 		"usr/share/cpctl/kubernetes/sso/kustomization.yaml",
 		"usr/share/cpctl/prometheus/cpctl.rules.yml",
 		"usr/share/cpctl/prometheus/cpctl.dashboard.json",
+		"usr/share/cpctl/proxies/traefik.yaml",
 	} {
 		if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 			t.Error(err)

@@ -109,6 +109,9 @@ type grpcPeer struct {
 
 func startGRPCPeer(t *testing.T, args ...string) grpcPeer {
 	python := cmp.Or(os.Getenv("CPCTL_TEST_GRPC_PYTHON"), "python3")
+	if out, err := exec.Command(python, "-c", "import grpc").CombinedOutput(); err != nil {
+		t.Skipf("it needs Python with grpcio: %v\n%s", err, out)
+	}
 	return grpcPeer{providertest.Start(t, exec.Command(python, append([]string{"testdata/grpc_peer.py"}, args...)...)), t}
 }
 

@@ -85,13 +85,16 @@ func TestSystemdUnitsAreValidAndSandboxed(t *testing.T) {
 	}
 }
 
-// A target waits for the units that it wants, unless they have no default dependencies. Units stop in the
-// reverse of their start order.
-func TestSystemdUnitsStopInOrderAndDoNotDelayTheBoot(t *testing.T) {
-	for name, stopsBefore := range map[string]string{"cpctl-gate": "cpctl", "cpctl-mirror": "cpctl", "cpctl-provider": "cpctl-mirror"} {
+// A target waits for the units that it wants, unless they have no default dependencies.
+func TestSystemdUnitsWaitForNoNodeAndDoNotDelayTheBoot(t *testing.T) {
+	dependsOnNode := regexp.MustCompile(`(?m)^\w+=.*\bcpctl\.service`)
+	for name, after := range map[string]string{"cpctl-gate": "network-online.target", "cpctl-mirror": "network-online.target", "cpctl-provider": "cpctl-mirror.service"} {
 		unit := read(t, "../../packaging/systemd/"+name+".service")
+		if line := dependsOnNode.FindString(unit); line != "" {
+			t.Errorf("%s would wait for a node that cannot join: %s", name, line)
+		}
 		for _, want := range []string{
-			"Type=notify", `WatchdogSec=\d+`, "After=.* " + stopsBefore + ".service",
+			"Type=notify", `WatchdogSec=\d+`, "After=.*" + after,
 			"DefaultDependencies=no", "After=.*basic.target", "Conflicts=shutdown.target", "Before=shutdown.target",
 		} {
 			if !regexp.MustCompile("(?m)^" + want + "$").MatchString(unit) {

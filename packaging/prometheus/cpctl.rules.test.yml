@@ -212,6 +212,29 @@ tests:
           - {labels: '{alertname="CpctlChangesRefused",job="full"}', value: 1}
           - {labels: '{alertname="CpctlNoFailureTolerance",job="full"}', value: 1}
 
+  # A single node raises no alert, but two nodes do. A dead gate is critical, and a dead mirror is not.
+  - interval: 1m
+    input_series:
+      - {series: 'cpctl_has_leader{job="one",instance="a"}', values: "1x20"}
+      - {series: 'cpctl_failure_tolerance{job="one",instance="a"}', values: "0x20"}
+      - {series: 'cpctl_member_state{job="one",instance="a",member="n1",state="alive"}', values: "1x20"}
+      - {series: 'cpctl_failure_tolerance{job="two",instance="b"}', values: "0x20"}
+      - {series: 'cpctl_member_state{job="two",instance="b",member="n1",state="alive"}', values: "1x20"}
+      - {series: 'cpctl_member_state{job="two",instance="b",member="n2",state="alive"}', values: "1x20"}
+      - {series: 'up{job="gate",instance="dead"}', values: "1 0x20"}
+      - {series: 'cpctl_gate_open_requests{job="gate",instance="dead"}', values: "0 stale"}
+      - {series: 'up{job="gate",instance="healthy"}', values: "1x20"}
+      - {series: 'cpctl_gate_open_requests{job="gate",instance="healthy"}', values: "0x20"}
+      - {series: 'up{job="mirror",instance="dead"}', values: "1 0x20"}
+      - {series: 'cpctl_mirror_ready{job="mirror",instance="dead"}', values: "1 stale"}
+    promql_expr_test:
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="CpctlNoFailureTolerance",job="two",severity="warning"}', value: 1}
+          - {labels: '{alertname="CpctlGateDown",job="gate",severity="critical"}', value: 1}
+          - {labels: '{alertname="CpctlMirrorDown",job="mirror",severity="warning"}', value: 1}
+
   # Neither services nor a healthy upstream hide the failures of people. A few failures cause no alert.
   - interval: 1m
     input_series:

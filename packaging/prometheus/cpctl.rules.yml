@@ -21,7 +21,10 @@ groups:
           summary: The cluster has a leader but rejects all writes.
           description: "To see the reason, run: cpctl cluster health"
       - alert: CpctlNoFailureTolerance
-        expr: max by (job) (cpctl_failure_tolerance) < 1
+        # A cluster with only one member never tolerates a failure.
+        expr: >-
+          max by (job) (cpctl_failure_tolerance) < 1
+          unless count by (job) (count by (job, member) (cpctl_member_state)) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -125,7 +128,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The files or keys of mirror {{ $labels.instance }} are missing or cannot be written."
+          summary: "Mirror {{ $labels.instance }} has no usable token, or its files or keys are missing or cannot be written."
           description: "Logins at its servers may fail. Check the mirror's log and its free disk space."
       - alert: CpctlMirrorStale
         expr: cpctl_mirror_age_seconds > 60
@@ -141,7 +144,14 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.instance }} is hung, stopped or unreachable."
           description: "Its servers may be reading stale data. Restart the mirror."
-      # The next three alerts need the metrics of the gates themselves (cpctl gate --http).
+      # The next four alerts need the metrics of the gates themselves (cpctl gate --http).
+      - alert: CpctlGateDown
+        expr: up == 0 and on (job, instance) last_over_time(cpctl_gate_open_requests[1d])
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Gate {{ $labels.instance }} is hung, stopped or unreachable, so requests to its APIs fail."
+          description: "Check its log, and restart it. To find an error in its settings, add --check to its flags."
       - alert: CpctlGateCannotDecide
         expr: rate(cpctl_gate_requests_total{result="undecided"}[2m]) > 0
         for: 5m

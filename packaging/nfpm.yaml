@@ -1,4 +1,4 @@
-# nfpm configuration for the deb and rpm packages that packaging/release builds.
+# nfpm configuration for the deb and rpm packages that packaging/build and packaging/release create.
 name: cpctl
 arch: ${ARCH}
 version: ${VERSION}

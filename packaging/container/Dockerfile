@@ -1,4 +1,4 @@
-# The image contains only the two programs and the public CA certificates. packaging/release prepares the build context.
+# The image contains only the two programs and the public CA certificates. To build it, run: packaging/build image
 FROM scratch
 ARG TARGETARCH
 COPY cpctl-linux-${TARGETARCH} /cpctl

@@ -2,6 +2,8 @@
 # joins them instead of creating another cluster. First remove the old member:
 #
 #   docker compose exec n2 /cpctl cluster remove n1 --yes
+#
+# Delete the copy after "docker compose down -v". With three empty volumes, the nodes would wait for each other.
 services:
   n1:
     environment: ["CPCTL_JOIN=unix:/n2/cpctl.sock,unix:/n3/cpctl.sock"]

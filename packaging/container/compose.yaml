@@ -1,5 +1,5 @@
 # A three-node cluster on one machine. n2 and n3 join through the Unix socket of n1, so they need
-# no join token.
+# no join token. First build the image with "packaging/build image".
 #
 #   docker compose up --wait
 #   docker compose exec n1 /cpctl cluster health --wait --can-lose 1

@@ -6,6 +6,7 @@ resources:
   - mirror.yaml # cpctl-provider and its mirror
 # components: [sso] # logins through an SSO, and client registration
 images:
+  # For an image in your own registry, add newName: registry.acme.example/cpctl
   - {name: ghcr.io/cpctl/cpctl, newTag: 0.8.0}
 patches:
   # Kubernetes does not let you change this size once the StatefulSet exists.

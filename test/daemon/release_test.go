@@ -8,10 +8,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // The release script is reproducible, and its package contains every file at the right
@@ -124,6 +127,23 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 	}
 
 	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"), version)
+}
+
+func TestBuildScriptCreatesTheDocumentedPackages(t *testing.T) {
+	long.Test(t)
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the manual names the packages for amd64")
+	}
+	t.Parallel()
+	dir := t.TempDir()
+	run(t, "../..", "packaging/build", "package", dir)
+
+	commands := manualBlock(t, "reference/install.md", "Packages", "apt install")
+	if _, err := os.Stat(filepath.Join(dir, findInManual(t, commands, `.* \./dist/(\S+\.rpm)`))); err != nil {
+		t.Error(err)
+	}
+	deb := findInManual(t, commands, `.* \./dist/(\S+\.deb) .*`)
+	install(t, filepath.Join(dir, deb), strings.Split(deb, "_")[1])
 }
 
 // install installs and removes a package in a temporary overlay of this system.

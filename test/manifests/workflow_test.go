@@ -3,7 +3,6 @@
 package manifests
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"os"
@@ -16,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/issuer"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // inSteps lists the expression contexts that are available in a step.
@@ -189,7 +188,7 @@ type job struct {
 func (w *checkout) runJob(t *testing.T, j job, values map[string]string) (output string, failed error) {
 	t.Helper()
 	temp := t.TempDir()
-	files := []string{"GITHUB_PATH=" + filepath.Join(temp, "path"), "GITHUB_ENV=" + filepath.Join(temp, "env")}
+	files := []string{"GITHUB_ENV=" + filepath.Join(temp, "env")}
 	tools := filepath.Join(w.dir, "bin") + ":" + os.Getenv("PATH")
 	env := slices.Concat(w.env, files, []string{"RUNNER_TEMP=" + temp, "PATH=" + tools})
 	if j.Permissions["id-token"] != "write" {
@@ -224,46 +223,39 @@ func (w *checkout) runJob(t *testing.T, j job, values map[string]string) (output
 
 		added, _ := os.ReadFile(filepath.Join(temp, "env"))
 		env = append(env, strings.Fields(string(added))...)
-		if path, _ := os.ReadFile(filepath.Join(temp, "path")); len(path) > 0 {
-			env = append(env, "PATH="+strings.TrimSpace(string(path))+":"+tools)
-		}
 	}
 	return out.String(), failed
 }
 
-// release creates a directory with the release files that the workflow downloads, and
-// returns its URL.
-func release(t *testing.T) string {
+// provideSource stands in for the actions that check out cpctl and set up Go.
+func (w *checkout) provideSource(t *testing.T) {
 	t.Helper()
-	dir := t.TempDir()
-	program, err := os.ReadFile(live.Self())
+	source, err := filepath.Abs("../..")
+	if err == nil {
+		err = os.Symlink(source, filepath.Join(w.dir, "cpctl"))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	sums := fmt.Sprintf("%x  cpctl-linux-amd64\n%064x  cpctl-linux-arm64\n", sha256.Sum256(program), 0)
-	for name, text := range map[string][]byte{"cpctl-linux-amd64": program, "SHA256SUMS": []byte(sums)} {
-		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+	w.env = append(w.env, "GOBIN="+filepath.Join(w.dir, "bin"))
+	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOFLAGS", "CGO_ENABLED"} {
+		value, err := exec.Command("go", "env", name).Output()
+		if err != nil {
 			t.Fatal(err)
 		}
+		w.env = append(w.env, name+"="+strings.TrimSpace(string(value)))
 	}
-	return "file://" + dir
 }
 
-// The documented workflow's pull request job and merge job both work against a
-// cluster.
+// All jobs of the documented workflow work against a cluster.
 func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
+	long.Test(t) // it links the program
 	t.Parallel()
-	for _, program := range []string{"curl", "sha256sum"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not here", program)
-		}
-	}
-
 	var workflow struct{ Jobs map[string]job }
 	if err := yaml.Unmarshal([]byte(block(t, "In GitHub Actions", "yaml")), &workflow); err != nil {
 		t.Fatal(err)
 	}
-	if names := slices.Sorted(maps.Keys(workflow.Jobs)); !slices.Equal(names, []string{"apply", "plan"}) {
+	if names := slices.Sorted(maps.Keys(workflow.Jobs)); !slices.Equal(names, []string{"apply", "apply-unguarded", "plan"}) {
 		t.Fatalf("the jobs are %q", names)
 	}
 
@@ -272,9 +264,7 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	c := singleNode(t)
 	w := newCheckout(t, c)
 	const batch = "kind: client\ntenant: t00\nclient_id: batch\ngrant_types: [client_credentials]\nclient_secret: {env: BATCH_SECRET}\n"
-	const gh = "#!/bin/sh\necho \"gh $*\"\n" +
-		"if [ \"$1\" = attestation ]; then test -f \"$3\" && test -n \"$GH_TOKEN\" && test -z \"$NO_ATTESTATION\"; exit; fi\n" +
-		"for last; do :; done\ncat \"$last\"\n"
+	const gh = "#!/bin/sh\necho \"gh $*\"\nfor last; do :; done\ncat \"$last\"\n"
 	for name, text := range map[string]string{"tenants/batch.yaml": batch, "bin/gh": gh} {
 		path := filepath.Join(w.dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -286,7 +276,7 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	}
 	github := issuer.New(t)
 	w.createTrusts(t, c, "In GitHub Actions", "github", github)
-	w.env = append(w.env, "RELEASE="+release(t))
+	w.provideSource(t)
 	pullRequest := map[string]any{"repository_id": "456789", "repository": "acme/tenants", "run_id": "41", "event_name": "pull_request",
 		"environment": "production", "ref": "refs/pull/7/merge"} // a pull request can edit the workflow to use any environment
 	merge := map[string]any{"repository_id": "456789", "repository": "acme/tenants", "run_id": "42", "event_name": "push",
@@ -315,17 +305,13 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 		t.Errorf("the pull request has made\n%s", list.Stdout)
 	}
 
-	// 3. A pull request cannot run the apply job, and a download without an
-	// attestation is not executed.
-	output, err = w.runJob(t, workflow.Jobs["apply"], plan)
-	if err == nil || strings.Contains(output, "logged in") {
-		t.Errorf("the job of the merge in a pull request: %v\n%s", err, output)
+	// 3. A pull request cannot run the jobs that apply.
+	for _, name := range []string{"apply", "apply-unguarded"} {
+		if output, err = w.runJob(t, workflow.Jobs[name], plan); err == nil || strings.Contains(output, "logged in") {
+			t.Errorf("the job %s in a pull request: %v\n%s", name, err, output)
+		}
 	}
 	w.env = append(append(w.env, githubVariables(t, github, merge)...), "BATCH_SECRET=a-secret-that-nobody-can-guess")
-	tampered := &checkout{dir: w.dir, env: append(slices.Clone(w.env), "NO_ATTESTATION=1")}
-	if output, err = tampered.runJob(t, workflow.Jobs["apply"], plan); err == nil || strings.Contains(output, "logged in") {
-		t.Errorf("the job with an unattested download: %v\n%s", err, output)
-	}
 
 	// 4. After the merge, the job applies the manifests.
 	output, err = w.runJob(t, workflow.Jobs["apply"], plan)
@@ -337,6 +323,21 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	}
 	if history := c.Must(c.Nodes[0].Server(), "history", "-o", "json"); !strings.Contains(string(history.Stdout), "acme/tenants") {
 		t.Errorf("the history does not name the repository:\n%s", history.Stdout)
+	}
+
+	// 5. The guard keeps a client deleted, until someone starts the job without it.
+	c.Must(c.Nodes[0].Server(), "client", "delete", "c0000", "-t", "t00", "--yes")
+	if output, err = w.runJob(t, workflow.Jobs["apply"], plan); err == nil || !strings.Contains(output, "would widen access") {
+		t.Errorf("the job of the merge after a deletion by hand: %v\n%s", err, output)
+	}
+	byHand := maps.Clone(merge)
+	byHand["event_name"] = "workflow_dispatch"
+	dispatched := &checkout{dir: w.dir, env: slices.Concat(w.env, githubVariables(t, github, byHand))}
+	if output, err = dispatched.runJob(t, workflow.Jobs["apply-unguarded"], plan); err != nil || !strings.Contains(output, "1 added") {
+		t.Errorf("the job without the guard: %v\n%s", err, output)
+	}
+	if output, err = w.runJob(t, workflow.Jobs["apply"], plan); err != nil {
+		t.Errorf("the job of the next merge: %v\n%s", err, output)
 	}
 }
 

@@ -15,14 +15,22 @@ import (
 
 const productionGuide = "guide/4-production.md"
 
-// prepareHost gives the first machine the files that the guide expects, and an rclone that copies to a
-// local directory.
-const prepareHost = `
-ssh root@10.0.0.1 'cd /root && mkdir -p /etc/caddy && touch rclone.conf && echo cpctl-dev-secret-not-for-production >corp.secret'
+// installRclone gives the first machine an rclone that uploads to a local directory, and downloads from /srv/remote.
+const installRclone = `
 ssh root@10.0.0.1 install /dev/stdin /usr/bin/rclone <<'END'
 #!/bin/sh
-test -r "$2" && install -D -t /var/lib/cpctl-backup/remote "$4"
+test -r "$2" || exit
+case $* in
+*backups:cpctl) install -D -t /var/lib/cpctl-backup/remote "$4" ;;
+*'backups:cpctl archives') cp -RT /srv/remote archives ;;
+*) exit 2 ;;
+esac
 END
+`
+
+// prepareHost gives the first machine the files and programs that the guide expects.
+const prepareHost = installRclone + `
+ssh root@10.0.0.1 'cd /root && mkdir -p /etc/caddy && touch rclone.conf && echo cpctl-dev-secret-not-for-production >corp.secret'
 `
 
 // onHost returns a command that runs commands as root on the first machine.
@@ -76,7 +84,6 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 
 	setUp, _, _ := strings.Cut(productionCommands(t, "One host"), "systemctl reload caddy")
 	setUp = strings.Replace(setUp, " caddy jq rclone", "", 1)
-	version := regexp.MustCompile(`cpctl_(\S+)_amd64.deb`).FindStringSubmatch(setUp)[1]
 	install := []string{
 		prepareHost + "scp cpctl_*_amd64.deb root@10.0.0.1:/root/",
 		onHost(setUp + productionCommands(t, "Upgrade the host")),
@@ -88,8 +95,7 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		"cpctl client create probe -t acme --grant-type client_credentials --secret-out probe.secret --wait\n",
 	}
 	dir := filepath.Join(t.TempDir(), "dist")
-	t.Setenv("TARGETS", "linux/amd64")
-	run(t, "../..", "packaging/release", version, dir)
+	run(t, "../..", "packaging/build", "package", dir)
 
 	upgrade := guideCommands(t, "6-back-up-and-upgrade.md", "Upgrade")
 	backUp := guideCommands(t, "6-back-up-and-upgrade.md", "Save a backup")[0] +
@@ -99,12 +105,12 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	check := "ssh root@10.0.0.10 " + strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) +
 		" || test $? = 20 # the SSO is down\n"
 	replaceNode := "ssh root@10.0.0.3 'systemctl kill --signal=KILL cpctl; systemctl stop cpctl; rm -r /var/lib/cpctl /etc/cpctl/*'\n" +
-		guideCommands(t, troubleshooting, "Replace a node")[0]
+		strings.Join(guideCommands(t, troubleshooting, "Replace a node"), "")
 	forNode := func(n, commands string) string {
 		return strings.NewReplacer("10.0.0.3", "10.0.0."+n, "n3", "n"+n).Replace(commands)
 	}
-	script := `install -D cpctl-linux-amd64 bin/cpctl
-		export HOME=$PWD PATH=$PWD/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
+	script := `dpkg-deb --extract cpctl_*_amd64.deb package
+		export HOME=$PWD PATH=$PWD/package/usr/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
 			-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
 		` + strings.Join(install, "\n") + requestToken + backUp +

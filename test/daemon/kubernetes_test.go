@@ -21,7 +21,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -109,16 +108,23 @@ func followKubernetesManual(t *testing.T, k *kubelet) {
 		found, _ := filepath.Glob(backups + "/*-r*.tgz")
 		return len(found) > 0
 	})
-	fetch := providertest.ManualBlocks(t, "guide/6-back-up-and-upgrade.md", "Schedule backups", "sh")[0]
-	set.follow(fetch)
+	fetch := providertest.ManualSection(t, "guide/6-back-up-and-upgrade.md", "Schedule backups")
+	fetchArchive := findInManual(t, fetch, `(kubectl exec .* snapshot copy .*) \| .*`) + " >backup.tgz"
+	set.follow(findInManual(t, fetch, `key=\$\((.*?)\) .*`) + " >prod.key")
+	set.follow(fetchArchive)
 
 	// 5. Rebuild the cluster, from an archive that is fetched while no node runs.
 	rebuild := providertest.ManualBlocks(t, "reference/recovery.md", "Rebuild from an archive", "sh")
 	rebuild = slices.DeleteFunc(rebuild, func(block string) bool { return !strings.HasPrefix(block, "kubectl ") })
+	upload := set.pods[0].containers[0].command(strings.Fields(findInManual(t, rebuild[1], `kubectl exec -i cpctl-0 -- (.*) <backup.tgz &&`))...)
+	upload.Stdin = strings.NewReader(set.files["backup.tgz"])
+	if set.pods[0].inNetwork(upload.Run) == nil {
+		t.Error("the commands that delete the volumes also work while the nodes run")
+	}
 	set.follow(rebuild[0])
 	delete(set.files, "backup.tgz")
-	set.follow(findInManual(t, fetch, `(.* snapshot copy .*)`))
-	set.follow(rebuild[1])
+	set.follow(fetchArchive)
+	set.follow(rebuild[1] + rebuild[2])
 	addNodes(t, set, page)
 	createTrust(t, set, page)
 
@@ -133,13 +139,13 @@ var allVote = []string{"/cpctl", "cluster", "health", "--wait", "--can-lose", "1
 // addNodes creates the Secret with the join tokens, and applies the patch.
 func addNodes(t *testing.T, set *statefulSet, page string) {
 	create := findInManual(t, page, `token\(\) \{ kubectl exec cpctl-0 -- (.*) "\$1"; \}`)
-	secret := findInManual(t, page, `kubectl create secret generic (\S+) --from-file=cpctl-1=<\(token cpctl-1\) --from-file=cpctl-2=<\(token cpctl-2\)`)
+	secret := findInManual(t, page, `kubectl create secret generic (\S+) --from-file=cpctl-1=.* --from-file=cpctl-2=.*`)
 	tokens := map[string]string{}
 	for _, name := range []string{"cpctl-1", "cpctl-2"} {
 		tokens[name] = set.pods[0].exec(append(strings.Fields(create), name)...)
 	}
 	set.k.create(secret, tokens)
-	set.follow(findInManual(t, page, `(kubectl patch statefulset .*\nkubectl rollout status .*)`))
+	set.follow(findInManual(t, page, `(kubectl patch statefulset .*\n *kubectl rollout status .*)`))
 	set.pods[0].exec(allVote...)
 }
 
@@ -284,7 +290,7 @@ func followDevManual(t *testing.T, k *kubelet) {
 // findInManual returns the first group of the line that matches pattern.
 func findInManual(t *testing.T, page, pattern string) string {
 	t.Helper()
-	match := regexp.MustCompile(`(?m)^` + pattern + `$`).FindStringSubmatch(page)
+	match := regexp.MustCompile(`(?m)^ *` + pattern + `$`).FindStringSubmatch(page)
 	if match == nil {
 		t.Fatalf("the manual has no line that matches %s", pattern)
 	}
@@ -297,7 +303,7 @@ type image struct {
 	Env, Entrypoint []string
 }
 
-// buildImage builds the Dockerfile from the same files as packaging/release, or skips the test.
+// buildImage runs "packaging/build image" with buildah, or skips the test.
 func buildImage(t *testing.T) image {
 	program := need(t, "buildah")
 	need(t, "ip")
@@ -305,21 +311,22 @@ func buildImage(t *testing.T) image {
 		t.Skipf("cannot create namespaces and a bridge, which needs root: %v: %s", err, out)
 	}
 
-	t.Setenv("CGO_ENABLED", "0")
-	context, storage, suffix := t.TempDir(), t.TempDir(), "-linux-"+runtime.GOARCH
-	run(t, "../..", "go", "build", "-o", filepath.Join(context, "cpctl"+suffix), ".")
-	run(t, "../..", "sh", "-c", `umask 022; go run -modfile=packaging/tools.mod packaging/roots.go >"$0/ca-certificates.crt"`, context)
-	policy := filepath.Join(storage, "policy.json") // nothing is pulled, but buildah requires a policy
+	// Like Docker without BuildKit, this docker has an empty TARGETARCH unless its caller passes one.
+	storage := t.TempDir()
+	policy, docker := filepath.Join(storage, "policy.json"), filepath.Join(storage, "docker") // nothing is pulled, but buildah requires a policy
+	isolated := []string{"--net", program, "--root", storage + "/root", "--runroot", storage + "/run", "--storage-driver", "vfs"}
+	script := fmt.Sprintf("#!/bin/sh\nshift\nexec unshare %s build --signature-policy %s --isolation chroot --build-arg TARGETARCH= \"$@\"\n",
+		strings.Join(isolated, " "), policy)
 	err := errors.Join(
-		os.Rename(buildProvider(t, context), filepath.Join(context, "cpctl-provider"+suffix)),
-		os.Mkdir(filepath.Join(context, "data"), 0o755),
+		os.WriteFile(docker, []byte(script), 0o700),
 		os.WriteFile(policy, []byte(`{"default": [{"type": "insecureAcceptAnything"}]}`), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
+	run(t, "../..", "env", "DOCKER="+docker, "packaging/build", "image")
 
 	buildah := func(args ...string) string {
-		c := exec.Command("unshare", "--net", program, "--root", storage+"/root", "--runroot", storage+"/run", "--storage-driver", "vfs")
+		c := exec.Command("unshare", isolated...)
 		var stderr strings.Builder
 		c.Args, c.Stderr = append(c.Args, args...), &stderr
 		out, err := c.Output()
@@ -328,9 +335,7 @@ func buildImage(t *testing.T) image {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	buildah("build", "--signature-policy", policy, "--isolation", "chroot", "--format", "docker", "--build-arg", "TARGETARCH="+runtime.GOARCH,
-		"--file", "../../packaging/container/Dockerfile", "--tag", "cpctl", context)
-	name := buildah("from", "--signature-policy", policy, "--pull-never", "localhost/cpctl")
+	name := buildah("from", "--signature-policy", policy, "--pull-never", "ghcr.io/cpctl/cpctl:latest")
 	var inspected struct{ OCIv1 struct{ Config image } }
 	if err := json.Unmarshal([]byte(buildah("inspect", name)), &inspected); err != nil {
 		t.Fatal(err)

@@ -92,7 +92,7 @@ func runOnChroots(t *testing.T, script string) {
 
 	pkg := filepath.Join(dir, "package")
 	installPackageFiles(t, pkg)
-	run(t, "", "install", "-D", "testdata/systemctl", pkg+"/usr/bin/systemctl")
+	run(t, "", "install", "-D", "-t", pkg+"/usr/bin", "testdata/systemctl", "testdata/systemd-run")
 	run(t, "", "install", "testdata/chroots", "../../packaging/scripts/installed", pkg)
 	installSelf(t, pkg+"/usr/bin/cpctl")
 	run(t, pkg+"/usr/bin", "ln", "cpctl", "cpctl-provider")
@@ -111,7 +111,7 @@ func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
 	rebuild := func(text string) string {
 		return manualBlock(t, "reference/recovery.md", "Rebuild from an archive", text)
 	}
-	replace := manualBlock(t, "guide/7-troubleshooting.md", "Replace a node", "cluster remove")
+	replace := strings.Join(guideCommands(t, "7-troubleshooting.md", "Replace a node"), "")
 	firstNode := prepareHost + onHost(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"))
 	runOnChroots(t, strings.NewReplacer(
 		"{start the nodes}", firstNode+productionCommands(t, "Grow to three nodes"),

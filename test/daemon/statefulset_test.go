@@ -57,7 +57,7 @@ func (s *statefulSet) merge(change manifest) {
 func (s *statefulSet) follow(commands string) {
 	t := s.k.t
 	for line := range strings.Lines(commands) {
-		line = strings.Trim(strings.TrimPrefix(line, "(umask 077;"), " )\n")
+		line = strings.Trim(line, " &\n")
 		if file, ok := strings.CutPrefix(line, "kubectl patch statefulset cpctl --patch-file kubernetes/"); ok {
 			s.merge(readManifest(t, file, ""))
 		} else if number, ok := strings.CutPrefix(line, "kubectl scale statefulset cpctl --replicas="); ok {

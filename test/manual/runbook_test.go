@@ -200,6 +200,6 @@ func TestGuideRevokesAnOperator(t *testing.T) {
 	w.serve()
 	w.must(login("operator", "kim", defaultAddress)...)
 	w.must("cpctl --config kim.yaml --context prod tenant create acme")
-	w.script("the revocation", blocks(t, "docs/guide/5-rotate-and-revoke.md", "sh")[0].text())
+	w.script("the revocation", blocks(t, "docs/guide/5-rotate-and-revoke.md", "sh")[1].text())
 	w.must("cpctl --config kim.yaml --context prod tenant list; test $? = 7")
 }

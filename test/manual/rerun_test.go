@@ -1,0 +1,225 @@
+//go:build integration
+
+package manual_test
+
+import (
+	"context"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/support/long"
+)
+
+var (
+	// writesSecret matches a command that writes a key, token, secret or archive.
+	writesSecret = regexp.MustCompile(`token create|--secret-out|export-key|key export|snapshot (save|copy)|--offline|openssl rand.*>|tar -cz`)
+
+	// secretFile matches the names of such files.
+	secretFile = regexp.MustCompile(`\.(key|jwk|token|secret|tgz)$`)
+
+	// systemPath matches the absolute paths that a sandbox moves below $ROOT.
+	systemPath = regexp.MustCompile(`([ <>="'])(/(?:etc|var|run|usr|tmp|data)/|/ )`)
+
+	scopeArgument = regexp.MustCompile(`(?:--scope |--add scopes=)(\w+:\w+)`)
+)
+
+// sandbox runs blocks of the manual against a node of its own, with the stand-ins of testdata/standins.
+type sandbox struct {
+	*terminal
+	root string
+}
+
+// newSandbox creates the objects and files that script expects.
+func newSandbox(t *testing.T, script string) *sandbox {
+	s := &sandbox{terminal: open(t)}
+	s.root = filepath.Join(s.home, "work")
+	s.serve()
+	setup := `mkdir -p etc/cpctl/provider etc/caddy var/lib/cpctl-{mirror,gate} volumes data/backup tmp
+		echo old | tee rclone.conf tls.{crt,key} etc/caddy/Caddyfile etc/cpctl/{node,mirror,provider}.env etc/cpctl/{node,mirror,gate}.token \
+			var/lib/cpctl-{mirror,gate}/state volumes/state
+		`
+	for _, slug := range []string{"acme", "globex"} {
+		if !strings.Contains(script, "tenant create "+slug) {
+			setup += "cpctl tenant create " + slug + " --set key_policy.alg=ES256\n"
+		}
+	}
+	if !strings.Contains(script, "scope create") {
+		for _, m := range scopeArgument.FindAllStringSubmatch(script, -1) {
+			setup += "cpctl scope get " + m[1] + " -t acme || cpctl scope create " + m[1] + " -t acme\n"
+		}
+	}
+	for _, need := range []struct{ pattern, command string }{
+		{`secret rotate`, "cpctl client create batch -t acme --grant-type client_credentials --secret-out first.secret"},
+		{`/data/backup|backups:cpctl archives`, "cpctl snapshot save data/backup/hourly.tgz"},
+		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
+		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
+		{`-xzf host.tgz`, "tar -czf host.tgz etc"},
+	} {
+		if regexp.MustCompile(need.pattern).MatchString(script) {
+			setup += need.command + "\n"
+		}
+	}
+	s.script("setup", setup)
+	return s
+}
+
+// paste runs script like a terminal, which goes on after a failure. It returns an error if any command list fails.
+func (s *sandbox) paste(script string, env ...string) error {
+	script = systemPath.ReplaceAllString(script, "${1}$$ROOT${2}")
+	script = strings.ReplaceAll(script, "10.0.0.1:7700", s.node)
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	defer cancel()
+	bash := exec.CommandContext(ctx, "bash", "-c", read(s.t, "test/manual/testdata/standins")+"trap failed=1 ERR\n"+script+"\nexit $(($? || failed))")
+	bash.Dir, bash.WaitDelay = s.root, patience
+	bash.Env = slices.Concat(s.env, []string{"ROOT=" + s.root}, env)
+	out, err := bash.CombinedOutput()
+	s.t.Logf("with %q: %v\n%s", env, err, out)
+	return err
+}
+
+// files returns the contents of the keys, tokens, secrets and archives, and of the files that stand for a service's state.
+// It omits empty files.
+func (s *sandbox) files() map[string]string {
+	found, dir := map[string]string{}, os.DirFS(s.root)
+	err := fs.WalkDir(dir, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		if !secretFile.MatchString(path) && entry.Name() != "state" {
+			return nil
+		}
+		content, err := fs.ReadFile(dir, path)
+		if len(content) > 0 {
+			found[path] = string(content)
+		}
+		return err
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return found
+}
+
+// pasteWhileDown runs script while no node answers, and checks that all files keep their contents.
+func (s *sandbox) pasteWhileDown(script string) error {
+	before := s.files()
+	err := s.paste(script, "DOWN=1", "CPCTL_DATA_DIR="+filepath.Join(s.home, "stopped"), "CPCTL_CONFIG="+filepath.Join(s.home, "none"), "CPCTL_TIMEOUT=1s")
+	after := s.files()
+	for name, content := range before {
+		if after[name] != content {
+			s.t.Errorf("with the node down, the block destroys %s", name)
+		}
+	}
+	return err
+}
+
+// secretWriters returns the commands of a block that must be safe to repeat. An sh block is pasted as a whole, and a
+// transcript is typed one command at a time.
+func secretWriters(b block) string {
+	var commands []string
+	if b.language == "sh" {
+		commands = append(commands, b.text())
+	}
+	for _, m := range promptedCommand.FindAllStringSubmatch(b.text(), -1) {
+		commands = append(commands, m[1])
+	}
+	return strings.Join(slices.DeleteFunc(commands, func(c string) bool { return !writesSecret.MatchString(c) }), "\n")
+}
+
+// Each block runs with the node down, then twice with the node up, and then with the node down again.
+func TestBlocksThatWriteSecretsAreSafeToRepeat(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	for _, program := range []string{"jq", "openssl", "tar"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	for _, page := range manualPages() {
+		for _, b := range allBlocks(t, page) {
+			if script := secretWriters(b); script != "" {
+				t.Run(filepath.Base(b.position()), func(t *testing.T) {
+					t.Parallel()
+					checkRepeats(newSandbox(t, script), script)
+				})
+			}
+		}
+	}
+}
+
+func checkRepeats(s *sandbox, script string) {
+	initial := s.files()
+	needsNoNode := s.pasteWhileDown(script) == nil && !maps.Equal(s.files(), initial)
+	if err := s.paste(script); err != nil && !needsNoNode {
+		s.t.Fatalf("the retry after a failure fails too: %v", err)
+	}
+	first := s.files()
+	if maps.Equal(first, initial) && !strings.Contains(script, "| cpctl login") {
+		s.t.Fatal("the block has written nothing")
+	}
+
+	// The second run may refuse. It may replace a token or an archive with a new one, but never a key or a secret in use.
+	if strings.Contains(script, "export-key") {
+		s.must("cpctl cluster rekey")
+	}
+	s.paste(script)
+	second := s.files()
+	for name, content := range first {
+		replaced := false
+		switch ext := filepath.Ext(name); {
+		case ext == ".token", ext == ".jwk", ext == ".tgz":
+			replaced = second[name] != ""
+		case ext == ".secret" && strings.Contains(script, "--overlap 0s"): // which revokes the previous secret
+			replaced = s.paste("cpctl client verify-secret batch -t acme <"+name) == nil
+		}
+		if second[name] != content && !replaced && !s.hasCopy(name, content) {
+			s.t.Errorf("the second run destroys %s", name)
+		}
+	}
+	s.pasteWhileDown(script)
+}
+
+// hasCopy reports whether a file's earlier content was kept as NAME.SUFFIX, as export-key does.
+func (s *sandbox) hasCopy(name, content string) bool {
+	copies, _ := filepath.Glob(filepath.Join(s.root, name+".*"))
+	return slices.ContainsFunc(copies, func(path string) bool {
+		kept, err := os.ReadFile(path)
+		return err == nil && string(kept) == content
+	})
+}
+
+func TestBlocksDeleteNothingAfterASlip(t *testing.T) {
+	t.Parallel()
+	const (
+		recovery, server, backUp = "reference/recovery.md", "reference/authorization-server.md", "guide/6-back-up-and-upgrade.md"
+		hasVolumes               = "test -e volumes/state"
+	)
+	for name, c := range map[string]struct{ page, block, before, after string }{
+		"truncated archive": {recovery, "delete pvc", "truncate -s 1000 backup.tgz", hasVolumes},
+		"wrong key":         {recovery, "delete pvc", "cpctl cluster rekey; cpctl snapshot save backup.tgz", hasVolumes},
+		"outside the clone": {server, "rm demo", "touch my_test.go", "test -e my_test.go"},
+		"existing module":   {server, "rm demo", "mkdir -p examples/login ~/login; touch ~/login/my_test.go", "test -e ~/login/my_test.go"},
+		"existing archive":  {backUp, "snapshot copy", "echo good >backup.tgz", "grep good backup.tgz"},
+		"existing settings": {"reference/install.md", "useradd", "mkdir -p packaging/systemd; touch packaging/systemd/provider.env", "grep old etc/cpctl/provider.env"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			all := blocks(t, "docs/"+c.page, "sh")
+			i := slices.IndexFunc(all, func(b block) bool { return strings.Contains(b.text(), c.block) })
+			if i < 0 {
+				t.Fatalf("%s has no block with %q", c.page, c.block)
+			}
+			s := newSandbox(t, all[i].text())
+			s.script("the slip", c.before)
+			s.paste(all[i].text())
+			s.script("the check", c.after)
+		})
+	}
+}

@@ -11,6 +11,9 @@
 //   - yaml and json: the block must parse.
 //   - none: shell commands are checked with "bash -n". Anything else is sample output.
 //
+// TestBlocksThatWriteSecretsAreSafeToRepeat also runs every block that writes a key, token, secret or
+// archive. If a new block expects certain objects or files, create them in newSandbox.
+//
 // TestManualCommandLinesParse in package cmd also checks every cpctl command line, in code
 // blocks and in running text, against the command tree.
 package manual_test
@@ -107,6 +110,17 @@ func blocks(t *testing.T, page, language string) []block {
 		t.Fatalf("%s has no %q block", page, language)
 	}
 	return found
+}
+
+// shellBlock returns the first sh block of a page that contains text.
+func shellBlock(t *testing.T, page, text string) string {
+	t.Helper()
+	all := blocks(t, page, "sh")
+	i := slices.IndexFunc(all, func(b block) bool { return strings.Contains(b.text(), text) })
+	if i < 0 {
+		t.Fatalf("%s has no sh block with %q", page, text)
+	}
+	return all[i].text()
 }
 
 // The README's first commands are the same ones that CI and the other tests run.

@@ -211,14 +211,10 @@ func TestBlocksDeleteNothingAfterASlip(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			all := blocks(t, "docs/"+c.page, "sh")
-			i := slices.IndexFunc(all, func(b block) bool { return strings.Contains(b.text(), c.block) })
-			if i < 0 {
-				t.Fatalf("%s has no block with %q", c.page, c.block)
-			}
-			s := newSandbox(t, all[i].text())
+			script := shellBlock(t, "docs/"+c.page, c.block)
+			s := newSandbox(t, script)
 			s.script("the slip", c.before)
-			s.paste(all[i].text())
+			s.paste(script)
 			s.script("the check", c.after)
 		})
 	}

@@ -180,7 +180,7 @@ func TestRecoveryPageExamplesWork(t *testing.T) {
 		w.serve()
 		w.must("cpctl tenant create acme", "cpctl snapshot save backup.tgz", "cpctl cluster export-key --out prod.key")
 		// Package test/daemon runs the whole procedure, which needs root.
-		_, restore, _ := strings.Cut(blocks(t, page, "sh")[0].text(), "runuser --user=cpctl -- ")
+		_, restore, _ := strings.Cut(shellBlock(t, page, "runuser"), "runuser --user=cpctl -- ")
 		w.script("the restore", strings.NewReplacer("/var/lib/cpctl-backup/rebuild.tgz", "backup.tgz", "/var/lib/cpctl", "n1").Replace(restore))
 		w.must("cpctl node --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &", "cpctl -s unix:n1/cpctl.sock tenant get acme")
 	})
@@ -200,6 +200,6 @@ func TestGuideRevokesAnOperator(t *testing.T) {
 	w.serve()
 	w.must(login("operator", "kim", defaultAddress)...)
 	w.must("cpctl --config kim.yaml --context prod tenant create acme")
-	w.script("the revocation", blocks(t, "docs/guide/5-rotate-and-revoke.md", "sh")[1].text())
+	w.script("the revocation", shellBlock(t, "docs/guide/5-rotate-and-revoke.md", "cert revoke"))
 	w.must("cpctl --config kim.yaml --context prod tenant list; test $? = 7")
 }

@@ -26,7 +26,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 			"Use - for stdin or stdout. If SOURCE is a directory, the intact archive with the latest created_at\n" +
 			"is copied. An archive of an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
 			"The command needs no server. It is meant for the container image, which has no cat or tar.",
-		Example: "  cpctl snapshot copy /data/backup - >backup.tgz",
+		Example: `  kubectl exec cpctl-0 -- /cpctl snapshot copy /data/backup - | cpctl snapshot copy - "backup-$(date +%s).tgz"`,
 		Args:    cli.ExactArgs("SOURCE", "DEST"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			source, dest := args[0], args[1]

@@ -27,7 +27,7 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 			"If FILE has another key, which earlier archives may need, it is first copied to FILE.KEYID.\n\n" +
 			"The command works only through a node's socket, and the node records the export in its audit\n" +
 			"log. It needs no leader. During a rekey, the result contains the old and the new key.",
-		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >cluster.key.gpg",
+		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >\"cluster-$(date +%s).key.gpg\"",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			begin := to.BeginFile

@@ -22,7 +22,7 @@ var (
 	writesSecret = regexp.MustCompile(`token create|--secret-out|export-key|key export|snapshot (save|copy)|--offline|openssl rand.*>|tar -cz`)
 
 	// secretFile matches the names of such files.
-	secretFile = regexp.MustCompile(`\.(key|jwk|token|secret|tgz)$`)
+	secretFile = regexp.MustCompile(`[./](key|jwk|token|secret|tgz)$`)
 
 	// systemPath matches the absolute paths that a sandbox moves below $ROOT.
 	systemPath = regexp.MustCompile(`([ <>="'])(/(?:etc|var|run|usr|tmp|data)/|/ )`)

@@ -1,0 +1,266 @@
+//go:build integration && linux
+
+package provider
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/json"
+	"fmt"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
+)
+
+// TestPeerKeycloak follows the manual's move from Keycloak, and its way back. The same running applications, and
+// the same restrictions, are checked at each stage.
+func TestPeerKeycloak(t *testing.T) {
+	long.Peer(t)
+	home, dir := t.TempDir(), t.TempDir()
+	must(t, os.CopyFS(home, os.DirFS(installedAt(t, "CPCTL_TEST_KEYCLOAK"))))
+	site := providertest.InstallNPM(t, "testdata/keycloak")
+	spa := httptest.NewServer(http.FileServer(http.Dir(site)))
+	defer spa.Close()
+	front, keycloakAddress, springAddress := newFrontProxy(t), live.ReserveAddress(t), live.ReserveAddress(t)
+	keycloak := "http://" + keycloakAddress
+	front.backend.Store(keycloak)
+	c := &company{server: front.URL, endpoints: front.URL + "/realms/acme/protocol/openid-connect", spring: "http://" + springAddress, spa: spa.URL}
+
+	private, err := rsa.GenerateKey(rand.Reader, 2048)
+	must(t, err)
+	key := jose.JSONWebKey{Key: private, KeyID: "signed", Use: "sig", Algorithm: "RS256"}
+	privateJWK, _ := json.Marshal(key)
+	publicJWKS, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}})
+	localize := strings.NewReplacer("https://id.acme.example", front.URL, "https://sso.acme.example", keycloak, "https://web.acme.example", c.spring,
+		"https://spa.acme.example", spa.URL, "SECRET", realmSecret, `"JWKS"`, strconv.Quote(string(publicJWKS))).Replace
+	manual := func(heading, language string) string {
+		return localize(providertest.ManualBlocks(t, "reference/keycloak.md", heading, language)[0])
+	}
+	writeFile(t, site, "index.html", localize(readFile(t, site+"/index.html")))
+	must(t, os.MkdirAll(home+"/data/import", 0o700))
+	writeFile(t, home, "data/import/acme-realm.json", localize(readFile(t, site+"/realm.json")))
+
+	w := &world{Cluster: live.Found(t, 1), t: t}
+	must(t, os.Symlink(live.Self(), home+"/bin/cpctl"))
+	env := live.Environ(dir, "PATH="+home+"/bin:"+os.Getenv("PATH"), "CPCTL_SERVER="+w.Servers(0), "CPCTL_TIMEOUT=2m",
+		"JAVA_HOME="+installedAt(t, "CPCTL_TEST_KEYCLOAK_JAVA"), "JAVA_OPTS="+shortLivedJVM,
+		"KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD="+realmSecret)
+	shell := func(script string) string {
+		cmd := exec.Command("bash", "-euo", "pipefail", "-c", script)
+		cmd.Dir, cmd.Env = dir, env
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+		return string(out)
+	}
+	startKeycloak := func() (stop func()) {
+		host, port, _ := strings.Cut(keycloakAddress, ":")
+		cmd := exec.Command(home+"/bin/kc.sh", "start", "--optimized", "--import-realm", "--cache=local", "--http-enabled=true",
+			"--http-host="+host, "--http-port="+port, "--hostname="+front.URL)
+		cmd.Env = env
+		return startJVM(t, cmd, "Listening on")
+	}
+
+	stop := startKeycloak()
+	springApp{"3.5", "Company", readFile(t, "testdata/spring/Company.java"), readFile(t, "testdata/spring/company.yaml")}.
+		start(t, springAddress, "ISSUER="+front.URL+"/realms/acme", "SECRET="+realmSecret, "CLIENT_KEY="+string(privateJWK))
+	c.earlierToken = c.logIn(t, "manager").field("access_token")
+	t.Run("before", c.check)
+
+	stop()
+	report := page{t: t, status: http.StatusOK, text: shell(manual("Export the realm", "sh"))}
+	startKeycloak()
+	decisions := report
+	decisions.text = report.find(`(?s)Decide before(.*)Fix before`)
+	decisions.want(http.StatusOK, "partner: fullScopeAllowed", "scope payroll: access tokens did not list", "access tokens now also have hr_name",
+		"the realm has 4 (1 disabled, 4 local, 3 with roles", "scope orders:admin: only users", "logout: ")
+
+	login := manual("Complete the manifests", "yaml")
+	report.want(http.StatusOK, regexp.MustCompile(`\{".*`).FindAllString(login, -1)...)
+	tenant := filepath.Join(dir, "config/tenants/acme")
+	edit := func(name, old, replacement string) {
+		writeFile(t, tenant, name, strings.Replace(readFile(t, filepath.Join(tenant, name)), old, replacement, 1))
+	}
+	edit("tenant.yaml", "settings:", login+"settings:")
+	edit("clients/spa.yaml", "enabled: false", "post_logout_redirect_uris: ['"+spa.URL+"/']")
+	edit("clients/py.yaml", "audience:", "audience:\n  - orders-api")
+	edit("clients/middle.yaml", "grant_types:", "audience: [orders-api]\ngrant_types:")
+	shell(manual("Apply them, with the realm's key", "sh"))
+
+	id := path.Base(administer(t, keycloak, http.MethodPost, "/clients", manual("Make the realm the SSO", "json")).want(http.StatusCreated).address)
+	writeFile(t, dir, "keycloak.secret", administer(t, keycloak, http.MethodGet, "/clients/"+id+"/client-secret", "").field("value"))
+	w.upstreams = writeFile(t, dir, "upstreams.yaml", strings.Replace(manual("Make the realm the SSO", "yaml"), "recheck: 1m", "recheck: 1s", 1))
+	w.mirrorToken = w.MirrorToken("provider", "--all-tenants", "--signing-keys")
+	provider := startReplica(t, w.newMirror()...)
+	switchTo := func(backend, frontendURL string) {
+		administer(t, keycloak, http.MethodPut, "", fmt.Sprintf(`{"attributes": {"frontendUrl": %q}}`, frontendURL)).want(http.StatusNoContent)
+		front.backend.Store(backend)
+	}
+
+	switchTo(provider.url, keycloak)
+	t.Run("moved", c.check)
+	t.Run("a person who is disabled after the move", func(t *testing.T) {
+		tokens := c.logIn(t, "clerk")
+		user := "/users/" + tokens.tokenPart("access_token", 1).field("sub")
+		administer(t, keycloak, http.MethodPut, user, `{"enabled": false}`).want(http.StatusNoContent)
+		poll.Until(t, live.Patience, "the refresh fails", func() bool {
+			return c.token(t, "py", "refresh_token", "refresh_token", tokens.field("refresh_token")).field("error") == "invalid_grant"
+		})
+		administer(t, keycloak, http.MethodPut, user, `{"enabled": true}`).want(http.StatusNoContent)
+	})
+	provider.wantLog(t, "a user logged in", "client=spa")
+
+	switchTo(keycloak, "")
+	provider.Kill()
+	t.Run("back", c.check)
+}
+
+// administer calls Keycloak's admin API for the realm, as its console does.
+func administer(t *testing.T, server, method, path, body string) page {
+	u := newUser(t, http.DefaultTransport)
+	token := u.post(server+"/realms/master/protocol/openid-connect/token",
+		"grant_type", "password", "client_id", "admin-cli", "username", "admin", "password", realmSecret).want(http.StatusOK).field("access_token")
+	r, err := http.NewRequest(method, server+"/admin/realms/acme"+path, strings.NewReader(body))
+	must(t, err)
+	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
+	return u.read(u.Do(r))
+}
+
+// find returns the first group of a pattern in the page's text.
+func (p page) find(pattern string) string {
+	p.t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(p.text)
+	if match == nil {
+		p.t.Fatalf("want %s, got %d at %s\n%s", pattern, p.status, p.address, p.text)
+	}
+	return html.UnescapeString(match[1])
+}
+
+// logInAtKeycloak opens a URL that leads to Keycloak's login page, and submits the form.
+func (u *user) logInAtKeycloak(address, name string) page {
+	u.t.Helper()
+	return u.post(u.get(address).find(`id="kc-form-login"[^>]* action="([^"]+)"`), "username", name, "password", realmSecret)
+}
+
+// company has the URLs of the applications, and of the server that they take for Keycloak.
+type company struct {
+	server, endpoints, spring, spa string
+
+	// earlierToken is the manager's access token from the previous stage.
+	earlierToken string
+}
+
+func (c *company) token(t *testing.T, client, grant string, pairs ...string) page {
+	return newUser(t, http.DefaultTransport).post(c.endpoints+"/token", append(pairs, "grant_type", grant, "client_id", client, "client_secret", realmSecret)...)
+}
+
+func (c *company) authorize(t *testing.T, name string) page {
+	return newUserUntil(t, appCallback).logInAtKeycloak(c.endpoints+"/auth?"+codeRequest("py"), name)
+}
+
+func (c *company) logIn(t *testing.T, name string) page {
+	t.Helper()
+	code := c.authorize(t, name).want(http.StatusFound, "code=").parameter("code")
+	return c.token(t, "py", "authorization_code", "code", code, "redirect_uri", appCallback).want(http.StatusOK)
+}
+
+func (c *company) python(t *testing.T, script string, args ...string) *providertest.Process {
+	cmd := exec.Command("python3", append([]string{"-u", "testdata/keycloak/" + script}, args...)...)
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+installedAt(t, "CPCTL_TEST_KEYCLOAK_PYTHON"))
+	return providertest.Start(t, cmd)
+}
+
+// check uses the 13 applications, and then tries what the realm does not allow.
+func (c *company) check(t *testing.T) {
+	const ok = http.StatusOK
+	tokens := c.logIn(t, "manager")
+	manager, job := tokens.field("access_token"), c.token(t, "job", "client_credentials").want(ok).field("access_token")
+	call := func(t *testing.T, path, token string) page { t.Helper(); return getWithToken(t, c.spring+path, token) }
+	wantLine := func(t *testing.T, p *providertest.Process, label, want string) {
+		if got := p.Next(label); got != want {
+			t.Errorf("%s: got %s, want %s", label, got, want)
+		}
+	}
+
+	t.Run("API with scopes", func(t *testing.T) {
+		call(t, "/scopes", job).want(ok, "SCOPE_orders:read")
+		call(t, "/scopes", manager).want(ok, "SCOPE_orders:read", "SCOPE_orders:admin")
+	})
+	t.Run("API with people's roles", func(t *testing.T) { call(t, "/roles", manager).want(ok, "ROLE_admin") })
+	t.Run("API with services' roles", func(t *testing.T) { call(t, "/roles", job).want(ok, "ROLE_user") })
+	t.Run("API that introspects", func(t *testing.T) { call(t, "/introspected", job).want(ok, "SCOPE_orders:read") })
+	t.Run("API that exchanges", func(t *testing.T) {
+		exchanged := call(t, "/exchange", job).want(ok).text
+		call(t, "/introspected", exchanged).want(ok, "SCOPE_orders:read")
+		call(t, "/roles", exchanged).want(ok, "ROLE_user")
+	})
+	t.Run("API with a fixed URL for keys", func(t *testing.T) {
+		wantLine(t, c.python(t, "verify.py", c.server+"/realms/acme", job, manager, c.earlierToken), "verified", "3")
+	})
+	t.Run("API with rows by sub", func(t *testing.T) {
+		call(t, "/scopes", manager).find("^(" + call(t, "/scopes", c.earlierToken).want(ok).find(`^([\w-]+) `) + ") ")
+	})
+	for credential, client := range map[string]string{"secret": "job", "key": "signed"} {
+		t.Run("service with a "+credential, func(t *testing.T) {
+			call(t, "/scopes", call(t, "/services/"+client, "").want(ok).text).want(ok, "SCOPE_orders:read")
+		})
+	}
+	t.Run("curl", func(t *testing.T) {
+		out, err := exec.Command("curl", "-fsS", "-u", "job:"+realmSecret, "-d", "grant_type=client_credentials", c.endpoints+"/token").Output()
+		must(t, err)
+		call(t, "/scopes", page{text: string(out)}.field("access_token")).want(ok)
+	})
+	t.Run("web application", func(t *testing.T) {
+		u := newUserUntil(t, appCallback)
+		refreshToken := u.logInAtKeycloak(c.spring+"/session", "clerk").find(`^clerk (.+)`)
+		c.token(t, "web", "refresh_token", "refresh_token", refreshToken).want(ok)
+		u.post(c.spring+"/logout", "_csrf", u.get(c.spring+"/logout").find(`name="_csrf"[^>]* value="([^"]+)"`)).want(ok, "Goodbye")
+		c.token(t, "web", "refresh_token", "refresh_token", refreshToken).want(http.StatusBadRequest, "invalid_grant")
+		u.logInAtKeycloak(c.spring+"/session", "clerk").want(ok, "clerk ") // it needs the password again
+	})
+	t.Run("python-keycloak", func(t *testing.T) {
+		p := c.python(t, "application.py", c.server, realmSecret, appCallback)
+		wantLine(t, p, "service", "True True")
+		fmt.Fprintln(p.Input, newUserUntil(t, appCallback).logInAtKeycloak(p.Next("open"), "clerk").parameter("code"))
+		wantLine(t, p, "person", "clerk")
+		wantLine(t, p, "after the logout", "400")
+	})
+	t.Run("keycloak-js", func(t *testing.T) {
+		b := providertest.NewBrowser(t)
+		b.Open(c.spa)
+		b.Wait("Password")
+		b.Type("manager")
+		b.Tab()
+		b.Enter(realmSecret)
+		b.Wait("manager@acme.example, admin: true, refreshed: true")
+		b.Click("button")
+		b.Wait("Password")
+	})
+
+	t.Run("restrictions", func(t *testing.T) {
+		c.token(t, "retired", "client_credentials").want(http.StatusUnauthorized)
+		c.authorize(t, "disabled").want(ok, "Account is disabled")
+		for _, response := range []page{c.token(t, "job", "client_credentials"), c.token(t, "py", "client_credentials", "scope", "orders:admin"), c.logIn(t, "clerk")} {
+			response.tokenPart("access_token", 1).wantAbsent("admin")
+		}
+		c.logIn(t, "guest").tokenPart("access_token", 1).wantAbsent("orders-api")
+		call(t, "/roles", tokens.field("id_token")).want(ok).wantAbsent("ROLE_")
+	})
+	c.earlierToken = manager
+}

@@ -20,7 +20,7 @@ var (
 	errTooLarge  = invalid("it has more than %d bytes; remove large claims from its scopes", maxTokenSize)
 	errMalformed = invalid("it is not a signed JWT")
 	errOpaque    = invalid("it is opaque; give its client access_token_format=jwt")
-	errIDToken   = invalid("it looks like an ID token; the client must send its access token")
+	errIDToken   = invalid("it looks like an ID token; the client must send its access token (in Keycloak mode, also check that the tenant has gated=true)")
 	errNotGated  = invalid("it lacks the claim for gates; upgrade all providers, give the tenant gated=true, and let the client get a new token")
 	errSignature = invalid("it is not signed with one of the tenant's current keys")
 )

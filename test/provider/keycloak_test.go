@@ -42,6 +42,15 @@ const smallRealm = `{"realm": "acme", "enabled": true, "defaultSignatureAlgorith
 	{"clientId": "middle", "secret": %[1]q, "serviceAccountsEnabled": true, "attributes": {"standard.token.exchange.enabled": "true"}},
 	{"clientId": "signed", "clientAuthenticatorType": "client-jwt", "serviceAccountsEnabled": true, "attributes": {"use.jwks.string": "true", "jwks.string": %[2]q}}]}`
 
+// newEmptyWorld returns a world in which the test creates the tenant.
+func newEmptyWorld(t *testing.T) *world {
+	w := &world{Cluster: live.Found(t, 1), t: t, sso: newFakeSSO(t)}
+	writeFile(t, w.Dir, "corp.secret", ssoSecret)
+	w.writeUpstreams("tenants: [acme]")
+	w.mirrorToken = w.MirrorToken("provider", "--all-tenants", "--signing-keys")
+	return w
+}
+
 // keycloakUser sends the requests of applications that were written for Keycloak.
 type keycloakUser struct {
 	*user
@@ -112,7 +121,7 @@ func (p page) wantAbsent(part string) page {
 func TestKeycloakMode(t *testing.T) {
 	t.Parallel()
 	const ok, bad = http.StatusOK, http.StatusBadRequest
-	w := &world{Cluster: live.Found(t, 1), t: t, sso: newFakeSSO(t)}
+	w := newEmptyWorld(t)
 	change := func(command string) { w.cpctl(append(strings.Fields(command), "--wait")...) }
 	public, private, _ := ed25519.GenerateKey(nil)
 	keys, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k"}}})
@@ -125,9 +134,6 @@ func TestKeycloakMode(t *testing.T) {
 	change("scope update read -t acme --add claims=realm_access")
 	change("client update app -t acme --add audience=api --add audience=middle --add audience=" + ledger)
 	change("client update middle -t acme --add audience=api")
-	writeFile(t, w.Dir, "corp.secret", ssoSecret)
-	w.writeUpstreams("tenants: [acme]")
-	w.mirrorToken = w.MirrorToken("provider", "--all-tenants", "--signing-keys")
 	flags := w.newMirror()
 	p := startReplica(t, append(flags, "--login-rate", "0")...)
 	browser := func(t *testing.T) keycloakUser { return keycloakUser{newUser(t, p), w.sso} }

@@ -129,8 +129,12 @@ func TestPeerSpring(t *testing.T) {
 	long.Peer(t)
 	const ok, api = http.StatusOK, "https://api.acme.example"
 	front := newFrontProxy(t)
-	w := newWorldIn(t, live.Found(t, 1), "--issuer", front.URL, "--set", "key_policy.alg=RS256")
-	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience="+api, "--add", "audience="+ledger)
+	w := newEmptyWorld(t)
+	w.cpctl("tenant", "create", "acme", "--issuer", front.URL, "--set", `login={"upstream": "corp", "allow": [{"groups": "eng"}]}`)
+	w.cpctl("key", "rotate", "-t", "acme")
+	w.cpctl("client", "create", "batch", "-t", "acme", "--grant-type", "client_credentials", "--add", "audience="+api, "--add", "audience="+ledger,
+		"--secret-out", w.Dir+"/batch.secret")
+	w.batchSecret = strings.TrimSpace(readFile(t, w.Dir+"/batch.secret"))
 	front.backend.Store(startReplica(t, w.newMirror()...).url)
 	bean := providertest.ManualBlocks(t, "reference/relying-parties.md", "Spring APIs", "java")[0]
 	source := strings.Replace(readFile(t, "testdata/spring/Manual.java"), "// The test inserts the manual's bean here.",

@@ -27,7 +27,7 @@ var sharedTexts = []text{
 	{"annotations", "key-value notes for other programs", "Values may span several lines. Annotations cannot be used to select objects.", "", []string{"metadata"}},
 	{"managed_by", "program or team that maintains the object", "This field tells people where to make changes. cpctl does not enforce it.", "", nil},
 	{"settings", "custom settings for your authorization server",
-		"Any JSON object, for data that cpctl has no field for. Supply a secret as `{secret_file: PATH}`, and cpctl encrypts it with the cluster key. A plaintext value is rejected if its field name suggests a secret.", "",
+		"Any JSON object, for data that cpctl has no field for. Supply a secret as `{secret_file: PATH}`, and cpctl encrypts it with the cluster key. A plaintext value is rejected if its field name suggests a secret. Names that start with `cpctl/` are reserved for cpctl-provider.", "",
 		[]string{"attributes", "extensions", "custom"}},
 	{"applied", "record of the manifest that was last applied to the object", "If the same owner applies a manifest that omits a previously applied field, the field is reset to its default.", "", nil},
 	{"applied.owner", "owner that applied the manifest", "", "", nil},

@@ -66,6 +66,10 @@ func checkBlock(b block, testedGo string) error {
 		if b.page == "docs/reference/python.md" || b.page == "docs/reference/gate.md" {
 			return nil // the peer tests of test/provider run these
 		}
+	case "java":
+		if b.page == "docs/reference/relying-parties.md" {
+			return nil // TestPeerSpring runs it
+		}
 	case "json":
 		return json.Unmarshal([]byte(text), new(any))
 	case "yaml":

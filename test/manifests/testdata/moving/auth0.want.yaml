@@ -138,7 +138,7 @@ library-search:
   first_party: true
 
 orders-api:
-  refused: grant # an empty list allows nothing
+  grant_types: [] # it can only introspect tokens
 
 all-applications:
   refused: All Applications # Auth0's own entry, not an application

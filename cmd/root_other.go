@@ -26,7 +26,7 @@ func newMirror(*cli.Env) *cobra.Command {
 }
 
 func newGate(*cli.Env) *cobra.Command {
-	return onLinux("gate", "Protect an API, and refuse tokens as soon as they are revoked")
+	return onLinux("gate", "Protect an API, and refuse tokens as soon as you revoke their access")
 }
 
 func newDev(*cli.Env) *cobra.Command {

@@ -5,14 +5,12 @@
 // Start with [NewClient]. calls.go has a method for each call, and retry.go decides when to retry.
 // The other parts are under internal/:
 //
-//	server      handles calls; created by NewServer
-//	public      serves discovery, JWKS and client registration over HTTP
-//	forward     forwards streams to the leader
-//	secretcheck verifies client secrets against their hashes
-//	wire        defines the wire format
-//	quota       limits the resources of each caller
-//	restored    builds the response to a restore
-//	weigh       compares the state digests of members
+//	server        handles calls; created by NewServer
+//	public        serves discovery, JWKS and client registration over HTTP
+//	secretcheck   verifies client secrets against their hashes
+//	wire          defines the wire format
+//	quota         limits the resources of each caller
+//	restorereport builds the response to a restore
 //
 // Package cluster defines the request and response types.
 package rpc

@@ -15,25 +15,6 @@
 //
 // # Limits
 //
-// No caller may exhaust a node's memory or lock others out. docs/reference/security.md has the limits
-// that ordinary use can reach. These others matter only under attack:
-//
-//   - A handshake gets 5 seconds, a message 30 seconds, and an idle connection 2 minutes. Beyond 256
-//     unfinished handshakes, a new one closes the oldest.
-//   - Up to 64 connections can wait to log in, each with 5 seconds and 40 KiB per request.
-//   - When all connections or watchers are in use, a tenant or trust can still have 16 connections and 8
-//     watchers, out of an extra 256 and 128. Another 16 and 8 are reserved for admins without a trust.
-//   - Requests in progress may use 16 MiB per identity, 128 MiB for all admins without a trust, and
-//     128 MiB for all others.
-//   - Changes that need a slow hash or a new RSA key run one per core, and so do secret checks. Each of
-//     the two runs only one hash that needs more than 32 MiB. Tenants take turns.
-//   - A certificate and its successors can be renewed 8 times within a tenth of its lifetime.
-//
-// The audit records of requests that change nothing are limited too, so that they cannot push out others:
-//
-//   - Refused connections and denied reads get one record per minute for each caller.
-//   - Other denials, and the failed or ineffective requests of read-only roles, get [DeniedRate] for each
-//     caller. Invalid tokens and JWTs share one such limit, and reused JWTs share another.
-//   - The failed or ineffective requests of an operator who is bound to a tenant get ineffectiveRate,
-//     unless the node has --audit-required.
+// No caller may exhaust a node's memory, lock others out, or flood the audit log with requests that
+// change nothing. docs/reference/security.md and docs/reference/audit.md list the limits.
 package server

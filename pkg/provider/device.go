@@ -234,6 +234,8 @@ func (p *Provider) deviceDecision(ctx context.Context, c client, id string) (*gr
 	}
 	decision, err := p.getFor(ctx, c, kindDecision, id)
 	switch {
+	case errors.Is(err, errLoggedOut):
+		return nil, because(oauth.AccessDenied, "%w", errLoggedOut)
 	case errors.Is(err, oauth.InvalidGrant):
 		return nil, oauth.AuthorizationPending
 	case err != nil:

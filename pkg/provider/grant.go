@@ -100,6 +100,7 @@ const (
 	kindRevoked   = "revoked"   // marks a revoked family, or a revoked token that is not stored
 	kindAssertion = "assertion" // marks a used client assertion
 	kindPoll      = "poll"      // marks a device that has just polled
+	kindBound     = "bound"     // marks a tenant that has grants that end at a logout
 	kindLogout    = "logout"    // a logout that is waiting for confirmation
 
 	// These record logouts in Keycloak mode, by subject and by session ID.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -216,18 +217,49 @@ const logoutMemory = 90 * 24 * time.Hour
 
 // bindToLogout prepares a grant that a user has just approved.
 func (p *Provider) bindToLogout(ctx context.Context, c client, g *grant) error {
-	if !loginrules.KeycloakMode(c.tenant) || slices.Contains(g.Scopes, oauth.ScopeOfflineAccess) {
+	if !c.endsAtLogout(g) {
 		return nil
 	}
 	last, err := p.lastLogouts(ctx, g)
-	g.Request.Offline, g.LastLogout = true, &last
-	return err
+	if err != nil {
+		return err
+	}
+	g.Request.Offline = true
+	return p.bind(ctx, g, last)
+}
+
+// bindEarlierGrant prepares the grant of a refresh token from before Keycloak mode. Any recorded logout ends it.
+func (p *Provider) bindEarlierGrant(ctx context.Context, c client, g *grant) error {
+	if g.LastLogout != nil || !c.endsAtLogout(g) {
+		return nil
+	}
+	return p.bind(ctx, g, logouts{AsOf: time.Now()})
+}
+
+func (c client) endsAtLogout(g *grant) bool {
+	return loginrules.KeycloakMode(c.tenant) && !slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
+}
+
+// bind makes g end at any logout after last. It marks the tenant, so that logouts are recorded for as long as
+// g can last, even if the mode is off for a while.
+func (p *Provider) bind(ctx context.Context, g *grant, last logouts) error {
+	g.LastLogout = &last
+	return p.putJSON(ctx, kindBound, "", true, time.Now().Add(logoutMemory+clockSkew))
 }
 
 // recordLogout ends the bound grants of a user or of a session, depending on kind.
 func (p *Provider) recordLogout(ctx context.Context, kind, id string) error {
-	if !loginrules.KeycloakMode(tenantOf(ctx)) || id == "" {
+	if id == "" {
 		return nil
+	}
+	if !loginrules.KeycloakMode(tenantOf(ctx)) {
+		bound, err := p.options.Store.Get(ctx, storeKey(ctx, kindBound, ""))
+		if err != nil {
+			return unavailable(ctx, err)
+		}
+		if bound == nil {
+			return nil
+		}
 	}
 	return p.putJSON(ctx, kind, id, rand.Text(), time.Now().Add(logoutMemory+clockSkew))
 }
@@ -244,12 +276,14 @@ func (p *Provider) lastLogouts(ctx context.Context, g *grant) (logouts, error) {
 	return logouts{string(user), string(session), time.Now()}, nil
 }
 
+var errLoggedOut = errors.New("the user has logged out")
+
 // checkNotLoggedOut returns invalid_grant if a logout has ended g.
 func (p *Provider) checkNotLoggedOut(ctx context.Context, c client, g *grant) error {
 	if g.LastLogout == nil {
 		return nil
 	}
-	if !loginrules.KeycloakMode(c.tenant) { // logouts are no longer recorded
+	if !loginrules.KeycloakMode(c.tenant) {
 		return because(oauth.InvalidGrant, "the login was in Keycloak mode, which is now off")
 	}
 	if time.Since(g.LastLogout.AsOf) > logoutMemory {
@@ -258,7 +292,7 @@ func (p *Provider) checkNotLoggedOut(ctx context.Context, c client, g *grant) er
 	last, err := p.lastLogouts(ctx, g)
 	isNew := func(value, previous string) bool { return value != "" && value != previous } // the previous one may have expired
 	if isNew(last.User, g.LastLogout.User) || isNew(last.Session, g.LastLogout.Session) {
-		return because(oauth.InvalidGrant, "the user has logged out")
+		return because(oauth.InvalidGrant, "%w", errLoggedOut)
 	}
 	return err
 }

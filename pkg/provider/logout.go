@@ -30,7 +30,8 @@ type LogoutRequest struct {
 	// The application may set these before FinishLogout. They describe the browser's session in the [Event].
 	Email, SessionID string
 
-	target string
+	target         string
+	tokenSessionID string // see pendingLogout
 }
 
 // pendingLogout is the stored form of a [LogoutRequest].
@@ -40,6 +41,10 @@ type pendingLogout struct {
 	SessionID string    `json:"sid,omitempty"`
 	Target    string    `json:"target"` // where the browser goes after the logout
 	Until     time.Time `json:"until"`
+
+	// TokenSessionID is the hint's session, whose tokens end in Keycloak mode. Unlike SessionID, it is also
+	// set if the page must ask the user.
+	TokenSessionID string `json:"token_sid,omitempty"`
 
 	client client // set by parseLogout
 }
@@ -69,7 +74,7 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 		}
 		p.showError(w, r, err, http.StatusBadRequest, message+".")
 	case p.options.LogoutPage == "" && logout.Subject != "":
-		p.logOut(w, r, logout.Subject, logout.SessionID, logout.Target)
+		p.logOut(w, r, logout.Subject, logout.TokenSessionID, logout.Target)
 	case p.options.LogoutPage == "":
 		p.showError(w, r, invalidRequest("id_token_hint is missing"), http.StatusBadRequest, "You have not been logged out, because the application did not send an id_token_hint.")
 	default:
@@ -129,6 +134,7 @@ func (p *Provider) parseLogout(r *http.Request, form url.Values) (*pendingLogout
 			return nil, invalidRequest("id_token_hint belongs to another client")
 		default:
 			logout.Client, logout.Subject, logout.SessionID = claims.AuthorizedParty, claims.Subject, claims.SessionID
+			logout.TokenSessionID = claims.SessionID
 		}
 	}
 	if logout.Client == "" { // without a client, post_logout_redirect_uri cannot be validated
@@ -178,7 +184,10 @@ func (p *Provider) readLogout(ctx context.Context, id string) (*LogoutRequest, e
 	if json.Unmarshal(text, &logout) != nil || !time.Now().Before(logout.Until) {
 		return nil, ErrNoLogin
 	}
-	l := &LogoutRequest{ID: id, Tenant: tenantOf(ctx), HintSubject: logout.Subject, HintSessionID: logout.SessionID, target: logout.Target}
+	l := &LogoutRequest{
+		ID: id, Tenant: tenantOf(ctx), HintSubject: logout.Subject, HintSessionID: logout.SessionID,
+		target: logout.Target, tokenSessionID: logout.TokenSessionID,
+	}
 	if logout.Client != "" {
 		c, err := p.client(ctx, logout.Client)
 		if err != nil {
@@ -198,7 +207,7 @@ func (p *Provider) FinishLogout(w http.ResponseWriter, r *http.Request, l *Logou
 	if l.Client != nil {
 		noteClient(r.Context(), l.Client.ClientID)
 	}
-	if p.logOut(w, r, subject, l.HintSessionID, cmp.Or(l.target, p.URL(r, "/"))) {
+	if p.logOut(w, r, subject, l.tokenSessionID, cmp.Or(l.target, p.URL(r, "/"))) {
 		p.remove(r.Context(), kindLogout, l.ID) // if this fails, the entry expires
 	}
 }

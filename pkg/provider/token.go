@@ -239,6 +239,9 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	if err != nil {
 		return nil, err
 	}
+	if err := p.bindEarlierGrant(ctx, c, g); err != nil {
+		return nil, err
+	}
 	wasOffline := slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
 	if err := p.validate(ctx, c, g); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ const smallRealm = `{"realm": "acme", "enabled": true, "defaultSignatureAlgorith
 	{"serviceAccountClientId": "middle", "enabled": true, "realmRoles": ["relay"]},
 	{"serviceAccountClientId": "retired", "enabled": false}],
 "clients": [
-	{"clientId": "app", "publicClient": true, "redirectUris": ["https://app.acme.test/cb"]},
+	{"clientId": "app", "publicClient": true, "redirectUris": ["https://app.acme.test/cb"], "attributes": {"oauth2.device.authorization.grant.enabled": "true"}},
 	{"clientId": "job", "secret": %[1]q, "serviceAccountsEnabled": true},
 	{"clientId": "retired", "secret": %[1]q, "serviceAccountsEnabled": true},
 	{"clientId": "api", "secret": %[1]q, "standardFlowEnabled": false},
@@ -87,6 +87,16 @@ func (u keycloakUser) logInAs(name, scope string) page {
 		response = u.get(u.sso.authenticate(response, ssoLogin{idToken: claims, userinfo: claims}))
 	}
 	return u.redeem(response.parameter("code")).want(http.StatusOK)
+}
+
+// approveDevice connects a device with the browser's session, and returns the device's token request.
+func (u keycloakUser) approveDevice() func() page {
+	u.t.Helper()
+	device := u.as("app", "/auth/device", "scope", "openid").want(http.StatusOK)
+	u.post(u.post(issuer+"/device", "user_code", device.field("user_code")).address, "answer", "yes").want(http.StatusOK, "is connected")
+	return func() page {
+		return u.as("app", "/token", "grant_type", deviceGrant, "device_code", device.field("device_code"))
+	}
 }
 
 func (u keycloakUser) logOut(tokens page) page {
@@ -237,6 +247,46 @@ func TestKeycloakMode(t *testing.T) {
 		u.refresh(u.logInAs("user", "openid")).want(ok)
 	})
 
+	t.Run("logout without a cookie and with an unregistered redirect", func(t *testing.T) {
+		tokens, u := browser(t).logInAs("user", "openid"), browser(t)
+		question := u.get(keycloakEndpoints + "/logout?post_logout_redirect_uri=https://app.acme.test/page&id_token_hint=" + tokens.field("id_token"))
+		u.post(question.address, "answer", "yes").want(ok, "You are logged out")
+		u.refresh(tokens).want(bad, "invalid_grant")
+	})
+
+	t.Run("devices", func(t *testing.T) {
+		u := browser(t)
+		login := u.logInAs("user", "openid")
+		tokens, latePoll := u.approveDevice()().wantScope("openid email roles read"), u.approveDevice()
+		tokens.tokenPart("id_token", 1).wantAbsent("roles")
+		tokens = u.refresh(tokens).wantScope("openid email roles read")
+		u.logOut(login)
+		u.refresh(tokens).want(bad, "invalid_grant")
+		latePoll().want(bad, "access_denied")
+	})
+
+	t.Run("logout while the mode is briefly off", func(t *testing.T) {
+		u := browser(t)
+		tokens, bystander := u.logInAs("user", "openid"), browser(t).logInAs("admin", "openid")
+		change("tenant update acme --set settings.cpctl/keycloak=null")
+		u.get(issuer+"/end_session?id_token_hint="+tokens.field("id_token")).want(ok, "You are logged out")
+		change("tenant update acme --set settings.cpctl/keycloak=true")
+		u.refresh(tokens).want(bad, "invalid_grant")
+		u.refresh(bystander).want(ok)
+	})
+
+	t.Run("logins from before the mode", func(t *testing.T) {
+		u := browser(t)
+		change("tenant update acme --set settings.cpctl/keycloak=null")
+		used, unused, offline := u.logInAs("early", "read"), u.logInAs("early", "read"), u.logInAs("early", "openid+offline_access")
+		change("tenant update acme --set settings.cpctl/keycloak=true")
+		used = u.refresh(used).wantScope("read")
+		u.logOut(offline).want(ok, "You are logged out")
+		u.refresh(used).want(bad, "invalid_grant")
+		u.refresh(unused).want(bad, "invalid_grant")
+		u.refresh(offline).want(ok)
+	})
+
 	t.Run("turned off", func(t *testing.T) {
 		u := browser(t)
 		earlier := u.logInAs("user", "openid")
@@ -269,4 +319,32 @@ func TestKeycloakMode(t *testing.T) {
 		u.post(endpoint, "refresh_token", tokens.field("refresh_token"), "client_id", "app", "id_token_hint", tokens.field("id_token")).want(http.StatusNoContent)
 		u.refresh(tokens).want(bad, "invalid_grant")
 	})
+}
+
+func TestKeycloakModeIgnoresRolesInARegistration(t *testing.T) {
+	t.Parallel()
+	w, p := startMCPWorld(t)
+	w.cpctl("scope", "update", "api", "-t", "acme", "--add", "claims=realm_access")
+	w.cpctl("tenant", "update", "acme", "--set", "settings.cpctl/keycloak=true")
+	w.allowForRegistration("api")
+	w.cpctl("token", "create", "--role", "registrar", "--name", "partners", "-t", "acme", "--out", w.Dir+"/registrar.token")
+	u := newUser(t, p)
+	send := func(method, address, token, more string) page {
+		r, _ := http.NewRequest(method, address, strings.NewReader(`{"grant_types": ["client_credentials"], "registered": false,
+			"default_scopes": ["email"], "settings": {"cpctl/keycloak": {"realm_roles": ["admin"]}}`+more+`}`))
+		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(token))
+		return u.read(u.Do(r))
+	}
+	c := send(http.MethodPost, issuer+"/register", readFile(t, w.Dir+"/registrar.token"), "").want(http.StatusCreated)
+	wantNoRoles := func() {
+		t.Helper()
+		u.post(keycloakEndpoints+"/token", "grant_type", "client_credentials", "client_id", c.field("client_id"), "client_secret", c.field("client_secret"),
+			"scope", "api").wantScope("api").tokenPart("access_token", 1).lacks("realm_access")
+	}
+	wantNoRoles()
+	send(http.MethodPut, c.field("registration_client_uri"), c.field("registration_access_token"), `, "client_id": "`+c.field("client_id")+`"`).want(http.StatusOK)
+	w.cpctl("tenant", "update", "acme", "--display-name", "Updated", "--wait") // the provider then has the update
+	wantNoRoles()
+	w.cpctl("client", "update", c.field("client_id"), "-t", "acme", "--set", `settings.cpctl/keycloak.realm_roles=["admin"]`, "--wait")
+	wantNoRoles()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -70,9 +71,18 @@ func (o *Object) finishClient() {
 	o.finishRefreshLifetime("")
 
 	o.add("scopes", o.list("default_scopes")...)
+	o.dropReservedSetting()
 	o.finishKeycloakService()
 	if len(o.list("scopes")) == 0 && o.logsInUsers() {
 		o.note("scopes", Changed, rules.Breaking, "the source lists no scopes, so the client can request none; add the ones that it needs")
+	}
+}
+
+// dropReservedSetting keeps free-form metadata, which granted nothing at the old server, from giving a client roles.
+func (o *Object) dropReservedSetting() {
+	if settings, _ := o.target["settings"].(map[string]any); settings[loginrules.KeycloakSetting] != nil {
+		delete(settings, loginrules.KeycloakSetting)
+		o.note(loginrules.KeycloakSetting, NotImported, rules.Notice, "this name is reserved in `settings`")
 	}
 }
 

@@ -58,12 +58,17 @@ func convertKeycloakScopeMappers(o *Object, _ *Note, _ any) {
 			continue
 		}
 
-		scratch := &Object{Ref: o.Ref, options: o.options, format: o.format, target: map[string]any{}}
-		convertKeycloakMappers(scratch, new(Note), scope["protocolMappers"])
-		if audience := strings.Join(scratch.list("audience"), ", "); audience != "" {
+		if audience := strings.Join(o.keycloakScopeAudience(scope), ", "); audience != "" {
 			o.note("scope "+name, NotImported, rules.Notice, "this scope added the audience %s; add it to `audience` if APIs check it", audience)
 		}
 	}
+}
+
+// keycloakScopeAudience returns the audience that a scope added to a client's tokens.
+func (o *Object) keycloakScopeAudience(scope map[string]any) []string {
+	scratch := &Object{Ref: o.Ref, options: o.options, format: o.format, target: map[string]any{}}
+	convertKeycloakMappers(scratch, new(Note), scope["protocolMappers"])
+	return scratch.list("audience")
 }
 
 // noteKeycloakScopes reports what Keycloak gave a client without a request, and what offline_access meant there.
@@ -71,6 +76,7 @@ func (o *Object) noteKeycloakScopes() {
 	if !o.isKeycloak() {
 		return
 	}
+	o.noteKeycloakRoleAudiences()
 	hasOffline := o.hasGrant(store.GrantRefreshToken) && slices.Contains(o.list("scopes"), "offline_access")
 	if hasOffline {
 		o.noteKeycloakOfflineTokens()
@@ -191,16 +197,15 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 
 	required := o.keycloakRealm().scopeRoles
 	for _, scope := range sortedKeys(required) {
-		if slices.ContainsFunc(required[scope], func(r role) bool { return r.client == "" && o.isKeycloakDefaultRole(r.name) }) {
+		if o.everyoneGetsKeycloakScope(scope) {
 			continue
 		}
-		var names []string
-		var allow []map[string]string
-		for _, r := range required[scope] {
-			names, allow = append(names, strings.TrimPrefix(r.client+"/"+r.name, "/")), append(allow, r.rule())
+		roles, allow := describeRoles(required[scope])
+		advice := restrictAdvice(kinds.Scope, scope, allow)
+		if scope == "offline_access" && o.options.KeycloakMode {
+			advice += "; the others then get no refresh tokens at all"
 		}
-		o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s",
-			strings.Join(names, " or "), restrictAdvice(kinds.Scope, scope, allow))
+		o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s", roles, advice)
 	}
 }
 

@@ -24,6 +24,8 @@ func (o *Object) noteKeycloakRealm() {
 	}
 }
 
+const addedToIDTokens = "ID tokens now also have %s; an API that relies on these claims must check the audience, or it accepts ID tokens"
+
 // noteKeycloakOmissions reports a scope or claims that Keycloak kept out of some tokens. The provider lists every
 // granted scope, and puts its claims in all tokens.
 func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
@@ -55,7 +57,7 @@ func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
 		o.note(field, Changed, rules.Decision, "access tokens now also have %s; remove from the scope's `claims` what APIs must not see", strings.Join(addedToAccess, ", "))
 	}
 	if len(addedToID) > 0 {
-		o.note(field, Changed, rules.Decision, "ID tokens now also have %s; an API that relies on these claims must check the audience, or it accepts ID tokens", strings.Join(addedToID, ", "))
+		o.note(field, Changed, rules.Decision, addedToIDTokens, strings.Join(addedToID, ", "))
 	}
 	if len(removedFromID) > 0 {
 		o.note(field, Changed, rules.Breaking, "ID tokens no longer have %s; applications must read the access token or userinfo", strings.Join(removedFromID, ", "))
@@ -68,6 +70,9 @@ var keycloakFixedClaims = map[string]string{"oidc-full-name-mapper": "name", "oi
 // noteKeycloakPeople counts the people whose access depends on the realm.
 func (o *Object) noteKeycloakPeople() {
 	o.note("logout", Changed, rules.Decision, "it no longer ends the session at Keycloak or another SSO, which matters on shared computers")
+	if isEmpty(o.get("clientScopes")) && !o.options.KeycloakMode { // the scopes are those of a new realm
+		o.note("scope roles", Changed, rules.Decision, addedToIDTokens, "realm_access.roles, resource_access")
+	}
 	r := o.keycloakRealm()
 	if len(r.people) == 0 {
 		o.note("people", NotImported, rules.Decision, "%s; to count them, %s", anotherSSO, keycloakUsersHint)

@@ -141,6 +141,50 @@ func (r *realm) permits(held map[role]bool, scope string) bool {
 	return len(r.scopeRoles[scope]) == 0
 }
 
+// describeRoles returns the names of roles of which one suffices, and the access rules for their holders.
+func describeRoles(roles []role) (text string, allow []map[string]string) {
+	var names []string
+	for _, r := range roles {
+		names, allow = append(names, strings.TrimPrefix(r.client+"/"+r.name, "/")), append(allow, r.rule())
+	}
+	return strings.Join(names, " or "), allow
+}
+
+// everyoneGetsKeycloakScope reports whether all of a tenant's people have a role for a scope that requires one.
+// A default role is not enough, because an administrator can remove it from a person.
+func (o *Object) everyoneGetsKeycloakScope(scope string) bool {
+	r := o.keycloakRealm()
+	isDefault := func(required role) bool { return required.client == "" && o.isKeycloakDefaultRole(required.name) }
+	lacksRole := func(person map[string]any) bool {
+		held, complete := r.rolesOf(person)
+		return isOn(person["enabled"]) && complete && !r.permits(held, scope)
+	}
+	return slices.ContainsFunc(r.scopeRoles[scope], isDefault) && !slices.ContainsFunc(r.people, lacksRole)
+}
+
+// noteKeycloakRoleAudiences reports the audiences that a client got from a default scope that required a role.
+// They remain in a token that does not get the scope.
+func (o *Object) noteKeycloakRoleAudiences() {
+	r := o.tenant.keycloakRealm()
+	held, _ := r.rolesOf(r.serviceAccounts[o.Ref.Name])
+	actsForPeople := o.logsInUsers() || o.hasGrant(store.GrantTokenExchange)
+	for _, scope := range objects(o.tenant.get("clientScopes")) {
+		name := textOf(scope["name"])
+		if len(r.scopeRoles[name]) == 0 || !slices.Contains(words(o.get("defaultClientScopes")), name) {
+			continue
+		}
+		roles, allow := describeRoles(r.scopeRoles[name])
+		for _, api := range o.keycloakScopeAudience(scope) {
+			if o.hasGrant(store.GrantClientCredentials) && !r.permits(held, name) {
+				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only with the role %s, but the service now gets it without; remove it from `audience` unless the API checks the scope", name, roles)
+			}
+			if actsForPeople && !o.tenant.everyoneGetsKeycloakScope(name) {
+				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only for users with the role %s; %s", name, roles, restrictAdvice("resource", api, allow))
+			}
+		}
+	}
+}
+
 // finishKeycloakService limits a client's own tokens to what its service account allowed.
 func (o *Object) finishKeycloakService() {
 	if !o.isKeycloak() || !o.hasGrant(store.GrantClientCredentials) {
@@ -186,7 +230,7 @@ func (o *Object) finishKeycloakService() {
 	}
 }
 
-const keycloakUsersHint = "export with `--file`, or name the files REALM-users-N.json as arguments too"
+const keycloakUsersHint = "export the realm to a single file, or name the files REALM-users-N.json as arguments too"
 
 // rolesInTokens returns those of a service's roles that its tokens showed by default.
 func (o *Object) rolesInTokens(r *realm, held map[role]bool) (ofRealm []string, ofClients map[string][]string) {

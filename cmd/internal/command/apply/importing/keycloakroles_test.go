@@ -81,3 +81,36 @@ func TestReportCoversEndpointsAndAPIs(t *testing.T) {
 		wantParts(t, document, describe(convert("", document)), want...)
 	}
 }
+
+func TestKeycloakReportNamesAnAudienceThatRequiredARole(t *testing.T) {
+	const realm = `{"realm":"r","roles":{"realm":[{"name":"clerk"}]},"scopeMappings":[{"clientScope":"pay","roles":["clerk"]}],
+		"clientScopes":[{"name":"pay","protocolMappers":[{"protocolMapper":"oidc-audience-mapper","config":{"included.custom.audience":"bank","access.token.claim":"true"}}]}],
+		"clients":[{"clientId":"a","secret":"s","defaultClientScopes":["pay"],%s}],
+		"users":[{"serviceAccountClientId":"a","enabled":true,"realmRoles":[%q]}]}`
+	const service, login = `"serviceAccountsEnabled":true`, `"redirectUris":["https://a.example/cb"]`
+	const decision = "decision client/acme/a: audience bank: "
+	wantParts(t, "a service without the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "other")), decision)
+	wantParts(t, "a service with the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "clerk")), "!"+decision, `"audience":["bank"]`)
+	wantParts(t, "people", describeInKeycloakMode(fmt.Sprintf(realm, login, "clerk")), decision, `{"resource":"bank","allow":[{"realm_access.roles":"clerk"}]}`)
+}
+
+func TestKeycloakReportNamesADefaultRoleThatSomeoneLacks(t *testing.T) {
+	const realm = `{"realm":"r","clients":[{"clientId":"a"}],"defaultRole":{"name":"everyone"},
+		"roles":{"realm":[{"name":"everyone","composites":{"realm":["staff","offline_access"]}}]},
+		"scopeMappings":[{"clientScope":"pay","roles":["staff"]},{"clientScope":"offline_access","roles":["offline_access"]}],
+		"users":[{"enabled":false},{"enabled":true,"realmRoles":[%q]}]}`
+	wantParts(t, "everyone has it", describeInKeycloakMode(fmt.Sprintf(realm, "everyone")), "!only users with")
+	wantParts(t, "a guest", describeInKeycloakMode(fmt.Sprintf(realm, "guest")), "decision tenant/acme: scope pay: only users with the role staff",
+		"decision tenant/acme: scope offline_access: ", "the others then get no refresh tokens")
+}
+
+func TestKeycloakReportCoversTheScopesOfANewRealm(t *testing.T) {
+	const realm, decision = `{"realm":"r","clients":[{"clientId":"a","redirectUris":["https://a.example/cb"]}]}`, "decision tenant/acme: scope roles: ID tokens now also have"
+	wantParts(t, "no flag", describe(convert("", realm)), decision)
+	wantParts(t, "flag", describeInKeycloakMode(realm), "!"+decision)
+}
+
+func TestMetadataCannotGiveAClientRoles(t *testing.T) {
+	const client = `{"client_id":"a","client_secret":"s","grant_types":["client_credentials"],"metadata":{"team":"x","cpctl/keycloak":{"realm_roles":["admin"]}}}`
+	wantParts(t, client, describe(convert("hydra", client)), `"settings":{"team":"x"}`, "reserved")
+}

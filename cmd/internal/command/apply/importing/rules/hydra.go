@@ -170,7 +170,7 @@ func hydraClient() []Rule {
 			When: []Condition{Is("scopeArray", "offline"), IsNot("scopeArray", "offline_access")},
 			Text: "the scope `offline` no longer gets a refresh token; make the application request `offline_access`", Source: "client/validator.go"},
 		{Field: "audience", Action: Copy, To: []string{"audience"}, Severity: Decision,
-			Text: "a request could select among these audiences; now every token has all of them", Source: "oauth2/handler.go"},
+			Text: "a request could select among these audiences; now a token has all of them, unless its request names one in `audience` or `resource`", Source: "oauth2/handler.go"},
 		{Field: "authorization_code_grant_access_token_lifespan", Aliases: []string{"tokenLifespans.authorization_code_grant_access_token_lifespan"}, Type: Lifetime, DefaultFrom: "ttl.access_token", Action: Copy, To: []string{"access_token_ttl"},
 			When:   []Condition{Is("grant_types", "authorization_code")},
 			Source: "client/client.go"},

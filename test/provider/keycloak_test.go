@@ -119,14 +119,6 @@ func (p page) tokenPart(name string, i int) page {
 	return payload(p.t, "."+strings.Split(p.want(http.StatusOK, name).field(name), ".")[i]+".")
 }
 
-func (p page) wantAbsent(part string) page {
-	p.t.Helper()
-	if strings.Contains(p.text, part) {
-		p.t.Errorf("want no %q in %s", part, p.text)
-	}
-	return p
-}
-
 // TestKeycloakMode imports a realm, and replays the requests of the applications in TestPeerKeycloak.
 func TestKeycloakMode(t *testing.T) {
 	t.Parallel()
@@ -182,11 +174,11 @@ func TestKeycloakMode(t *testing.T) {
 		const roles = `"realm_access":{"roles":["user"]},"resource_access":{"middle":{"roles":["call"]}}`
 		job := u.service("job", "openid admin")
 		job.tokenPart("access_token", 0).want(ok, `"typ":"JWT"`)
-		job.tokenPart("access_token", 1).want(ok, roles, "email roles read", `"aud":["middle"]`).wantAbsent("admin")
+		job.tokenPart("access_token", 1).want(ok, roles, "email roles read", `"aud":["middle"]`).lacks("admin")
 		exchanged := u.exchange(job.field("access_token"))
 		exchanged.tokenPart("access_token", 1).want(ok, roles)
 		u.introspect(exchanged.field("access_token")).want(ok, roles)
-		u.service("middle", "admin").tokenPart("access_token", 1).want(ok, "relay").wantAbsent("admin")
+		u.service("middle", "admin").tokenPart("access_token", 1).want(ok, "relay").lacks("admin")
 		u.service("retired", "").want(http.StatusUnauthorized)
 		u.service("api", "").want(bad, "unauthorized_client")
 
@@ -206,7 +198,7 @@ func TestKeycloakMode(t *testing.T) {
 		u := browser(t)
 		tokens := u.logInAs("admin", "openid+roles")
 		tokens.tokenPart("access_token", 1).want(ok, `"roles":["admin"]`)
-		tokens.tokenPart("id_token", 1).want(ok, "anna@acme.test").wantAbsent("roles")
+		tokens.tokenPart("id_token", 1).want(ok, "anna@acme.test").lacks("roles")
 		u.introspect(tokens.field("id_token")).want(ok, `"active":false`)
 		u.exchange(tokens.field("id_token")).want(bad, "not an active access token")
 		g := w.startGate("gate", w.GateToken("app", "-t", "acme"), "-t", "acme", "--resource", ledger)
@@ -258,7 +250,7 @@ func TestKeycloakMode(t *testing.T) {
 		u := browser(t)
 		login := u.logInAs("user", "openid")
 		tokens, latePoll := u.approveDevice()().wantScope("openid email roles read"), u.approveDevice()
-		tokens.tokenPart("id_token", 1).wantAbsent("roles")
+		tokens.tokenPart("id_token", 1).lacks("roles")
 		tokens = u.refresh(tokens).wantScope("openid email roles read")
 		u.logOut(login)
 		u.refresh(tokens).want(bad, "invalid_grant")
@@ -292,14 +284,14 @@ func TestKeycloakMode(t *testing.T) {
 		earlier := u.logInAs("user", "openid")
 		change("tenant update acme --set settings.cpctl/keycloak=false")
 		u.refresh(earlier).want(bad, "invalid_grant")
-		u.get(issuer + "/.well-known/openid-configuration").want(ok).wantAbsent("openid-connect")
+		u.get(issuer + "/.well-known/openid-configuration").want(ok).lacks("openid-connect")
 		u.get(keycloakEndpoints + "/certs").want(http.StatusNotFound)
 		u.get(keycloakEndpoints + "/3p-cookies/step1.html").want(http.StatusNotFound)
 		sendAssertion(u, issuer+"/oauth/token").want(http.StatusUnauthorized, "aud")
-		u.logInAs("user", "openid+roles").want(ok, `"scope":"openid roles"`).wantAbsent("refresh_token").tokenPart("id_token", 1).want(ok, "realm_access")
+		u.logInAs("user", "openid+roles").want(ok, `"scope":"openid roles"`).lacks("refresh_token").tokenPart("id_token", 1).want(ok, "realm_access")
 		service := u.post(issuer+"/oauth/token", "grant_type", "client_credentials", "client_id", "middle", "client_secret", realmSecret)
 		service.tokenPart("access_token", 0).want(ok, "at+jwt")
-		service.tokenPart("access_token", 1).wantAbsent("relay").wantAbsent("admin")
+		service.tokenPart("access_token", 1).lacks("relay").lacks("admin")
 		if u.corsCredentials("https://app.acme.test") != "" {
 			t.Error("credentials are allowed")
 		}

@@ -257,10 +257,10 @@ func (c *company) check(t *testing.T) {
 		c.token(t, "retired", "client_credentials").want(http.StatusUnauthorized)
 		c.authorize(t, "disabled").want(ok, "Account is disabled")
 		for _, response := range []page{c.token(t, "job", "client_credentials"), c.token(t, "py", "client_credentials", "scope", "orders:admin"), c.logIn(t, "clerk")} {
-			response.tokenPart("access_token", 1).wantAbsent("admin")
+			response.tokenPart("access_token", 1).lacks("admin")
 		}
-		c.logIn(t, "guest").tokenPart("access_token", 1).wantAbsent("orders-api")
-		call(t, "/roles", tokens.field("id_token")).want(ok).wantAbsent("ROLE_")
+		c.logIn(t, "guest").tokenPart("access_token", 1).lacks("orders-api")
+		call(t, "/roles", tokens.field("id_token")).want(ok).lacks("ROLE_")
 	})
 	c.earlierToken = manager
 }

@@ -71,7 +71,7 @@ var keycloakFixedClaims = map[string]string{"oidc-full-name-mapper": "name", "oi
 func (o *Object) noteKeycloakPeople() {
 	o.note("logout", Changed, rules.Decision, "it no longer ends the session at Keycloak or another SSO, which matters on shared computers")
 	if isEmpty(o.get("clientScopes")) && !o.options.KeycloakMode { // the scopes are those of a new realm
-		o.note("scope roles", Changed, rules.Decision, addedToIDTokens, "realm_access.roles, resource_access")
+		o.note("scope roles", Changed, rules.Decision, addedToIDTokens, "the roles")
 	}
 	r := o.keycloakRealm()
 	if len(r.people) == 0 {

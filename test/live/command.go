@@ -57,11 +57,15 @@ func InstallNPM(t testing.TB, dir string) {
 
 // Args returns the arguments of a command for a server. It adds a timeout of [Patience], unless args has one.
 func Args(server string, args ...string) []string {
-	args = append(slices.Clone(args), "-s", server)
-	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--timeout" || strings.HasPrefix(arg, "--timeout=") }) {
-		return args
+	end := slices.Index(args, "--") // no flags may follow it
+	if end < 0 {
+		end = len(args)
 	}
-	return append(args, "--timeout", Patience.String())
+	flags := []string{"-s", server}
+	if !slices.ContainsFunc(args[:end], func(arg string) bool { return arg == "--timeout" || strings.HasPrefix(arg, "--timeout=") }) {
+		flags = append(flags, "--timeout", Patience.String())
+	}
+	return slices.Concat(args[:end], flags, args[end:])
 }
 
 // Cpctl runs a command against a server. The caller must check the exit code.

@@ -107,3 +107,14 @@ func (l *failureRecorder) Errorf(format string, args ...any) {
 	l.failures = append(l.failures, fmt.Sprintf(format, args...))
 }
 func (l *failureRecorder) Fatalf(format string, args ...any) { l.Errorf(format, args...) }
+
+func TestArgsAddsFlagsBeforeTheEndOfFlags(t *testing.T) {
+	for args, want := range map[string]string{
+		"key list --timeout=1s": "key list --timeout=1s -s unix:n1",
+		"key get -- --timeout":  "key get -s unix:n1 --timeout " + Patience.String() + " -- --timeout",
+	} {
+		if got := strings.Join(Args("unix:n1", strings.Fields(args)...), " "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

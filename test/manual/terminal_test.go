@@ -142,6 +142,9 @@ func start(t *testing.T, c *exec.Cmd) {
 	})
 }
 
+// erasedText matches what a terminal no longer shows, such as the progress of a slow command.
+var erasedText = regexp.MustCompile(`.*\r\x1b\[K`)
+
 // run runs a command in the shell and returns its combined stdout and stderr. The next
 // command sees its exit code in $?.
 func (w *terminal) run(command string) ([]string, error) {
@@ -154,7 +157,7 @@ func (w *terminal) run(command string) ([]string, error) {
 		if w.out.Text() == endOfCommand {
 			return lines, nil
 		}
-		lines = append(lines, w.out.Text())
+		lines = append(lines, erasedText.ReplaceAllString(w.out.Text(), ""))
 	}
 	return lines, fmt.Errorf("the shell ended in %q: %w", command, w.out.Err())
 }
@@ -259,5 +262,12 @@ func (w *terminal) serve() {
 		w.node = line[strings.LastIndex(line, " ")+1 : len(line)-1]
 	case <-time.After(patience):
 		t.Fatalf("%s does not answer", serveCommand)
+	}
+}
+
+func TestTerminalOmitsErasedProgress(t *testing.T) {
+	got, err := open(t).run(`printf '\r\033[K1 kB sent\r\033[K2 kB sent\r\033[Krestored'`)
+	if err != nil || !slices.Equal(got, []string{"restored"}) {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

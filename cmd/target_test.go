@@ -202,7 +202,7 @@ func TestSuggestionsOfEveryCommandRepeatTheContext(t *testing.T) {
 func TestSuggestionsKeepTheirOwnFlagsAndValues(t *testing.T) {
 	for _, c := range []struct{ command, flags, message, want string }{
 		{"whoami", "-s h:2 --cert c --key k --ca a", "run cpctl undo 3", "run cpctl --server h:2 --ca a --cert c --key k undo 3"},
-		{"whoami", "--data-dir $d", `"cpctl lint" (cpctl key list) or cpctl audit.`, `"cpctl --data-dir '$d' lint" (cpctl --data-dir '$d' key list) or cpctl --data-dir '$d' audit.`},
+		{"whoami", "--data-dir $d", `"cpctl lint" isn't "a" (cpctl key list) or cpctl audit.`, `"cpctl --data-dir '$d' lint" isn't "a" (cpctl --data-dir '$d' key list) or cpctl --data-dir '$d' audit.`},
 		{"whoami", "--context s", "cpctl snapshot diff FILE, or pass --from", "cpctl --context s snapshot diff FILE, or pass --from"},
 		{"whoami", "--context s -s h:2", "cpctl cluster leave --server h:3", "cpctl --context s cluster leave --server h:3"},
 		{"whoami", "--context s --config f", "cpctl login h:1", "cpctl --config f login h:1"},
@@ -211,6 +211,9 @@ func TestSuggestionsKeepTheirOwnFlagsAndValues(t *testing.T) {
 		{"whoami", "--context s", "cpctl apply -f . --context=s", ""},
 		{"whoami", "--context s", `cpctl --context s key revoke k --reason 'it'\''s from cpctl key export; oops'`, ""},
 		{"whoami", "--context s", "cpctl export --from a.tgz; cpctl restore --help; not a cpctl token", ""},
+		{"whoami", "--context s", "cpctl --context s tenant update a --display-name Inc. --description 'run cpctl lint daily'", ""},
+		{"whoami", "--context s", "cpctl --context s tenant update a --set description='run cpctl lint daily'", ""},
+		{"whoami", "--context s", `invalid values "run cpctl lint" and "a \" cpctl lint"`, ""},
 		{"mirror", "--data-dir m -s h:2", "cpctl token create", ""},
 	} {
 		if c.want == "" {
@@ -221,6 +224,12 @@ func TestSuggestionsKeepTheirOwnFlagsAndValues(t *testing.T) {
 			t.Errorf("%s %s: got %q, then %q; want %q", c.command, c.flags, got, repeat(got), c.want)
 		}
 	}
+}
+
+func TestSuggestionsAreNotSoughtInResults(t *testing.T) {
+	const result = "cpctl export 1.tgz saved"
+	probe(nil, "snapshot save", []string{"--context", "s"}, func(e *cli.Env, _ *cobra.Command) error { return e.Line(result) }).
+		Want(t, 0, result+"\n", "")
 }
 
 // Whatever a message contains, the flags are the only change.

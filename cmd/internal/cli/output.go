@@ -107,7 +107,7 @@ func (e *Env) Document(v any) error {
 
 // Line prints a line of text.
 func (e *Env) Line(s string) error {
-	_, err := fmt.Fprintln(e.Wrapped(), output.Clean(RepeatSelection(e, s)))
+	_, err := fmt.Fprintln(e.Wrapped(), output.Clean(s))
 	return err
 }
 

@@ -35,12 +35,18 @@ var (
 // offlineFlags keep any command from contacting a cluster.
 var offlineFlags = []string{"--help", "--from", "--offline", "--dir"}
 
-var (
-	// programName matches the start of a suggested command.
-	programName = regexp.MustCompile("(?:^|[\\s(\"`])cpctl ")
+// These patterns match values as [store.ShellWord] and %q quote them.
+const (
+	singleQuoted = `'[^']*'(?:\\''[^']*')*`
+	doubleQuoted = `"(?:[^"\\\n]|\\.)*"`
+)
 
-	// nextWord matches a word as [store.ShellWord] writes it, with the space after it.
-	nextWord = regexp.MustCompile(`^(?:'[^']*'(?:\\''[^']*')*|[^\s;"()\x60]+) ?`)
+var (
+	// commandOrQuote matches quoted text, or the start of a suggested command.
+	commandOrQuote = regexp.MustCompile(doubleQuoted + `|(?:^|[\s=])` + singleQuoted + `|(?:^|[\s("\x60])cpctl `)
+
+	// nextWord matches a word of a command, with the space after it.
+	nextWord = regexp.MustCompile(`^(?:(?:[^\s']*=)?` + singleQuoted + `|[^\s;"()\x60]+) ?`)
 )
 
 // SetCommands provides the complete command tree, which is built only if a message needs it.
@@ -55,7 +61,10 @@ func isAmong(cmd *cobra.Command, names []string) bool {
 }
 
 // RepeatSelection adds the flags that selected the cluster to each command that a message suggests.
-// Errors, notes, prompts, [Env.Line] and the warnings of [Env.Document] pass through it. Other output may
+// It skips quoted values, but not a whole command in double quotes. A command for a node's machine should
+// have --data-dir, which replaces the caller's selection.
+//
+// Errors, notes, prompts and the warnings of [Env.Document] pass through it. Other output may
 // contain stored values, which must not change, so a command calls it for any message that it prints there.
 func RepeatSelection(e *Env, message string) string {
 	if e.commands == nil || !strings.Contains(message, "cpctl ") || !slices.ContainsFunc(selectionFlags, e.selectsWith) {
@@ -64,18 +73,28 @@ func RepeatSelection(e *Env, message string) string {
 
 	var b strings.Builder
 	for {
-		at := programName.FindStringIndex(message)
+		at := commandOrQuote.FindStringIndex(message)
 		if at == nil {
 			return b.String() + message
 		}
-		before, rest := message[:at[1]], message[at[1]:]
-		words, length := commandWords(rest)
-		b.WriteString(before)
-		for _, flag := range e.missingFlags(words) {
-			b.WriteString("--" + flag + " " + store.ShellWord(e.GivenFlag(flag).Value) + " ")
+		b.WriteString(message[:at[0]])
+		match := message[at[0]:at[1]]
+		message = message[at[1]:]
+
+		switch {
+		case strings.HasSuffix(match, "cpctl "):
+			words, length := commandWords(message)
+			b.WriteString(match)
+			for _, flag := range e.missingFlags(words) {
+				b.WriteString("--" + flag + " " + store.ShellWord(e.GivenFlag(flag).Value) + " ")
+			}
+			b.WriteString(message[:length])
+			message = message[length:]
+		case strings.HasPrefix(match, `"cpctl `):
+			b.WriteString(`"` + RepeatSelection(e, match[1:]))
+		default: // a quoted value
+			b.WriteString(match)
 		}
-		b.WriteString(rest[:length])
-		message = rest[length:]
 	}
 }
 

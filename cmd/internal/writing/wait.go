@@ -327,7 +327,7 @@ func (w *Wait) printSummary(e *cli.Env) {
 	for i, line := range lines {
 		switch {
 		case forPeople && !w.Stderr && !w.secretOnStdout():
-			e.Line(line) // Env.End reports write errors
+			e.Line(cli.RepeatSelection(e, line)) // Env.End reports write errors
 		case i == 0:
 			e.Note("%s", line)
 		default: // the exit code does not reveal what is unconfirmed

@@ -121,7 +121,7 @@ func notValidNow(cert *x509.Certificate) error {
 	if cert.IsCA {
 		subject = "the cluster's CA certificate"
 		advice = "a clock was wrong when the cluster was created:\n" +
-			"ask an admin to run cpctl cluster rotate-ca on a node and then create a new token: cpctl token create"
+			"ask an admin to run cpctl cluster rotate-ca --data-dir DIR on a node and then create a new token: cpctl token create"
 	}
 
 	now := time.Now()

@@ -85,7 +85,7 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca on a node,\nthen %s", c.loginHint())
+			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca --data-dir DIR on a node,\nthen %s", c.loginHint())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		at := invalid.Cert
 		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",

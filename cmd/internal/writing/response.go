@@ -3,6 +3,7 @@ package writing
 import (
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -201,7 +202,9 @@ func NoteTenantArchive(e *cli.Env, slug string, saved *cluster.Saved, notSaved s
 
 // RestoreTenantCommand returns where and how to restore a tenant from an archive on a node.
 func RestoreTenantCommand(saved cluster.Saved, slug string) string {
-	return fmt.Sprintf("run as an admin on node %q: cpctl restore %s -t %s --require-authentic", saved.Node, store.ShellWord(saved.Path), store.ShellWord(slug))
+	dataDir := path.Dir(path.Dir(saved.Path)) // the caller's context or socket may not exist on that machine
+	return fmt.Sprintf("run as an admin on node %q: cpctl restore %s -t %s --require-authentic --data-dir %s",
+		saved.Node, store.ShellWord(saved.Path), store.ShellWord(slug), store.ShellWord(dataDir))
 }
 
 // NoteSideEffects prints the side effects of an apply or a restore to standard error.

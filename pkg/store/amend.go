@@ -57,7 +57,11 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 
 	for _, e := range remove {
 		if list, v := p.listFor(e); list != nil && !list.remove(v) {
-			p.add(e.Path, "%s is not in the list", quote(string(canonicalJSON(v))))
+			text := v.Text
+			if v.Kind != jsontree.String {
+				text = string(canonicalJSON(v))
+			}
+			p.add(e.Path, "%s is not in the list", quote(text))
 		}
 	}
 

@@ -126,7 +126,7 @@ func TestAmend(t *testing.T) {
 		set, add, remove []Element
 		want             string
 	}{
-		{"refuses to remove what is not there", ``, nil, nil, one("scopes", `"phone"`), `scopes: "\"phone\"" is not in the list`},
+		{"refuses to remove what is not there", ``, nil, nil, one("scopes", `"phone"`), `scopes: "phone" is not in the list`},
 		{"refuses to remove from no list", ``, nil, nil, one("contacts", `"a"`), "contacts: "},
 		{"refuses to add to what is no list", ``, nil, one("state", `"x"`), nil, "state: is not a list; use --set instead"},
 		{"refuses to set below what is no object", `{"state": "x"}`, one("state.a", `1`), nil, nil, "state.a: cannot be set"},

@@ -57,7 +57,9 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 func noteLevel(answer *mutation.Answer, pending *complete.PendingRequest) {
 	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
 	notes := effects.LevelNotes(answer.DryRun)
-	if answer.Note != "" {
+	if strings.Contains(answer.Note, "warning: ") { // whatever follows a warning is printed as part of it
+		notes = append(notes, answer.Note)
+	} else if answer.Note != "" {
 		notes = slices.Insert(notes, 0, answer.Note)
 	}
 	answer.Note = strings.Join(notes, "; ")

@@ -84,11 +84,8 @@ type dataDir struct {
 // openDataDir creates or opens a data directory, and locks it. If shared is set, the directory's
 // group may traverse it to reach data/.
 func openDataDir(fsys disk.FS, path string, shared bool) (_ *dataDir, err error) {
-	for _, name := range []string{"node.json", "cluster.key", "raft", "founding.json", "joining.json", "offline.json"} {
-		if exists(path, name) {
-			return nil, store.Errorf(store.CodeRefused, "%s is the data directory of a node: it contains %s", path, name).
-				WithHint("choose an unused --data-dir; nothing was changed")
-		}
+	if err := refuseNodeDir(path); err != nil {
+		return nil, err
 	}
 	if err := disk.MakeAll(fsys, path); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "--data-dir: %v", err)
@@ -113,6 +110,17 @@ func openDataDir(fsys disk.FS, path string, shared bool) (_ *dataDir, err error)
 		}
 	}
 	return d, nil
+}
+
+// refuseNodeDir returns an error if path is the data directory of a node.
+func refuseNodeDir(path string) error {
+	for _, name := range []string{"node.json", "cluster.key", "raft", "founding.json", "joining.json", "offline.json"} {
+		if exists(path, name) {
+			return store.Errorf(store.CodeRefused, "%s is the data directory of a node: it contains %s", path, name).
+				WithHint("choose an unused --data-dir; nothing was changed")
+		}
+	}
+	return nil
 }
 
 func exists(dir, name string) bool {

@@ -22,6 +22,9 @@ const tokenPollInterval = 2 * time.Second
 // CheckLogin returns an error if the token or JWT cannot be read, or does not suit the data directory. It locks and
 // writes nothing, and does not use the network.
 func CheckLogin(cfg Config) error {
+	if err := refuseNodeDir(cfg.DataDir); err != nil {
+		return err
+	}
 	dir := &dataDir{path: cfg.DataDir}
 	if err := dir.readRecord(); err != nil {
 		return err

@@ -69,6 +69,9 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		if err := r.addNextKeys(ks, policy, now); err != nil {
 			return nil, err
 		}
+		if err := r.prepareDemotion(ks, tenant, now); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case r.automatic:
@@ -190,26 +193,31 @@ func activateNext(keys []store.Key, now store.Time) {
 // addMissingKeys generates keys as needed so that an algorithm has one key in state "active" and
 // one in state "next".
 func (r *PendingRequest) addMissingKeys(keys *[]store.Key, tenant, alg string, now store.Time) error {
-	for _, state := range []string{store.KeyActive, store.KeyNext} {
-		if slices.ContainsFunc(*keys, func(k store.Key) bool { return k.State == state }) {
-			continue
-		}
+	if err := r.addMissingKey(keys, tenant, alg, store.KeyActive, now); err != nil {
+		return err
+	}
+	return r.addMissingKey(keys, tenant, alg, store.KeyNext, now)
+}
 
-		k, err := r.signingKey(r.taken, tenant, alg)
-		if err != nil {
-			return err
-		}
-
-		r.taken++
-		k.State = state
-		k.CreatedAt = now
-		k.PublishedAt = now
-		if state == store.KeyActive {
-			k.ActivatedAt = now
-		}
-		*keys = append(*keys, k)
+// addMissingKey generates a key in the given state, unless there is one.
+func (r *PendingRequest) addMissingKey(keys *[]store.Key, tenant, alg, state string, now store.Time) error {
+	if slices.ContainsFunc(*keys, func(k store.Key) bool { return k.State == state }) {
+		return nil
 	}
 
+	k, err := r.signingKey(r.taken, tenant, alg)
+	if err != nil {
+		return err
+	}
+
+	r.taken++
+	k.State = state
+	k.CreatedAt = now
+	k.PublishedAt = now
+	if state == store.KeyActive {
+		k.ActivatedAt = now
+	}
+	*keys = append(*keys, k)
 	return nil
 }
 

@@ -143,24 +143,46 @@ func (r *PendingRequest) followPolicy(ks *store.Keyset, owner *store.Doc, policy
 		wanted = moreAlgs(owner.Head.(*store.Tenant), keyIn(ks.Keys, store.KeyActive).Alg, algsOf(ks.More))
 	}
 
-	for _, alg := range algsOf(ks.More) {
-		if slices.Contains(wanted, alg) {
-			continue
-		}
-		ks.More = slices.DeleteFunc(ks.More, func(k store.Key) bool { return k.Alg == alg && k.State == store.KeyNext })
-		for i := range ks.More {
-			if k := &ks.More[i]; k.Alg == alg && k.State == store.KeyActive {
-				retire(k, policy, now)
-			}
+	demoted := demotedAlg(ks, owner)
+	ks.More = slices.DeleteFunc(ks.More, func(k store.Key) bool {
+		return k.State == store.KeyNext && !slices.Contains(wanted, k.Alg) && k.Alg != demoted
+	})
+	for i := range ks.More {
+		if k := &ks.More[i]; k.State == store.KeyActive && !slices.Contains(wanted, k.Alg) {
+			retire(k, policy, now)
 		}
 	}
 	for _, alg := range wanted {
-		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
+		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error {
+			if keyIn(*line, store.KeyActive).KID == "" {
+				activateNext(*line, now)
+			}
+			return r.addMissingKeys(line, ks.Tenant, alg, now)
+		})
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return r.prepareDemotion(ks, owner, now)
+}
+
+// demotedAlg returns the main algorithm if the next rotation makes it an additional one, and otherwise "".
+func demotedAlg(ks *store.Keyset, owner *store.Doc) string {
+	alg := keyIn(ks.Keys, store.KeyActive).Alg
+	if owner == nil || alg == keyIn(ks.Keys, store.KeyNext).Alg || !slices.Contains(owner.Head.(*store.Tenant).MoreKeyAlgs, alg) {
+		return ""
+	}
+	return alg
+}
+
+// prepareDemotion publishes the first additional key of [demotedAlg], so that relying parties can fetch it
+// before it signs.
+func (r *PendingRequest) prepareDemotion(ks *store.Keyset, owner *store.Doc, now store.Time) error {
+	alg := demotedAlg(ks, owner)
+	if alg == "" {
+		return nil
+	}
+	return r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return r.addMissingKey(line, ks.Tenant, alg, store.KeyNext, now) })
 }
 
 // moreAlgs returns the algorithms for which a tenant has keys in addition to the default one, sorted.

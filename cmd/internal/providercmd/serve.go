@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -122,7 +123,7 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 		return "https://" + listener.Addr().String(), nil
 	}
 
-	url, err := listen(c.listen, p, p.TLSConfig())
+	url, err := listen(c.listen, takeTurns(p), p.TLSConfig())
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
@@ -177,4 +178,14 @@ func startLogging(stderr io.Writer, level slog.Level, format string) (stop func(
 	slog.SetDefault(newLogger(buffer))
 	redisstore.LogToSlog()
 	return func() { buffer.Close() }
+}
+
+// takeTurns lets the requests that are already waiting run before a new one. A token request never blocks, and
+// a fast caller's next request arrives before its goroutine has parked. Go's scheduler would then keep serving that
+// connection while the others wait. test/bench/compare/keycloak measures the effect on the 99th percentile.
+func takeTurns(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		runtime.Gosched()
+		next.ServeHTTP(w, r)
+	})
 }

@@ -50,8 +50,7 @@ func foundOther(base, binary string) (*cpctl, error) {
 	return found(&nodes.Cluster{Binary: binary, Base: base, Logs: base}, "other")
 }
 
-// twin starts another cluster of the same binary, in new directories next to those of c.
-func (c *cpctl) twin(number int) (*cpctl, error) {
+func (c *cpctl) twin(number int) (system, error) {
 	suffix := fmt.Sprint("-", number)
 	cluster := &nodes.Cluster{Binary: c.Binary, Base: c.Base + suffix, Logs: c.Base + suffix}
 	if c.Files != "" {

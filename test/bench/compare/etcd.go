@@ -20,6 +20,7 @@ import (
 
 // etcd is three nodes of the other, with a certificate that all share.
 type etcd struct {
+	binary    string
 	version   string
 	base      string // where the certificate is
 	processes []*nodes.Process
@@ -38,7 +39,7 @@ func foundEtcd(base, binary string, value []byte) (*etcd, error) {
 		return nil, err
 	}
 	first, _, _ := strings.Cut(string(out), "\n")
-	e := &etcd{version: "etcd " + strings.TrimPrefix(first, "etcd Version: "), base: base, value: value}
+	e := &etcd{binary: binary, version: "etcd " + strings.TrimPrefix(first, "etcd Version: "), base: base, value: value}
 	if e.tls, err = certificate(base); err != nil {
 		return nil, err
 	}
@@ -109,6 +110,10 @@ func free(count int) (ports []string, err error) {
 }
 
 func (e *etcd) name() string { return "etcd" }
+
+func (e *etcd) twin(number int) (system, error) {
+	return foundEtcd(fmt.Sprint(e.base, "-", number), e.binary, e.value)
+}
 
 func (e *etcd) end() {
 	for _, p := range e.processes {

@@ -32,9 +32,9 @@ import (
 func main() {
 	p := plan{}
 	clients := flag.String("clients", "1,64,256", "numbers of callers at once")
-	flag.IntVar(&p.pairs, "pairs", 7, "turns of each")
-	flag.DurationVar(&p.turn, "turn", 2500*time.Millisecond, "how long each turn takes")
-	flag.IntVar(&p.twins, "self", 2, "number of further cpctl clusters, in new directories, that show how much cpctl differs from itself")
+	flag.IntVar(&p.pairs, "pairs", 20, "number of turns of each cluster")
+	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
+	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
 	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same while etcd's callers do without TLS, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
@@ -74,6 +74,9 @@ type plan struct {
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
 }
+
+// longTurn is the length of a turn in measurements that have only a few turns.
+func (p plan) longTurn() time.Duration { return 5 * p.turn }
 
 // kinds is all that can be measured.
 var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors"}
@@ -170,8 +173,8 @@ func (p plan) profile(base, to string) error {
 	for _, kind := range p.calls() {
 		for _, callers := range p.levels {
 			written := make(chan error, 1)
-			go func() { written <- c.profile(p.turn, filepath.Join(to, fmt.Sprintf("%s-%d", kind, callers))) }()
-			t, err := s.run(kind, callers, p.turn+2*time.Second)
+			go func() { written <- c.profile(p.longTurn(), filepath.Join(to, fmt.Sprintf("%s-%d", kind, callers))) }()
+			t, err := s.run(kind, callers, p.longTurn()+2*time.Second)
 			if err := errors.Join(err, <-written); err != nil {
 				return err
 			}

@@ -245,7 +245,7 @@ func (p plan) writeRate(ctx context.Context, r *report, c *cpctl) error {
 			defer func() { err = errors.Join(err, all.close()) }()
 		}
 		<-rested
-		return s.run("write", rateCallers, p.turn)
+		return s.run("write", rateCallers, p.longTurn())
 	}
 
 	var with, without []turn

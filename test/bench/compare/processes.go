@@ -30,7 +30,7 @@ func (p plan) mirrorProcesses(ctx context.Context, r *report, c *cpctl) error {
 	}
 
 	// The reference is the cheapest kind of node: a follower without mirrors.
-	nodeShare, err := cpuShare(idleTurns*p.turn, followers[0].Process, followers[1].Process)
+	nodeShare, err := cpuShare(idleTurns*p.longTurn(), followers[0].Process, followers[1].Process)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (p plan) mirrorProcesses(ctx context.Context, r *report, c *cpctl) error {
 		defer m.End()
 		mirrors = append(mirrors, m)
 	}
-	mirrorShare, err := cpuShare(idleTurns*p.turn, mirrors...)
+	mirrorShare, err := cpuShare(idleTurns*p.longTurn(), mirrors...)
 	if err != nil {
 		return err
 	}

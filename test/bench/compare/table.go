@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"text/tabwriter"
@@ -23,14 +24,15 @@ func newReport(etcd bool) *report {
 	return &report{etcd: etcd, w: tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)}
 }
 
-// measure does kinds of work at every level. The two systems and the twins of ours take turns.
-func (p plan) measure(r *report, ours *cpctl, theirs system, kinds ...string) error {
+// measure does kinds of work at every level. The two systems and their twins take turns. Every other round
+// is in reverse order, so that a machine that gets slower or faster favors neither.
+func (p plan) measure(r *report, ours, theirs system, kinds ...string) error {
 	if len(kinds) == 0 {
 		return nil
 	}
-	systems := []system{ours, theirs}
-	for i := range p.twins {
-		twin, err := ours.twin(i + 2)
+	systems := []system{ours, theirs} // ours have the even indexes
+	for i := range 2 * p.twins {
+		twin, err := systems[i%2].twin(i/2 + 2)
 		if err != nil {
 			return fmt.Errorf("start another cluster for -self: %w", err)
 		}
@@ -42,7 +44,7 @@ func (p plan) measure(r *report, ours *cpctl, theirs system, kinds ...string) er
 		sides = append(sides, &side{s, 1}) // each began with one document
 	}
 
-	fmt.Fprintf(r.w, "work\tclients\t%[1]s/s\t%[2]s/s\t%[3]s%[1]s p99\t%[2]s p99\t%[3]s%[1]s CPU\t%[2]s CPU\t%[3]s\n", ours.name(), theirs.name(), "ratio\tgoal\tself\t")
+	fmt.Fprintf(r.w, "work\tclients\t%[1]s/s\t%[2]s/s\t%[3]s%[1]s p99\t%[2]s p99\t%[3]s%[1]s CPU\t%[2]s CPU\t%[3]s\n", ours.name(), theirs.name(), "ratio\tgoal\t95%\tself\ttheirs\t")
 	r.calls = true
 	defer resume(ours, theirs)
 	for i, kind := range kinds {
@@ -53,8 +55,12 @@ func (p plan) measure(r *report, ours *cpctl, theirs system, kinds ...string) er
 		}
 		for _, callers := range p.levels {
 			turns := make([][]turn, len(sides))
-			for range p.pairs {
-				for k, one := range sides {
+			for round := range p.pairs {
+				order := slices.All(sides)
+				if round%2 == 1 {
+					order = slices.Backward(sides)
+				}
+				for k, one := range order {
 					if err := alone(one, slices.Concat(systems[:k], systems[k+1:])...); err != nil {
 						return err
 					}
@@ -65,7 +71,7 @@ func (p plan) measure(r *report, ours *cpctl, theirs system, kinds ...string) er
 					turns[k] = append(turns[k], t)
 				}
 			}
-			r.row(kind, callers, turns[0], turns[1], turns[2:])
+			r.row(kind, callers, turns)
 			fmt.Fprintf(os.Stderr, "%s, %d callers: %.0f and %.0f a second\n", words[kind], callers, median(turns[0], rate), median(turns[1], rate))
 		}
 	}
@@ -79,7 +85,7 @@ func (p plan) idle(r *report, ours, theirs system) error {
 		return err
 	}
 	var us, them []float64
-	for range p.pairs {
+	for range min(p.pairs, 7) {
 		for _, one := range []struct {
 			system
 			other system
@@ -88,7 +94,7 @@ func (p plan) idle(r *report, ours, theirs system) error {
 			if err := alone(one, one.other); err != nil {
 				return err
 			}
-			share, err := idleShare(one, p.turn)
+			share, err := idleShare(one, p.longTurn())
 			if err != nil {
 				return fmt.Errorf("%s, idle: %w", one.name(), err)
 			}
@@ -106,10 +112,16 @@ func rate(t turn) float64 { return t.rate }
 func p99(t turn) float64  { return float64(t.p99) }
 func cpu(t turn) float64  { return float64(t.cpu) }
 
-func (r *report) row(kind string, callers int, us, them []turn, twins [][]turn) {
+// row prints the turns of all clusters, which alternate between ours and theirs.
+func (r *report) row(kind string, callers int, clusters [][]turn) {
+	var ours, theirs [][]turn
+	for pair := range slices.Chunk(clusters, 2) {
+		ours, theirs = append(ours, pair[0]), append(theirs, pair[1])
+	}
+	us, them := slices.Concat(ours...), slices.Concat(theirs...)
 	compare := func(what string, of func(turn) float64) {
 		r.ratio(subject{kind, callers, what}, ratio(us, them, of))
-		fmt.Fprintf(r.w, "%s\t", spread(append([][]turn{us}, twins...), of))
+		fmt.Fprintf(r.w, "%s\t%s\t%s\t", confidence(us, them, of), spread(ours, of), spread(theirs, of))
 	}
 	fmt.Fprintf(r.w, "%s\t%d\t%.0f\t%.0f\t", words[kind], callers, median(us, rate), median(them, rate))
 	compare(perSecond, rate)
@@ -118,6 +130,22 @@ func (r *report) row(kind string, callers int, us, them []turn, twins [][]turn) 
 	fmt.Fprintf(r.w, "%s\t%s\t", seconds(median(us, cpu)), seconds(median(them, cpu)))
 	compare(processor, cpu)
 	fmt.Fprintln(r.w)
+}
+
+// confidence returns the 95% confidence interval of the median ratio, from the sign test. The number of ratios
+// below the true median is binomial, with a standard deviation of half the square root of their count.
+func confidence(us, them []turn, of func(turn) float64) string {
+	var ratios []float64
+	for i := range us {
+		ratios = append(ratios, of(us[i])/of(them[i]))
+	}
+	slices.Sort(ratios)
+	n := float64(len(ratios))
+	outside := int(math.Floor((n - 1 - 1.96*math.Sqrt(n)) / 2))
+	if outside < 0 {
+		return "" // too few turns
+	}
+	return fmt.Sprintf("%.2f-%.2f", ratios[outside], ratios[len(ratios)-1-outside])
 }
 
 // spread returns the range of the ratios between any two clusters of the same binary.
@@ -142,8 +170,8 @@ func (r *report) ratio(s subject, figure float64) {
 // end says what the columns are, and which goals are missed.
 func (r *report) end() {
 	if r.calls {
-		fmt.Println("CPU: seconds of all servers for 10,000 calls; ratio: the median of those of the turns, each with the one after it")
-		fmt.Println("self: the range of the same ratio between clusters of one cpctl binary; a ratio in that range shows no difference")
+		fmt.Println("CPU: seconds of all servers for 10,000 calls; ratio: the median of those of the turns, each with its neighbor; 95%: its confidence interval")
+		fmt.Println("self, theirs: the same ratio between the clusters of one system; a ratio shows a difference only if its interval is outside both ranges")
 	}
 	for _, l := range r.missed {
 		fmt.Println(l)

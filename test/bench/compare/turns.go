@@ -14,6 +14,10 @@ type system interface {
 	name() string
 	callers(ctx context.Context, count int, kind string) ([]caller, error)
 	servers() []*nodes.Process
+
+	// twin starts another cluster of the same binary, in new directories.
+	twin(number int) (system, error)
+	end()
 }
 
 // caller has a connection of its own, and makes one call at a time.

@@ -137,6 +137,17 @@ func (p *Process) Memory() (m Memory, err error) {
 	return m, nil
 }
 
+// ResidentWithChildren returns the resident bytes of the process and its children, for a server that a script starts.
+func (p *Process) ResidentWithChildren() (sum int64, err error) {
+	pid := strconv.Itoa(p.cmd.Process.Pid)
+	out, err := exec.Command("ps", "-o", "rss=", "--pid", pid, "--ppid", pid).Output()
+	for field := range strings.FieldsSeq(string(out)) {
+		kib, _ := strconv.ParseInt(field, 10, 64)
+		sum += kib << 10
+	}
+	return sum, err
+}
+
 // readied waits for the "ready:" line that a node prints once it serves its socket.
 func (p *Process) readied(out io.Reader) error {
 	line, err := bufio.NewReader(out).ReadString('\n')

@@ -3,6 +3,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -86,7 +87,8 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 	e.Note("running mirrors and gates do not follow the new cluster, so no revocation reaches them; to replace the old cluster, first move each one: give it a new token or trust, and empty its --data-dir and any --files-dir")
 	e.Note("keys and secrets that were revoked after the archive was saved (%s) are valid again after an offline restore; revoke them again", c.Manifest.CreatedAt)
 	if hasLogin(c.Image) {
-		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl session revoke -t SLUG --all --wait-all")
+		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all --wait-all",
+			store.ShellWord(cmp.Or(e.Flags.DataDir, dir))) // a context would select the old cluster
 	}
 
 	out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,

@@ -7,7 +7,7 @@ resources:
 # components: [sso] # logins through an SSO, and client registration
 images:
   # For an image in your own registry, add newName: registry.acme.example/cpctl
-  - {name: ghcr.io/cpctl/cpctl, newTag: 0.8.0}
+  - {name: ghcr.io/cpctl/cpctl, newTag: 0.9.0}
 patches:
   # Kubernetes does not let you change this size once the StatefulSet exists.
   - target: {kind: StatefulSet, name: cpctl}

@@ -109,15 +109,18 @@ func TestDemoWorksWithGoRun(t *testing.T) {
 	}
 }
 
-// The README's first command exits by itself.
+// The README's first command exits by itself, and prints what the README shows.
 func TestDemoOnceWorksWithGoRun(t *testing.T) {
 	long.Test(t) // it links the program
 	ctx, cancel := context.WithTimeout(t.Context(), 10*patience)
 	defer cancel()
 	demo := exec.CommandContext(ctx, "sh", "-c", "exec "+demoOnceCommand)
 	demo.Dir = root
-	if out, err := demo.CombinedOutput(); err != nil || !strings.Contains(string(out), "401 Unauthorized") {
-		t.Errorf("%s: %v\n%s", demoOnceCommand, err, out)
+	out, err := demo.CombinedOutput()
+	varying := regexp.MustCompile(`in /\S+| +\d+ ms|eyJ\S+`)
+	printed := varying.ReplaceAllString(string(out), "")
+	if err != nil || !strings.Contains(varying.ReplaceAllString(read(t, "README.md"), ""), "```text\n"+printed+"```") {
+		t.Errorf("%s: %v; the README must show:\n%s", demoOnceCommand, err, out)
 	}
 }
 

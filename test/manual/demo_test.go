@@ -117,7 +117,7 @@ func TestDemoOnceWorksWithGoRun(t *testing.T) {
 	demo := exec.CommandContext(ctx, "sh", "-c", "exec "+demoOnceCommand)
 	demo.Dir = root
 	out, err := demo.CombinedOutput()
-	varying := regexp.MustCompile(`in /\S+| +\d+ ms|eyJ\S+`)
+	varying := regexp.MustCompile(`in /\S+|\w+ +\d+ ms|eyJ\S+`) // the nodes appear in any order
 	printed := varying.ReplaceAllString(string(out), "")
 	if err != nil || !strings.Contains(varying.ReplaceAllString(read(t, "README.md"), ""), "```text\n"+printed+"```") {
 		t.Errorf("%s: %v; the README must show:\n%s", demoOnceCommand, err, out)

@@ -263,8 +263,11 @@ func (t *tree) repairDir(img *store.Image, name string) error {
 // that are identical in both tenants and therefore not part of the batch.
 func (t *tree) tenantReplaced(img, oldImage *store.Image, slug string, paths []string) bool {
 	name := "tenants/" + slug + "/tenant.json"
+	if !slices.Contains(paths, name) {
+		return false
+	}
 	doc := publishedDoc(img, name)
-	if doc == nil || !slices.Contains(paths, name) {
+	if doc == nil {
 		return false
 	}
 	if oldImage != nil {

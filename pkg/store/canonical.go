@@ -145,12 +145,12 @@ func Stamp(payload []byte, create, revision uint64) ([]byte, error) {
 
 // cutRevisions splits a document around the two revision lines that [Stamp] replaces.
 func cutRevisions(payload []byte) (before, after []byte, err error) {
-	mark := []byte("\n  \"create_revision\": 0,\n  \"revision\": 0,\n")
-	before, after, found := bytes.Cut(payload, mark)
-	if !found || bytes.Contains(payload[len(before)+1:], mark) {
+	const mark = "\n  \"create_revision\": 0,\n  \"revision\": 0,\n"
+	at := indexText(payload, mark, 'v')
+	if at < 0 || hasText(payload[at+1:], mark, 'v') {
 		return nil, nil, Errorf(CodeInternal, "the payload must contain create_revision and revision exactly once, both set to 0")
 	}
-	return before, after, nil
+	return payload[:at], payload[at+len(mark):], nil
 }
 
 // DecodeDoc decodes the document at path from an archive or a mutation. It returns a *Tenant,

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // eachMember calls visit with the name and raw value of each top-level field of a canonical
@@ -69,6 +70,24 @@ func cutValue(text []byte) (value, after []byte, found bool) {
 		}
 	}
 }
+
+// indexText is like [bytes.Index], but skips ahead to rare, which must be a byte of text. bytes.Index skips ahead
+// to the first byte, and a document is full of quotes and newlines.
+func indexText(doc []byte, text string, rare byte) int {
+	offset := strings.IndexByte(text, rare)
+	for at := 0; at+len(text) <= len(doc); at++ {
+		n := bytes.IndexByte(doc[at+offset:], rare)
+		if at += n; n < 0 || at+len(text) > len(doc) {
+			break
+		}
+		if doc[at] == text[0] && string(doc[at:at+len(text)]) == text {
+			return at
+		}
+	}
+	return -1
+}
+
+func hasText(doc []byte, text string, rare byte) bool { return indexText(doc, text, rare) >= 0 }
 
 // ValueEnd returns the length of the JSON value at the start of text. text must be the rest of a
 // valid JSON object.

@@ -14,7 +14,7 @@ import (
 // a system document it may appear anywhere. Most documents contain no ciphertext and are not
 // parsed.
 func SealedIn(path string, doc []byte) []Sealed {
-	if !bytes.Contains(doc, []byte(`"ciphertext"`)) {
+	if !hasText(doc, `"ciphertext"`, 'x') {
 		return nil
 	}
 	root, _ := jsontree.Parse(doc)

@@ -389,6 +389,9 @@ func (t *Tenant) rotatedKeys() int {
 // checkGrant checks the name of one grant type. Its error explains why implicit and
 // password are not supported, and gives the full URN of a short name.
 func checkGrant(s string) error {
+	if contains(grantTypes, s) {
+		return nil
+	}
 	if s == "implicit" || s == "password" {
 		return fmt.Errorf("%s is not supported: RFC 9700 advises against it; use authorization_code with PKCE", quote(s))
 	}

@@ -187,8 +187,8 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
-	if looksCanonical(doc) && !bytes.Contains(doc, []byte(`"private_key"`)) && !bytes.Contains(doc, []byte(`"sealed"`)) && !bytes.Contains(doc, []byte(`"ended_secrets"`)) &&
-		!bytes.Contains(doc, []byte(`"registration_token_hash"`)) && !bytes.Contains(doc, []byte(`"guarded_upstream"`)) {
+	if looksCanonical(doc) && !hasText(doc, `"private_key"`, 'v') && !hasText(doc, `"sealed"`, 'd') && !hasText(doc, `"ended_secrets"`, 'd') &&
+		!hasText(doc, `"registration_token_hash"`, 'k') && !hasText(doc, `"guarded_upstream"`, 'g') {
 		return withoutHashes(doc), nil // most documents have nothing else to hide
 	}
 
@@ -220,7 +220,7 @@ func View(doc []byte) ([]byte, error) {
 // withoutHashes removes the "hash" and "mark" fields from the secrets in a canonical client
 // document.
 func withoutHashes(doc []byte) []byte {
-	if !bytes.Contains(doc, []byte(`"hash"`)) {
+	if !hasText(doc, `"hash"`, 'h') {
 		return doc
 	}
 

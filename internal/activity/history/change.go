@@ -129,12 +129,8 @@ var (
 
 // appendLine appends the JSON line for c. The last two arguments are the stored documents before and
 // after the change. Their secrets are not written.
-func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
-	head, err := json.Marshal(c)
-	if err != nil {
-		return b, err
-	}
-	b = append(b, head[:len(head)-1]...)
+func appendLine(b []byte, c *Change, old, now *store.Doc) (_ []byte, err error) {
+	b = appendHead(b, c)
 	for _, part := range []struct {
 		key []byte
 		doc *store.Doc
@@ -148,6 +144,35 @@ func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
 		}
 	}
 	return append(b, "}\n"...), nil
+}
+
+// appendHead appends what [json.Marshal] returns for a change without documents, except for the closing brace.
+func appendHead(b []byte, c *Change) []byte {
+	text := func(key, value string, optional bool) {
+		switch {
+		case optional && value == "":
+		case store.IsLiteral(value) && !strings.ContainsAny(value, "<>&"):
+			b = append(append(append(append(b, key...), '"'), value...), '"')
+		default:
+			quoted, _ := json.Marshal(value) // cannot fail for a string
+			b = append(append(b, key...), quoted...)
+		}
+	}
+	b = strconv.AppendUint(append(b, `{"revision":`...), c.Revision, 10)
+	text(`,"digest":`, c.Digest, false)
+	if c.More {
+		b = append(b, `,"more":true`...)
+	}
+	b = strconv.AppendUint(append(b, `,"index":`...), c.Index, 10)
+	at, _ := c.Time.MarshalJSON()
+	b = append(append(b, `,"time":`...), at...)
+	text(`,"actor":`, c.Actor, false)
+	text(`,"request_id":`, c.RequestID, true)
+	text(`,"operation":`, c.Operation, false)
+	text(`,"tenant_uid":`, c.TenantUID, true)
+	text(`,"former_tenant_uid":`, c.FormerTenantUID, true)
+	text(`,"object":`, c.Object, true)
+	return b
 }
 
 // readPoint parses only the start of a line: its point and its More flag.

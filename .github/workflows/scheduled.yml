@@ -9,7 +9,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mistakes, fuzz, releases] # the parts of "bash .ci/run scheduled"
+        step: [mistakes, fuzz, releases, peers] # the parts of "bash .ci/run scheduled"
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
@@ -17,6 +17,10 @@ jobs:
         with: {persist-credentials: false, fetch-depth: 0} # the step releases builds earlier versions
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true}
+      - if: matrix.step == 'peers' # the runner has Maven, Python, npm and Chromium
+        run: |
+          "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
+          echo "$RUNNER_TEMP/mamba/bin" >>"$GITHUB_PATH"
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}

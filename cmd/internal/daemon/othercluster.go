@@ -94,7 +94,7 @@ func (o *otherCluster) check(ctx context.Context, n *node.Node) {
 	problem := fmt.Sprintf("this node is the only member of cluster %s, but %s; "+
 		"if this node has your tenants, restart it without --join and --token-file; "+
 		"otherwise stop it, move the contents of its data directory aside, and start it with an unused join token "+
-		"(if the other cluster still lists it, first run there: cpctl cluster remove %s)", n.ClusterID(), finding, store.ShellWord(n.Name()))
+		"(if the other cluster still lists it, first run on one of its nodes: cpctl cluster remove %s --data-dir DIR)", n.ClusterID(), finding, store.ShellWord(n.Name()))
 	if problem != o.describe() {
 		o.log.Warn("this node may have become a second cluster", "problem", problem)
 		o.problem.Store(&problem)

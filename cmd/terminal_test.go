@@ -150,6 +150,9 @@ func TestTerminalKeyRotationExplainsItsDelay(t *testing.T) {
 		if strings.Count(r.Err, "waiting 5m0s, until 2026-02-11 00:05:00 UTC: relying parties may have cached") != 1 || !strings.Contains(r.Err, "5m0s left") {
 			t.Errorf("stderr is %q", r.Err)
 		}
+		if r.Code != 10 || !strings.Contains(r.Err, "the rotation is scheduled for 2026-02-11T00:05:00") {
+			t.Errorf("the timeout exits %d with %q", r.Code, r.Err)
+		}
 	})
 }
 

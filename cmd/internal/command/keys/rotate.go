@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,6 +106,7 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 	}
 
 	explained := false
+	var stillPending error // set once a check has found the rotation pending
 	for {
 		var effectiveAt store.Time // zero if no rotation is pending
 		err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
@@ -125,8 +127,15 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 		if err == nil && !pending {
 			return nil
 		}
+		if pending {
+			stillPending = store.Errorf(store.CodeUnavailable, "the rotation is scheduled for %s, and had not taken effect before the timeout", effectiveAt).
+				WithHint("to wait that long, omit --timeout")
+		}
 		select {
 		case <-ctx.Done():
+			if stillPending != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return stillPending
+			}
 			return ctx.Err()
 		case <-time.After(time.Second):
 		}

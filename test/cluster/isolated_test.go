@@ -52,7 +52,7 @@ func TestIsolatedLeaderServesNoStaleReads(t *testing.T) {
 
 	const timeout = 1500 * time.Millisecond
 	began = time.Now()
-	wantOutput(t, runWithTimeout(t, c, timeout, alone.Server(), "tenant", "get", "acme"), 10, "no leader among", `node "`+alone.Name+`" knows of no leader`, "--stale", "cpctl --server "+alone.Server()+" cluster status")
+	wantOutput(t, runWithTimeout(t, c, timeout, alone.Server(), "tenant", "get", "acme"), 10, "no leader among", `node "`+alone.Name+`" knows of no leader`, "--stale", "cluster status", "--server "+alone.Server())
 	if took := time.Since(began); took > timeout+soon/2 {
 		t.Errorf("a read with --timeout %s took %s", timeout, took)
 	}
@@ -61,7 +61,7 @@ func TestIsolatedLeaderServesNoStaleReads(t *testing.T) {
 		saved = runWithTimeout(t, c, timeout, alone.Server(), "snapshot", "save", c.Dir+"/s.tgz")
 		return saved.Exit != 10 || strings.Contains(saved.Stderr, "knows of no leader")
 	})
-	wantOutput(t, saved, 10, `node "`+alone.Name+`" knows of no leader`, "see: cpctl --server "+alone.Server()+" cluster status")
+	wantOutput(t, saved, 10, `node "`+alone.Name+`" knows of no leader`, "cluster status", "--server "+alone.Server())
 	var late *live.Result
 	poll.Until(t, live.Patience, "a write is not cut off in the middle of an attempt", func() bool { // exit 9 means that the timeout interrupted an attempt
 		late = runWithTimeout(t, c, timeout, alone.Server(), "tenant", "create", "late")

@@ -157,7 +157,7 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 	}
 	var steps []string
 	for _, function := range regexp.MustCompile(`(?m)^step_(\w+)\(\)`).FindAllStringSubmatch(string(script), -1) {
-		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz"}, step) {
+		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz", "releases", "peers"}, step) {
 			steps = append(steps, step)
 		}
 	}
@@ -167,7 +167,7 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 		t.Errorf("ci.yml, %v: want the matrix %s", err, want)
 	}
 
-	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz]"} {
+	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz, releases, peers]"} {
 		if text, err := os.ReadFile("../../.github/workflows/" + name); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s, %v: want %s", name, err, want)
 		}

@@ -181,7 +181,7 @@ func (k *keyTrial) logIn(client string) error {
 	tokens := k.user.post(issuer+"/oauth/token", "grant_type", "authorization_code", "client_id", client,
 		"code", k.user.approve(consent), "code_verifier", k.user.verifier, "redirect_uri", appCallback)
 	for _, name := range []string{"access_token", "id_token"} {
-		token, err := jose.ParseSigned(tokens.field(name), keyAlgorithms)
+		token, err := jose.ParseSignedCompact(tokens.field(name), keyAlgorithms)
 		if err != nil {
 			return fmt.Errorf("client %s gets no %s: %s", client, name, tokens.text)
 		}

@@ -94,6 +94,16 @@ func TestSimulatedFaults(t *testing.T) {
 	}
 }
 
+// While joins and removals overlap, the history is linearizable, and every remaining node becomes a voter.
+func TestSimulatedMembershipChanges(t *testing.T) {
+	fiveNodes := func(s *settings) { s.nodes = 5 }
+	start, total := time.Now(), &totals{rarePaths: map[string]int{}}
+	for !t.Failed() && (total.rounds < 5 || time.Since(start) < *duration) {
+		runRound(t, total, func(m *mixture.Mixture, _ *simulator) { m.RunWithMembershipChanges() }, fiveNodes)
+	}
+	t.Logf("%d rounds, %d joins and removals", total.rounds, total.faults)
+}
+
 // Under faults of the cluster and of the mirrors, --wait, the age of the files and readiness
 // agree with what a reader finds, and revocations take effect.
 func TestSimulatedMirrors(t *testing.T) {

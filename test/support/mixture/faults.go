@@ -134,7 +134,7 @@ func suffixed(what, more string) string {
 // rollingRestart restarts the nodes one by one, and waits for each to become
 // ready.
 func rollingRestart(m *Mixture, p plan) (string, func()) {
-	nodes := slices.DeleteFunc(m.up(), func(n *live.Node) bool { return m.leaving[n] }) // a leaving node may exit at any time
+	nodes := m.staying()
 	p.pick.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, n := range nodes {
 		n.Stop()

@@ -14,23 +14,28 @@ import (
 
 // join adds a node, without waiting until it is a voter.
 func join(m *Mixture, p plan) (string, func()) {
-	up := m.up()
+	up := m.staying()
 	if len(up) == 0 || len(m.members()) > m.voters+1 {
 		return "", nil
 	}
 	through := up[p.pick.IntN(len(up))]
+	m.contacts[through] = true
 	n := m.Add(append([]string{"--join", through.Server()}, m.opts.Flags...)...)
 	n.Start()
 	return n.Name + " through " + through.Name, nil
 }
 
-// leave requests the removal of a random member.
+// leave requests the removal of a random member. It skips one that a new node joins through,
+// because that node knows no other address.
 func leave(m *Mixture, p plan) (string, func()) {
 	members, up := m.members(), m.up()
 	if len(members) < 4 || len(up) < 2 {
 		return "", nil
 	}
 	n := members[p.pick.IntN(len(members))]
+	if m.contacts[n] {
+		return "", nil
+	}
 	up = slices.DeleteFunc(up, func(o *live.Node) bool { return o == n })
 	through := up[p.pick.IntN(len(up))]
 	m.leaving[n] = true // the removal may succeed even if it returns an error

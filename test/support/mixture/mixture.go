@@ -47,6 +47,7 @@ type Mixture struct {
 	gone       map[*live.Node]bool // removed from the cluster
 	away       map[*live.Node]bool // killed, and not restarted yet
 	leaving    map[*live.Node]bool // being removed, so allowed to exit
+	contacts   map[*live.Node]bool // named in the --join flag of a node that may not have joined yet
 	linkFaults []*linkFault        // current network faults
 	fleet      *fleet              // nil without mirrors
 }
@@ -58,15 +59,16 @@ func New(t *testing.T, c *live.Cluster, opts Options) *Mixture {
 	opts.TrailingLogs = cmp.Or(opts.TrailingLogs, 1024)
 
 	m := &Mixture{
-		Cluster: c,
-		t:       t,
-		opts:    opts,
-		voters:  len(c.Nodes),
-		ledger:  load.Open(t, c),
-		tally:   newTally(),
-		gone:    map[*live.Node]bool{},
-		away:    map[*live.Node]bool{},
-		leaving: map[*live.Node]bool{},
+		Cluster:  c,
+		t:        t,
+		opts:     opts,
+		voters:   len(c.Nodes),
+		ledger:   load.Open(t, c),
+		tally:    newTally(),
+		gone:     map[*live.Node]bool{},
+		away:     map[*live.Node]bool{},
+		leaving:  map[*live.Node]bool{},
+		contacts: map[*live.Node]bool{},
 	}
 	m.tally.term = c.Status().Term
 	t.Cleanup(m.reportFailure)
@@ -103,6 +105,17 @@ func (m *Mixture) RunWithPausedLeaders() {
 	var plans []plan
 	for i := range 3 {
 		plans = append(plans, plan{pause, time.Duration(i) * 3 * time.Second, 1500 * time.Millisecond, m.rng(1 << 32)})
+	}
+	m.runPart(plans)
+}
+
+// RunWithMembershipChanges runs one part in which nodes join and leave in quick succession, so
+// that the changes overlap.
+func (m *Mixture) RunWithMembershipChanges() {
+	m.t.Helper()
+	plans := m.drawFrom([]*fault{{name: "join", weight: 1, do: join}, {name: "leave", weight: 1, do: leave}}, 4)
+	for i := range plans {
+		plans[i].at /= 100
 	}
 	m.runPart(plans)
 }

@@ -150,6 +150,7 @@ func (m *Mixture) heal() {
 	view := m.view()
 	view.Await(view.Nodes...)
 	view.Voting()
+	clear(m.contacts)
 }
 
 // members returns the nodes that are not known to have been removed.
@@ -160,6 +161,11 @@ func (m *Mixture) members() []*live.Node {
 // up returns the members that are running and not paused.
 func (m *Mixture) up() []*live.Node {
 	return slices.DeleteFunc(m.members(), func(n *live.Node) bool { return m.away[n] || n.Paused() || !n.Running() })
+}
+
+// staying is like up, but omits the nodes that are being removed, which may exit at any time.
+func (m *Mixture) staying() []*live.Node {
+	return slices.DeleteFunc(m.up(), func(n *live.Node) bool { return m.leaving[n] })
 }
 
 // view returns the cluster without the removed nodes.

@@ -80,7 +80,7 @@ func (m *Mixture) Report() {
 		}
 	}
 	fmt.Fprintf(&b, "\nlongest without an acknowledged write: %s, at %.1fs%s", y.longest.Round(time.Millisecond), y.longestAt.Seconds(), during)
-	fmt.Fprintf(&b, "\nelections: %d terms, %d times a node led, %d snapshots were installed", m.view().Status().Term-y.term, m.Logged("this node is the leader"), m.Logged("Installed remote snapshot"))
+	fmt.Fprintf(&b, "\nelections: %d terms, %d times a node led, %d snapshots were installed", m.view().Status().Term-y.term, m.Logged(electedMessage), m.Logged("Installed remote snapshot"))
 	fmt.Fprintf(&b, "\nto repeat: %s", m.opts.Command(m.counted))
 	m.t.Log(b.String())
 }

@@ -44,6 +44,9 @@ func (m *Mixture) startTransfer(from, to *live.Node) {
 	})
 }
 
+// electedMessage is what a node logs when it becomes the leader.
+const electedMessage = "this node is the leader"
+
 // overlapLeaders transfers leadership while everything that reaches the old leader is delayed.
 // For a moment both nodes believe that they lead. A client uses that moment to write through
 // the new leader and read from the old one.
@@ -60,10 +63,12 @@ func overlapLeaders(m *Mixture, p plan) (string, func()) {
 	}})
 
 	// A request for the leader's name would itself be delayed, so watch the log.
-	const elected = "this node leads"
-	before := m.loggedBy(to, elected)
+	if m.Logged(electedMessage) == 0 {
+		m.t.Fatalf("no node has logged %q; has the message changed?", electedMessage)
+	}
+	before := m.loggedBy(to, electedMessage)
 	m.startTransfer(from, to)
-	for deadline := m.now() + time.Second; m.now() < deadline && m.loggedBy(to, elected) == before; {
+	for deadline := m.now() + time.Second; m.now() < deadline && m.loggedBy(to, electedMessage) == before; {
 		m.wait(m.now() + 10*time.Millisecond)
 	}
 	c := newCaller(m.current, fmt.Sprintf("prober at %.3fs", m.now().Seconds()), 1<<21|p.pick.Uint64N(1<<16))

@@ -27,6 +27,7 @@ func (r *Result) noteProviderDifferences() {
 		case o.Ref.Kind == kinds.Client && o.Rejected == "":
 			o.noteUnsupported()
 			r.noteAccessTokenClaims(o)
+			o.noteUnrequestedScopes()
 			if o.logsInUsers() && !hasLogins[tenant] {
 				hasLogins[tenant] = true
 				tenant.noteSubjects()
@@ -74,6 +75,16 @@ func (r *Result) noteAccessTokenClaims(o *Object) {
 	}
 	if slices.Sort(revealing); len(revealing) > 0 {
 		o.note("access tokens", Changed, rules.Decision, "APIs now see the claims of the scopes `%s`, which the old server may have given only to the application", strings.Join(revealing, " "))
+	}
+}
+
+// noteUnrequestedScopes reports a client that may get scopes that it used to have to request. Services often omit
+// the scope parameter, and so do applications that rely on Keycloak's default scopes.
+func (o *Object) noteUnrequestedScopes() {
+	mayOmitScope := o.hasGrant(store.GrantClientCredentials) || (o.isKeycloak() && o.logsInUsers())
+	hasScopes := slices.ContainsFunc(o.list("scopes"), func(name string) bool { return name != "openid" })
+	if mayOmitScope && hasScopes && len(o.list("default_scopes")) == 0 {
+		o.note("default_scopes", Changed, rules.Decision, "there are none, so a request without `scope` gets all of the client's scopes; set this field if the old server granted fewer")
 	}
 }
 

@@ -80,3 +80,19 @@ func TestKeycloakScopesKeepNestedClaims(t *testing.T) {
 		wantParts(t, document, describe(convert("", document)), `"name":"roles","claims":[`+want+`]`)
 	}
 }
+
+func TestReportNamesClientsThatGetScopesWithoutARequest(t *testing.T) {
+	const keycloak = `{"clientId":"a","secret":"s","defaultClientScopes":[%q],"optionalClientScopes":[%q],%s}`
+	const service, login = `"serviceAccountsEnabled":true`, `"redirectUris":["https://a.example/cb"]`
+	const reported = "decision client/acme/a: default_scopes: "
+	for _, c := range []struct{ document, want string }{
+		{fmt.Sprintf(keycloak, "basic", "pay", service), reported},
+		{fmt.Sprintf(keycloak, "basic", "pay", login), reported},
+		{fmt.Sprintf(keycloak, "email", "pay", service), "!" + reported},
+		{fmt.Sprintf(keycloak, "basic", "acr", service), "!" + reported},
+		{`{"client_id":"a","scope":"pay","grant_types":["client_credentials"]}`, reported},
+		{`{"client_id":"a","scope":"openid pay","redirect_uris":["https://a.example/cb"]}`, "!" + reported},
+	} {
+		wantParts(t, c.document, describe(convert("", c.document)), c.want)
+	}
+}

@@ -173,7 +173,8 @@ func TestCostlyRequestsCoverEveryAllowedCall(t *testing.T) {
 	}
 }
 
-// All roles of one tenant load all nodes at once. The test is not parallel, because it uses every core.
+// All roles of one tenant load all nodes at once. The test uses every core, so it is not parallel, and .ci/run
+// runs no other package beside it.
 func TestOneTenantCannotHurtAnother(t *testing.T) {
 	c := found(t, 3)
 	callers := map[access.Role]pki.Credentials{}

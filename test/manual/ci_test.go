@@ -128,6 +128,10 @@ func TestCIRunsEveryStepAndFailsIfAnyFails(t *testing.T) {
 	checks := []string{
 		"go -C . vet -tags integration", "go build -gcflags", "go -C examples/fosite vet", "go -C tools run ./apicheck ../adapter",
 		"go test -tags integration ./test/", "go test ./...", "go test -tags cpctl_portable", "go -C examples/fosite test",
+		"go test -tags integration -run ^TestOneTenantCannotHurtAnother",
+	}
+	if _, output, err := p.run(); err != nil {
+		t.Fatalf("no step fails, but the script returns %v:\n%s", err, output)
 	}
 	wantFailure := func(failing string) {
 		t.Helper()

@@ -246,7 +246,7 @@ func startDeployment(t *testing.T) *deployment {
 // startProvider starts two replicas, and nginx with the manual's configuration.
 func (d *deployment) startProvider(t *testing.T) (replicas []*providertest.Process) {
 	t.Helper()
-	snippet := providertest.ManualBlocks(t, "reference/registration.md", "The proxy", "nginx")[0]
+	snippet := fileText(t, providertest.Repository(t)+"/packaging/proxies/nginx-registration.conf")
 	for i, n := range d.Nodes {
 		snippet = strings.ReplaceAll(snippet, fmt.Sprintf("10.0.0.%d:7790", i+1), n.HTTP("public HTTP"))
 	}

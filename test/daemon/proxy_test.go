@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// The configurations in docs/reference/registration.md run in real proxies, in front of three nodes and two
+// The configurations for docs/reference/registration.md run in real proxies, in front of three nodes and two
 // replicas of an authorization server. One node and one replica are down.
 func TestDocumentedProxyConfigsWork(t *testing.T) {
 	t.Parallel()
@@ -28,7 +28,7 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 			t.Parallel()
 			program := need(t, strings.ToLower(name))
 			page := read(t, "../../docs/reference/registration.md")
-			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\\w+\n(.*?)```").FindStringSubmatch(page)[1]
+			snippet := read(t, "../../packaging/proxies/"+map[string]string{"nginx": "nginx-registration.conf", "Caddy": "Caddyfile-registration"}[name])
 			patterns := regexp.MustCompile("`(\\S+)` with this one:\n\n```text\n(.*)\n").FindStringSubmatch(page)
 			provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/" {

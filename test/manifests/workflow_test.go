@@ -91,8 +91,18 @@ func checkWorkflow(path string, n *yaml.Node) (problems []string) {
 	return problems
 }
 
+// exampleWorkflow returns the workflow that the guide tells readers to copy.
+func exampleWorkflow(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile("../../examples/workflows/tenants.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 func TestWorkflowsAreValid(t *testing.T) {
-	workflows := map[string]string{"the guide": block(t, "In GitHub Actions", "yaml")}
+	workflows := map[string]string{"the guide": exampleWorkflow(t)}
 	files, err := filepath.Glob("../../.github/workflows/*.yml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("workflows: %v, %v", files, err)
@@ -252,7 +262,7 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	long.Test(t) // it links the program
 	t.Parallel()
 	var workflow struct{ Jobs map[string]job }
-	if err := yaml.Unmarshal([]byte(block(t, "In GitHub Actions", "yaml")), &workflow); err != nil {
+	if err := yaml.Unmarshal([]byte(exampleWorkflow(t)), &workflow); err != nil {
 		t.Fatal(err)
 	}
 	if names := slices.Sorted(maps.Keys(workflow.Jobs)); !slices.Equal(names, []string{"apply", "apply-unguarded", "plan"}) {

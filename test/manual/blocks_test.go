@@ -76,10 +76,6 @@ func checkBlock(b block, testedGo string) error {
 		return checkYAMLSyntax(text)
 	case "mermaid", "ini":
 		return nil // diagrams and settings of systemd are not checked
-	case "nginx", "caddyfile":
-		if b.page == "docs/reference/registration.md" || b.page == "docs/reference/gate.md" {
-			return nil // test/daemon and test/provider run these in real proxies
-		}
 	}
 	return fmt.Errorf("no test covers this %s block", b.language)
 }

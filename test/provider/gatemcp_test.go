@@ -74,10 +74,9 @@ func (c sdkClient) openStream() {
 	c.Next("progress")
 }
 
-// startManualProxy runs the configuration in docs/reference/gate.md, with other addresses.
+// startManualProxy runs the shipped configuration for nginx or Caddy, with other addresses.
 func startManualProxy(t *testing.T, name, address string, replacements ...string) {
-	language := map[string]string{"nginx": "nginx", "Caddy": "caddyfile"}[name]
-	config := providertest.ManualBlocks(t, "reference/gate.md", name, language)[0]
+	config := shippedProxyFile(t, map[string]string{"nginx": "nginx.conf", "Caddy": "Caddyfile"}[name])
 	runProxy(t, strings.ToLower(name), address, strings.NewReplacer(append(replacements, "127.0.0.1:8000", address)...).Replace(config))
 }
 

@@ -220,7 +220,7 @@ func TestUpgradeFrom070UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f61a4b
 
 func TestUpgradeFrom080UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f86dd696", 8) }
 
-// testUpgradeWithGates checks that an upgrade in the order of docs/upgrades.md fails no request, at the providers
+// testUpgradeWithGates checks that an upgrade in the order of docs/before-1.0.md fails no request, at the providers
 // or behind the gates' load balancer. oldLevel is the highest level of the commit.
 func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32) {
 	long.Test(t)

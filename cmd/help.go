@@ -68,7 +68,7 @@ func writeLearnMore(b *strings.Builder, width int) {
 	b.WriteString("\nLearn more:\n" + output.Columns(lines, len("  cpctl help exit-codes"), width, nil) + `
   New to cpctl? Start with the guide:
     /usr/share/doc/cpctl/docs/guide/ (in the package)
-    https://github.com/cpctl/cpctl/tree/main/docs
+    docs/guide/ (in a clone of the repository)
 `)
 }
 

@@ -33,7 +33,7 @@ func newDev(*cli.Env) *cobra.Command {
 	cmd := onLinux("dev", "Issue tokens for development and tests, from one process")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		return store.Errorf(store.CodeRefused, "cpctl dev requires Linux").
-			WithHint("build the image with packaging/build image, and run it: docker run --rm -p 127.0.0.1:8080:8080 ghcr.io/cpctl/cpctl dev --listen :8080 --url http://127.0.0.1:8080")
+			WithHint("build the image with packaging/build image, and run it: docker run --pull never --rm -p 127.0.0.1:8080:8080 ghcr.io/cpctl/cpctl dev --listen :8080 --url http://127.0.0.1:8080")
 	}
 	return cmd
 }

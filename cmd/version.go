@@ -2,12 +2,12 @@ package cmd
 
 import (
 	"runtime"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/buildinfo"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -27,22 +27,11 @@ type build struct {
 }
 
 func thisBuild() build {
-	b := build{FormatVersion: store.FormatVersion, Kind: "version", Version: version, Go: runtime.Version(), Level: mutation.Level}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		if b.Version == "" && info.Main.Version != "" && info.Main.Version != "(devel)" {
-			b.Version = info.Main.Version
-		}
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				b.Commit = s.Value
-			}
-		}
+	info := buildinfo.Read(version)
+	return build{
+		FormatVersion: store.FormatVersion, Kind: "version",
+		Version: info.Version, Commit: info.Commit, Go: runtime.Version(), Level: mutation.Level,
 	}
-
-	if b.Version == "" {
-		b.Version = "devel"
-	}
-	return b
 }
 
 func versionText() string { return thisBuild().Version }

@@ -9,12 +9,12 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/internal/base/ballast"
+	"github.com/cpctl/cpctl/internal/base/buildinfo"
 )
 
 // The exit codes mean the same as those of cpctl.
@@ -107,17 +107,16 @@ read the mirror's files, 20 --check found problems.`,
 	command.SetUsageTemplate(command.UsageTemplate() + `
 Learn more in the guide, and in reference/provider.md next to it:
   /usr/share/doc/cpctl/docs/guide/ (in the package)
-  https://github.com/cpctl/cpctl/tree/main/docs
+  docs/guide/ (in a clone of the repository)
 `)
 	return command
 }
 
-func buildVersion(version string) string {
-	if version != "" {
-		return version
+// buildVersion returns the text for --version, with the commit unless the version identifies it.
+func buildVersion(linked string) string {
+	info := buildinfo.Read(linked)
+	if info.Untagged && info.Commit != "" {
+		return info.Version + " (commit " + info.Commit + ")"
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
-	}
-	return "devel"
+	return info.Version
 }

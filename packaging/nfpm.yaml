@@ -26,7 +26,9 @@ contents:
   - {src: completions/cpctl.fish, dst: /usr/share/fish/vendor_completions.d/cpctl.fish}
   - {src: "${BUILD}/copyright", dst: /usr/share/doc/cpctl/copyright, expand: true}
   - {src: "${BUILD}/changelog.gz", dst: /usr/share/doc/cpctl/changelog.gz, expand: true}
-  - {src: "${BUILD}/manual/README.md", dst: /usr/share/doc/cpctl/README.md, expand: true}
+  - {src: "${BUILD}/manual/*.md", dst: /usr/share/doc/cpctl/, expand: true}
+  - {src: "${BUILD}/manual/LICENSE", dst: /usr/share/doc/cpctl/LICENSE, expand: true}
+  - {src: "${BUILD}/manual/examples/", dst: /usr/share/doc/cpctl/examples/, type: tree, expand: true}
   - {src: "${BUILD}/manual/docs/", dst: /usr/share/doc/cpctl/docs/, type: tree, expand: true}
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}

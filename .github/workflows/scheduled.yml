@@ -10,7 +10,7 @@ jobs:
       fail-fast: false
       matrix:
         step: [mistakes, fuzz, releases, peers] # the parts of "bash .ci/run scheduled"
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04 # the step peers needs the conda of this image
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -1,5 +1,6 @@
 # A three-node cluster on one machine. n2 and n3 join through the Unix socket of n1, so they need
-# no join token. First build the image with "packaging/build image".
+# no join token. First build the image with "packaging/build image". No image is published, so this
+# file never pulls one. For an image of your own, set CPCTL_IMAGE, and pull it first.
 #
 #   docker compose up --wait
 #   docker compose exec n1 /cpctl cluster health --wait --can-lose 1
@@ -8,7 +9,8 @@
 # The provider and its mirror need a token, so they do not start with the nodes;
 # see docs/reference/install.md#docker-compose.
 x-node: &node
-  image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
+  image: ${CPCTL_IMAGE:-ghcr.io/cpctl/cpctl}:${CPCTL_VERSION:-latest}
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 90s
 
@@ -30,14 +32,16 @@ services:
 
   # Runs one command as an admin on n1. Files that it writes to /data appear in the mirror's /token.
   admin:
-    image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
+    image: ${CPCTL_IMAGE:-ghcr.io/cpctl/cpctl}:${CPCTL_VERSION:-latest}
+    pull_policy: never
     profiles: [admin]
     command: [cluster, status]
     environment: [CPCTL_DATA_DIR=/n1]
     volumes: ["n1:/n1", "token:/data"]
 
   mirror:
-    image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
+    image: ${CPCTL_IMAGE:-ghcr.io/cpctl/cpctl}:${CPCTL_VERSION:-latest}
+    pull_policy: never
     profiles: [mirror]
     restart: unless-stopped
     command:
@@ -55,7 +59,8 @@ services:
 
   # The provider has its own user, and reads the mirror's files through their group.
   provider:
-    image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
+    image: ${CPCTL_IMAGE:-ghcr.io/cpctl/cpctl}:${CPCTL_VERSION:-latest}
+    pull_policy: never
     profiles: [mirror]
     restart: unless-stopped
     user: "65533:65532"

@@ -1,4 +1,4 @@
-# An example of an API with a gate as its sidecar. Copy it, and replace the API's image, tenant, resource and scope.
+# An example of an API with a gate as its sidecar. Copy it, and replace both images, the tenant, the resource and the scope.
 # It needs Kubernetes 1.29 or later, and the trust from docs/reference/gate.md#in-production.
 apiVersion: v1
 kind: ServiceAccount
@@ -46,7 +46,7 @@ spec:
             capabilities: {drop: [ALL]}
       containers:
         - name: gate
-          image: ghcr.io/cpctl/cpctl:0.9.0
+          image: ghcr.io/cpctl/cpctl:1.0.0
           args:
             - gate
             - --server=cpctl:7700

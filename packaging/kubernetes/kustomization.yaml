@@ -6,8 +6,8 @@ resources:
   - mirror.yaml # cpctl-provider and its mirror
 # components: [sso] # logins through an SSO, and client registration
 images:
-  # For an image in your own registry, add newName: registry.acme.example/cpctl
-  - {name: ghcr.io/cpctl/cpctl, newTag: 0.9.0}
+  # No image is published under this name. Push your own, and add newName: registry.acme.example/cpctl
+  - {name: ghcr.io/cpctl/cpctl, newTag: 1.0.0}
 patches:
   # Kubernetes does not let you change this size once the StatefulSet exists.
   - target: {kind: StatefulSet, name: cpctl}

@@ -116,16 +116,6 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 		}
 	}
 
-	pages := run(t, root, "find", filepath.Join(root, "usr/share/doc/cpctl"), "-name", "*.md")
-	relativeLink := regexp.MustCompile(`\]\(([^#:)]+)[#)]`)
-	for page := range strings.FieldsSeq(pages) {
-		for _, link := range relativeLink.FindAllStringSubmatch(read(t, page), -1) {
-			if _, err := os.Stat(filepath.Join(filepath.Dir(page), link[1])); err != nil {
-				t.Errorf("%s has a dead link: %s", filepath.Base(page), link[1])
-			}
-		}
-	}
-
 	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"), version)
 }
 
@@ -143,7 +133,31 @@ func TestBuildScriptCreatesTheDocumentedPackages(t *testing.T) {
 		t.Error(err)
 	}
 	deb := findInManual(t, commands, `.* \./dist/(\S+\.deb) .*`)
+	checkPackagedManual(t, filepath.Join(dir, deb))
 	install(t, filepath.Join(dir, deb), strings.Split(deb, "_")[1])
+}
+
+// checkPackagedManual checks that the manual in a Debian package needs neither a network nor a clone.
+func checkPackagedManual(t *testing.T, deb string) {
+	t.Helper()
+	root := t.TempDir()
+	run(t, "", need(t, "dpkg-deb"), "-x", deb, root)
+	manual := filepath.Join(root, "usr/share/doc/cpctl")
+	run(t, manual, "ls", "README.md", "docs/guide/1-first-token.md", "examples/mcp/package-lock.json", "examples/mcp-python/requirements.txt")
+
+	relativeLink := regexp.MustCompile(`\]\(([^#:)]+)[#)]`)
+	for page := range strings.FieldsSeq(run(t, root, "find", manual, "-name", "*.md")) {
+		text := read(t, page)
+		for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), link[1])); err != nil {
+				t.Errorf("%s has a dead link: %s", filepath.Base(page), link[1])
+			}
+		}
+		needsClone := strings.Contains(page, "/guide/") && strings.Contains(text, "` in the source)")
+		if needsClone || strings.Contains(text, "https://github.com/cpctl") {
+			t.Errorf("%s links to a file that is not in the package", filepath.Base(page))
+		}
+	}
 }
 
 // install installs and removes a package in a temporary overlay of this system.

@@ -129,8 +129,12 @@ func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 	for _, b := range blocks(t, "README.md", "sh") {
 		given = append(given, strings.TrimSuffix(b.text(), "\n"))
 	}
-	const buildProvider = "CGO_ENABLED=0 go build ./cmd/cpctl-provider"
-	want := []string{demoOnceCommand + "\n" + testCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider, devCommand}
+	quickTests := "go test"
+	for _, row := range regexp.MustCompile("(?m)^\\| \\[`(pkg/\\w+)`").FindAllStringSubmatch(read(t, "README.md"), -1) {
+		quickTests += " ./" + row[1]
+	}
+	build := strings.TrimSpace(shellBlock(t, "docs/guide/1-first-token.md", "go build"))
+	want := []string{demoOnceCommand + "\n" + testCommand, quickTests, build, devCommand}
 	if !slices.Equal(given, want) {
 		t.Errorf("the README gives %q, want %q", given, want)
 	}

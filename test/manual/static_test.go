@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,46 +15,31 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// The binary must not depend on libc, even if a C compiler is available during the
-// build.
+// The binaries for any distribution must not depend on libc, even if a C compiler is available during the build.
 func TestDocumentedBuildIsStatic(t *testing.T) {
-	long.Test(t) // it links the program
+	long.Test(t) // it links the programs
 
-	// Both pages' commands build to the same path, so that the second build is cached.
-	binary := filepath.Join(t.TempDir(), "cpctl")
-	for _, page := range []string{"README.md", "CONTRIBUTING.md"} {
-		build := exec.Command("sh", "-c", buildCommand(t, page))
-		build.Dir = root
-		build.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CGO_ENABLED=") })
-		build.Env = append(build.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -o="+binary) // keep the binary out of the tree
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", page, err, out)
-		}
+	command := regexp.MustCompile("`([^`]*)` \\| static binaries").FindStringSubmatch(read(t, "docs/reference/install.md"))[1]
+	if plain := strings.TrimPrefix(command, "CGO_ENABLED=0 "); !strings.Contains(read(t, "README.md"), "\n"+plain+" && ") {
+		t.Errorf("the README does not build with %q", plain)
+	}
+	dir := t.TempDir()
+	build := exec.Command("sh", "-c", strings.Replace(command, "-o . ", `-o "$0" `, 1), dir)
+	build.Dir = root
+	build.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CGO_ENABLED=") })
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 
-		f, err := elf.Open(binary)
+	for _, name := range []string{"cpctl", "cpctl-provider"} {
+		f, err := elf.Open(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		dynamic := slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
-		if dynamic {
+		if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
 			libraries, _ := f.ImportedLibraries()
-			t.Errorf("%s: the binary needs %v", page, libraries)
+			t.Errorf("%s needs %v", name, libraries)
 		}
 	}
-}
-
-// buildCommand returns the build command that a page documents.
-func buildCommand(t *testing.T, page string) string {
-	t.Helper()
-	for _, b := range blocks(t, page, "sh") {
-		for _, line := range b.lines {
-			command, _, _ := strings.Cut(line, " && ")
-			if strings.Contains(command, "go build .") {
-				return command
-			}
-		}
-	}
-	t.Fatalf("%s does not say how to build the program", page)
-	return ""
 }

@@ -251,7 +251,7 @@ func TestDevRunsTheChainOfTheManual(t *testing.T) {
 	addresses := strings.NewReplacer("127.0.0.1:8080", listen, "127.0.0.1:8081", serverGate,
 		"127.0.0.1:8083", live.ReserveAddress(t), "127.0.0.1:3002", live.ReserveAddress(t), "127.0.0.1:3003", live.ReserveAddress(t))
 	const manual, heading = "reference/dev.md", "Test a token exchange"
-	writeFile(t, dir, "ledger.yaml", addresses.Replace(providertest.ManualBlocks(t, manual, heading, "yaml")[0]))
+	writeFile(t, dir, "mcp/ledger.yaml", addresses.Replace(readFile(t, dir+"/mcp/ledger.yaml")))
 	blocks := providertest.ManualBlocks(t, manual, heading, "sh")
 	d := startDev(t, devCommand(dir, append(strings.Fields(addresses.Replace(blocks[0]))[2:], "--listen", listen)...))
 

@@ -76,7 +76,8 @@ func (c sdkClient) openStream() {
 
 // startManualProxy runs the shipped configuration for nginx or Caddy, with other addresses.
 func startManualProxy(t *testing.T, name, address string, replacements ...string) {
-	config := shippedProxyFile(t, map[string]string{"nginx": "nginx.conf", "Caddy": "Caddyfile"}[name])
+	file := map[string]string{"nginx": "nginx.conf", "Caddy": "Caddyfile"}[name]
+	config := readFile(t, providertest.Repository(t)+"/packaging/proxies/"+file)
 	runProxy(t, strings.ToLower(name), address, strings.NewReplacer(append(replacements, "127.0.0.1:8000", address)...).Replace(config))
 }
 

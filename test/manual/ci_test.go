@@ -41,7 +41,7 @@ func newCIProject(t *testing.T) *ciProject {
 		p.write(module+"/go.mod", "module example.com/"+module+"\n")
 	}
 	p.fake("go", fakeGo)
-	p.fake("test.out", "")
+	p.fake("test.out", "--- PASS: TestA (0.00s)\n")
 	p.fake("test.status", "0")
 	for _, name := range []string{"apt-get", "micromamba", "python3"} {
 		p.fake(name, "#!/bin/sh\nexit 1\n")
@@ -98,7 +98,8 @@ func (p *ciProject) run(args ...string) (calls []string, output string, err erro
 	return strings.Split(strings.TrimSpace(string(recorded)), "\n"), string(out), err
 }
 
-func TestCIRootStepFailsUnlessItsTestsRan(t *testing.T) {
+// The step test has one such test: the one that runs alone.
+func TestCIStepsFailUnlessTheirNamedTestsRan(t *testing.T) {
 	t.Parallel()
 	const passed = "--- PASS: TestA (0.00s)\n"
 	p := newCIProject(t)
@@ -114,8 +115,10 @@ func TestCIRootStepFailsUnlessItsTestsRan(t *testing.T) {
 	} {
 		p.fake("test.out", c.output)
 		p.fake("test.status", c.status)
-		if _, output, err := p.run("root"); (err == nil) != c.wantOK {
-			t.Errorf("%s: %v, want success: %t\n%s", c.name, err, c.wantOK, output)
+		for _, step := range []string{"root", "test"} {
+			if _, output, err := p.run(step); (err == nil) != c.wantOK {
+				t.Errorf("%s in the step %s: %v, want success: %t\n%s", c.name, step, err, c.wantOK, output)
+			}
 		}
 	}
 }
@@ -128,7 +131,7 @@ func TestCIRunsEveryStepAndFailsIfAnyFails(t *testing.T) {
 	checks := []string{
 		"go -C . vet -tags integration", "go build -gcflags", "go -C examples/fosite vet", "go -C tools run ./apicheck ../adapter",
 		"go test -tags integration ./test/", "go test ./...", "go test -tags cpctl_portable", "go -C examples/fosite test",
-		"go test -tags integration -run ^TestOneTenantCannotHurtAnother",
+		"go test -tags integration -count=1 -v -run ^TestOneTenantCannotHurtAnother",
 	}
 	if _, output, err := p.run(); err != nil {
 		t.Fatalf("no step fails, but the script returns %v:\n%s", err, output)

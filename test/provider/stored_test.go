@@ -43,13 +43,18 @@ func TestRecordStore(t *testing.T) {
 	if *recordFrom == "" {
 		t.Skip("it runs only with -record")
 	}
-	record(t, "store-"+filepath.Base(*recordFrom)+".json", redistest.Start(t))
-	record(t, "store-"+filepath.Base(*recordFrom)+"-state-dir.json", nil)
+	name := "store-" + filepath.Base(*recordFrom)
+	record(t, name+".json", redistest.Start(t), false)
+	record(t, name+"-state-dir.json", nil, false)
+	record(t, name+"-keycloak.json", nil, true)
 }
 
 // record saves a recording in testdata. If redis is nil, the provider uses a state directory.
-func record(t *testing.T, name string, redis *redistest.Server) {
+func record(t *testing.T, name string, redis *redistest.Server, keycloakMode bool) {
 	w := newWorld(t, 1)
+	if keycloakMode {
+		w.useKeycloakModeWithRoles()
+	}
 	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch", "--add", "audience="+ledger)
 	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience=batch", "--add", "audience="+ledger)
 	w.cpctl("tenant", "update", "acme", "--set", "gated=true", "--add", "oauth_policy.grant_types_allowed="+exchangeGrant)
@@ -61,13 +66,13 @@ func record(t *testing.T, name string, redis *redistest.Server) {
 	}
 	p := startProgram(t, filepath.Join(*recordFrom, "cpctl-provider"), append(w.newMirror(), flags...)...)
 	r := recording{Files: map[string][]byte{}, Redis: map[string]string{}, Cookies: map[string][]*http.Cookie{}}
-	logIn := func(u *user, subject string) page {
+	logIn := func(u *user, subject, scopes string) page {
 		login := ssoLogin{idToken: map[string]any{"sub": subject}, userinfo: map[string]any{"sub": subject}}
-		return u.redeem(u.approve(u.get(w.sso.authenticate(u.authorize("scope=openid+api+offline_access"), login)))).want(http.StatusOK)
+		return u.redeem(u.approve(u.get(w.sso.authenticate(u.authorize(scopes), login)))).want(http.StatusOK)
 	}
 
 	u, leaver := newUser(t, p), newUser(t, p)
-	tokens, revoked := logIn(u, "u1"), logIn(leaver, "u2")
+	tokens, revoked := logIn(u, "u1", personScopes), logIn(leaver, "u2", personScopes)
 	leaver.post(issuer+"/revoke", "client_id", "app", "token", revoked.field("refresh_token")).want(http.StatusOK)
 	leaver.get(issuer+"/end_session?id_token_hint="+revoked.field("id_token")).want(http.StatusOK, "You are logged out")
 	usedCode := u.authorize("").parameter("code")
@@ -84,6 +89,13 @@ func record(t *testing.T, name string, redis *redistest.Server) {
 	r.Values["exchanged token"] = u.asBatch(w.batchSecret, "/oauth/token", "grant_type", exchangeGrant, "subject_token_type", accessTokenType,
 		"subject_token", r.Values["JWT"], "resource", ledger).want(http.StatusOK).field("access_token")
 	u.asBatch(w.batchSecret, "/revoke", "token", r.Values["revoked machine JWT"]).want(http.StatusOK)
+	if keycloakMode { // a logout ends the earlier tokens without offline_access
+		browser := newUser(t, p)
+		ended := logIn(browser, "u3", "scope=openid+api")
+		browser.get(issuer+"/end_session?id_token_hint="+ended.field("id_token")).want(http.StatusOK, "You are logged out")
+		r.Values["refresh token before a logout"] = ended.field("refresh_token")
+		r.Values["refresh token after a logout"] = logIn(newUser(t, p), "u3", "scope=openid+api").field("refresh_token")
+	}
 	for _, client := range []string{"app", "batch"} {
 		w.cpctl("client", "update", client, "-t", "acme", "--set", "access_token_format=opaque", "--wait")
 	}
@@ -231,6 +243,10 @@ func (r recording) check(t *testing.T, provider http.RoundTripper) {
 	}
 	u.refresh(refresh("refresh token").want(http.StatusOK)).want(http.StatusOK)
 	refresh("revoked refresh token").want(http.StatusBadRequest, "invalid_grant")
+	if r.Values["refresh token before a logout"] != "" { // in Keycloak mode
+		refresh("refresh token before a logout").want(http.StatusBadRequest, "invalid_grant")
+		refresh("refresh token after a logout").want(http.StatusOK)
+	}
 
 	// Reuse is still detected, and revokes the tokens of that login.
 	u.redeem(r.Values["used code"]).want(http.StatusBadRequest, "invalid_grant")

@@ -216,17 +216,33 @@ func TestUpgradeFrom060UnderLoad(t *testing.T) {
 }
 
 // The cluster reaches level 8 while all mirrors, providers and gates still run 0.7.0.
-func TestUpgradeFrom070UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f61a4bb0", 7) }
+func TestUpgradeFrom070UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f61a4bb0", 7, false) }
 
-func TestUpgradeFrom080UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f86dd696", 8) }
+func TestUpgradeFrom080UnderLoad(t *testing.T) { testUpgradeWithGates(t, "f86dd696", 8, false) }
+
+func TestUpgradeFrom090UnderLoad(t *testing.T) { testUpgradeWithGates(t, "157f87c5", 8, false) }
+
+func TestUpgradeFrom090InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "157f87c5", 8, true)
+}
+
+// useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch.
+func (w *world) useKeycloakModeWithRoles() {
+	w.cpctl("tenant", "update", "acme", "--set", "settings.cpctl/keycloak=true")
+	w.cpctl("scope", "update", "api", "-t", "acme", "--add", "claims=realm_access", "--add", "claims=resource_access")
+	w.cpctl("client", "update", "batch", "-t", "acme", "--set", `settings.cpctl/keycloak={"realm_roles": ["admin"], "client_roles": {"app": ["read"]}}`)
+}
 
 // testUpgradeWithGates checks that an upgrade in the order of docs/before-1.0.md fails no request, at the providers
 // or behind the gates' load balancer. oldLevel is the highest level of the commit.
-func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32) {
+func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloakMode bool) {
 	long.Test(t)
 	t.Parallel()
 	oldCpctl, oldProvider := earlier.Wrap(earlier.Cpctl(t, commit)), earlier.Build(t, commit, "cmd/cpctl-provider")
 	w := newEarlierWorld(t, oldCpctl)
+	if keycloakMode {
+		w.useKeycloakModeWithRoles()
+	}
 	w.writeRecheck("1s")
 	delay := []string{"--shutdown-delay", (4 * probeInterval).String()}
 	d := deploy(w, 2, oldCpctl, append(w.redisFlags(redistest.Start(t).URL+"?"), delay...)...)

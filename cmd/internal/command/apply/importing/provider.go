@@ -41,10 +41,13 @@ func (r *Result) noteProviderDifferences() {
 
 func (o *Object) noteEndpoints() {
 	if !o.options.KeycloakMode {
-		o.note("endpoints", Changed, rules.Breaking, "%s stop working; the provider has /authorize, /oauth/token (for forms, not JSON), /jwks.json, "+
+		o.note("endpoints", Changed, rules.Breaking, "%s stop working; under the issuer, the provider has /authorize, /oauth/token (for forms, not JSON), /jwks.json, "+
 			"/userinfo, /oauth/introspect, /revoke and /end_session; update fixed URLs, and restart applications that use discovery", o.format.ChangedEndpoints)
 	}
 	o.note("introspection", Changed, rules.Breaking, "an API that uses it needs a client whose ID is in the `audience` of the clients that call it")
+	o.note("audience parameter", Changed, rules.Breaking, "a client that sends `audience=URL` gets tokens that the API cannot introspect or exchange; "+
+		"omit it, or send `resource` for both the URL and the API's client ID; if the client cannot change, add the URL to the tenant's `resources` "+
+		"with an `introspection_client`, but self-registered clients may request every entry there")
 }
 
 // anotherSSO describes what happens to people if the old server does not stay as the SSO.

@@ -13,7 +13,7 @@ func dex() *Format {
 		Client:             dexClient(),
 		Scope:              dexScope(),
 
-		ChangedEndpoints:     "/auth, /token, /token/introspect and /device/code",
+		ChangedEndpoints:     "/auth, /token, /token/introspect, /device/code and /logout",
 		ClaimsInAccessTokens: true,
 	}
 }

@@ -14,7 +14,8 @@ func uaa() *Format {
 		Server:              otherServer(),
 		Client:              uaaClient(),
 
-		ChangedEndpoints: "/oauth/authorize, /token_keys, /introspect, /check_token and /logout.do",
+		ChangedEndpoints: "/oauth/authorize, /token_keys, /introspect, /check_token, /logout.do and, " +
+			"if the issuer ends in /oauth/token as UAA's does, also /oauth/token and /userinfo",
 	}
 }
 

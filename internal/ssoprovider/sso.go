@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -193,7 +194,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 	}
 	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Verifier), oauth2.SetAuthURLParam("nonce", a.Nonce)}
 	forwarded := forwardedParameters(login)
-	for name, value := range u.authorizationParameters(forwarded) {
+	for name, value := range u.authorizationParameters(keycloakParameters(login), forwarded) {
 		options = append(options, oauth2.SetAuthURLParam(name, value))
 	}
 	a.NeedsAuthTime, a.SelectAccount = forwarded["max_age"] != "", forwarded["prompt"] == "select_account"
@@ -231,6 +232,18 @@ func forwardedParameters(login *provider.Login) map[string]string {
 	}
 	if len(login.ACRValues) > 0 {
 		parameters["acr_values"] = strings.Join(login.ACRValues, " ")
+	}
+	return parameters
+}
+
+// keycloakParameters returns the parts of a client's request that are forwarded only in Keycloak mode. If the
+// upstream has its own claims parameter, an essential acr still reaches it as acr_values.
+func keycloakParameters(login *provider.Login) map[string]string {
+	parameters := map[string]string{}
+	maps.Copy(parameters, login.KeycloakParameters)
+	if login.ACREssential {
+		values, _ := json.Marshal(login.ACRValues)
+		parameters["claims"] = `{"id_token":{"acr":{"essential":true,"values":` + string(values) + `}}}`
 	}
 	return parameters
 }

@@ -197,10 +197,11 @@ var protocolParameters = []string{
 	"code_challenge", "code_challenge_method", "max_age", "request", "request_uri",
 }
 
-// authorizationParameters adds the upstream's parameters to those of a login, which take precedence. The
-// values of prompt are combined.
-func (u *upstream) authorizationParameters(login map[string]string) map[string]string {
+// authorizationParameters merges the upstream's parameters with a login's. They take precedence over defaults, and
+// those in login take precedence over them. The values of prompt are combined.
+func (u *upstream) authorizationParameters(defaults, login map[string]string) map[string]string {
 	all := map[string]string{}
+	maps.Copy(all, defaults)
 	maps.Copy(all, u.Parameters)
 	maps.Copy(all, login)
 	if prompts := strings.Fields(u.Parameters["prompt"] + " " + login["prompt"]); len(prompts) > 0 {

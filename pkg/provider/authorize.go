@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -221,7 +222,10 @@ func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequ
 	if c.DefaultMaxAge != nil {
 		request.MaxAge = new(uint(*c.DefaultMaxAge))
 	}
-	return g, nil
+	if loginrules.KeycloakMode(c.tenant) {
+		err = p.readKeycloakOptions(request, form)
+	}
+	return g, err
 }
 
 // hasOpenID reports whether a scope parameter makes a request one of OpenID Connect.

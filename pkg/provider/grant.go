@@ -72,6 +72,10 @@ type authRequest struct {
 	ACRValues   []string `json:"acr_values,omitempty"`
 	UILocales   []string `json:"ui_locales,omitempty"`
 
+	// These are set only in Keycloak mode. See [Login].
+	ACREssential bool              `json:"acr_essential,omitempty"`
+	Keycloak     map[string]string `json:"keycloak,omitempty"`
+
 	// DefaultRedirect means that the request had no redirect_uri, so RedirectURI is the client's only one.
 	DefaultRedirect bool `json:"default_redirect,omitempty"`
 

@@ -52,10 +52,10 @@ var storedParameters = []string{
 	"redirect_uri", "post_logout_redirect_uri",
 }
 
-// checkStoredSize enforces maxStoredSize if [Options.Strict] is set.
-func (p *Provider) checkStoredSize(form url.Values) error {
+// checkStoredSize enforces maxStoredSize if [Options.Strict] is set. It also counts the parameters in more.
+func (p *Provider) checkStoredSize(form url.Values, more ...string) error {
 	total, largest := 0, storedParameters[0]
-	for _, name := range storedParameters {
+	for _, name := range slices.Concat(storedParameters, more) {
 		encoded, _ := json.Marshal(form.Get(name)) // as it is stored: JSON has six bytes for some characters
 		total += len(encoded) - len(`""`)
 		if len(form.Get(name)) > len(form.Get(largest)) {

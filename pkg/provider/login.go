@@ -45,6 +45,11 @@ type Login struct {
 	UILocales   []string // the user's preferred languages
 	HintSubject string   // the only user who may log in, if the client sent an id_token_hint
 
+	// ACREssential means that the client gets no code unless ACR is one of ACRValues. KeycloakParameters has
+	// the request's kc_action, kc_idp_hint and ui_locales, to be passed on. Both are set only in Keycloak mode.
+	ACREssential       bool
+	KeycloakParameters map[string]string
+
 	// UserCode is set for a device login. An attacker can ask a user to enter such a code, so always
 	// show it with the client's name and ask for confirmation, even if no scope needs consent.
 	UserCode string
@@ -97,13 +102,17 @@ func newLogin(id string, c client, g *grant) *Login {
 		Subject: g.Subject, AuthTime: g.AuthTime, ACR: g.ACR, AMR: g.AMR, SessionID: g.SessionID,
 		Prompt: request.Prompt, MaxAge: request.MaxAge, LoginHint: request.LoginHint, RedirectURI: request.RedirectURI,
 		ACRValues: request.ACRValues, UILocales: request.UILocales, HintSubject: request.HintSubject, UserCode: request.UserCode,
-		DeviceAddress: request.DeviceAddress, grant: g,
+		DeviceAddress: request.DeviceAddress, ACREssential: request.ACREssential, KeycloakParameters: request.Keycloak, grant: g,
 	}
 }
 
 // Accepts reports whether a user's existing session satisfies the request's prompt, max_age and
-// id_token_hint. If it does not, the user must log in again.
+// id_token_hint. If it does not, the user must log in again. So must a user who is asked for an essential ACR,
+// except with prompt=none, because a second factor can expire before the session does.
 func (l *Login) Accepts(subject string, authTime time.Time) bool {
+	if l.ACREssential && !slices.Contains(l.Prompt, oauth.PromptNone) {
+		return false
+	}
 	return l.grant.allowsSubject(subject) && l.grant.isRecent(authTime) && !slices.Contains(l.Prompt, oauth.PromptSelectAccount)
 }
 
@@ -157,6 +166,12 @@ func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 			return because(oauth.LoginRequired, "the user's authentication is older than max_age")
 		case lacksAuthTime:
 			return because(oauth.LoginRequired, "the client has require_auth_time, but the time of authentication is unknown")
+		case !g.Request.allowsACR(l.ACR):
+			code := oauth.AccessDenied
+			if slices.Contains(l.Prompt, oauth.PromptNone) {
+				code = oauth.LoginRequired
+			}
+			return because(code.Describe("the login does not have the required acr"), "the login's acr is %q, but the client requires one of %.200q", l.ACR, strings.Join(g.Request.ACRValues, " "))
 		}
 		return nil
 	})
@@ -169,7 +184,7 @@ func (p *Provider) Deny(w http.ResponseWriter, r *http.Request, l *Login) {
 		switch {
 		case !slices.Contains(l.Prompt, oauth.PromptNone):
 			return because(oauth.AccessDenied, "the user or the login page declined")
-		case g.allowsSubject(l.Subject) && g.isRecent(l.AuthTime):
+		case g.allowsSubject(l.Subject) && g.isRecent(l.AuthTime) && g.Request.allowsACR(l.ACR):
 			return &oauth.Error{Code: "consent_required"}
 		}
 		return oauth.LoginRequired

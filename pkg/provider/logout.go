@@ -6,11 +6,13 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -64,7 +66,16 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		logout, err = p.parseLogout(r, form)
 	}
+	var finished bool
+	if err == nil {
+		finished, err = p.tryBackendLogout(r, logout)
+	}
 	switch {
+	case finished && logout.Target == p.URL(r, "/"): // oauth2-proxy expects status 200
+		w.Header().Set("Cache-Control", "no-store")
+		io.WriteString(w, "The session has ended.\n")
+	case finished:
+		redirect(w, r, logout.Target)
 	case errors.Is(err, errUnavailable):
 		p.refuse(w, r, err)
 	case err != nil:
@@ -90,9 +101,40 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 // isTokenLogout reports whether a logout is that of a refresh token, as Keycloak's clients send it. An
 // id_token_hint takes precedence, unless it would lead a program to a page that is meant for a person.
 func (p *Provider) isTokenLogout(r *http.Request, form url.Values) bool {
-	canFinish := p.options.LogoutPage == "" || strings.Contains(r.Header.Get("Accept"), "text/html")
+	if acceptsHTML(r) && r.PostForm.Get("refresh_token") == "" { // some applications put the token in their logout link
+		return false
+	}
+	canFinish := p.options.LogoutPage == "" || acceptsHTML(r)
 	usesHint := form.Get("id_token_hint") != "" && canFinish
 	return form.Has("refresh_token") && !usesHint
+}
+
+// acceptsHTML reports whether a request is a browser's navigation. Cookies do not tell, because a POST from
+// another site has none.
+func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+
+// tryBackendLogout finishes a logout if it comes from an application's server, which cannot confirm it on a page.
+// The user's other browsers stay logged in, because any old ID token could otherwise log its owner out.
+func (p *Provider) tryBackendLogout(r *http.Request, logout *pendingLogout) (finished bool, err error) {
+	ctx, tenant := r.Context(), p.Tenant(r)
+	if p.options.BackendLogout == nil || !loginrules.KeycloakMode(tenant) || logout.TokenSessionID == "" || acceptsHTML(r) {
+		return false, nil
+	}
+	ended, err := p.options.BackendLogout(r, tenant, logout.TokenSessionID)
+	if err != nil {
+		return false, unavailable(ctx, err)
+	}
+	if len(ended) == 0 {
+		return false, nil
+	}
+	note(ctx, Event{Subject: logout.Subject, SessionID: logout.TokenSessionID})
+	for _, id := range ended {
+		if err := p.recordLogout(ctx, kindSessionLogout, id); err != nil {
+			return false, err
+		}
+	}
+	p.observe(r, nil)
+	return true, nil
 }
 
 // logOutToken revokes a client's refresh token and the access tokens of the same login. Unlike at the revocation

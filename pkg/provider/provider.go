@@ -61,6 +61,12 @@ type Options struct {
 	// Logout is called when a user logs out of a client. It should end the user's sessions.
 	Logout func(ctx context.Context, tenant, subject string) error
 
+	// BackendLogout, if set, lets an application's server log one browser out in Keycloak mode. It gets the sid
+	// of a valid id_token_hint from a request that does not accept text/html. It ends that browser's session, and
+	// returns the session IDs whose tokens end too. If r has a session cookie, it should do nothing and return
+	// none, and the logout then continues as usual.
+	BackendLogout func(r *http.Request, tenant *reader.Tenant, sessionID string) (ended []string, err error)
+
 	// Refuse renders an error page when a login cannot proceed, for example because the client is
 	// disabled. It must not redirect. If Refuse is nil, the error is sent as plain text.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, reason string)

@@ -101,7 +101,7 @@ func (u keycloakUser) approveDevice() func() page {
 
 func (u keycloakUser) logOut(tokens page) page {
 	u.t.Helper()
-	return u.get(keycloakEndpoints + "/logout?id_token_hint=" + tokens.field("id_token"))
+	return u.navigate(keycloakEndpoints + "/logout?id_token_hint=" + tokens.field("id_token"))
 }
 
 // corsCredentials returns the header without which a browser hides the token endpoint's responses from keycloak-js.
@@ -241,7 +241,7 @@ func TestKeycloakMode(t *testing.T) {
 
 	t.Run("logout without a cookie and with an unregistered redirect", func(t *testing.T) {
 		tokens, u := browser(t).logInAs("user", "openid"), browser(t)
-		question := u.get(keycloakEndpoints + "/logout?post_logout_redirect_uri=https://app.acme.test/page&id_token_hint=" + tokens.field("id_token"))
+		question := u.navigate(keycloakEndpoints + "/logout?post_logout_redirect_uri=https://app.acme.test/page&id_token_hint=" + tokens.field("id_token"))
 		u.post(question.address, "answer", "yes").want(ok, "You are logged out")
 		u.refresh(tokens).want(bad, "invalid_grant")
 	})

@@ -2,6 +2,7 @@ package statedir
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,11 +40,14 @@ func newShares() shares {
 	return shares{used: map[owner]int64{}, expiring: map[int64]map[owner]int64{}, minute: time.Now().Unix() / 60}
 }
 
+// revocationPrefixes start the keys of the entries that end tokens or sessions.
+var revocationPrefixes = []string{"revoked:", "userlogout:", "sessionlogout:", "last-logout/", "chain-logout/"}
+
 // add counts a new entry, unless its owner has no space left. A tenant may have half as many bytes as are still
 // free. bbolt's pages can be half empty, so that is up to half of the disk.
 func (s *shares) add(w *write, free int64) error {
 	// Revocations have their own share, so that a tenant that cannot gain access can still end it.
-	isRevocation := strings.HasPrefix(w.key, "revoked:") || strings.HasPrefix(w.key, "last-logout/")
+	isRevocation := slices.ContainsFunc(revocationPrefixes, func(prefix string) bool { return strings.HasPrefix(w.key, prefix) })
 	tenant := owner{tenant: w.owner.tenant, revocations: isRevocation}
 	owners := []owner{tenant}
 	if w.owner.service != "" && strings.HasPrefix(w.key, "access:") {

@@ -269,7 +269,7 @@ func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 				t.Errorf("%v stored %d MiB of %s, and then got %v; want %d and %v", o, n-1, key, err, want, wantErr)
 			}
 		}
-		for range 2 {
+		for _, revocation := range []string{"revoked:a", "userlogout:a", "sessionlogout:a", "chain-logout/a"} {
 			free = 800 << 20
 			fill("access:a", owner{tenant: "large", service: "job"}, 100, errServiceShare)
 			fill("access:a", owner{tenant: "large", service: "other"}, 100, errServiceShare)
@@ -278,7 +278,7 @@ func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 			fill("access:a", owner{tenant: "acme"}, 18, errTenantShare)
 			fill("refresh:a", owner{tenant: "beta"}, 50, errTenantShare)
 			free = 20 << 20 // less than acme has stored
-			fill("revoked:a", owner{tenant: "acme", service: "job"}, 10, errTenantShare)
+			fill(revocation, owner{tenant: "acme", service: "job"}, 10, errTenantShare)
 			time.Sleep(time.Hour + time.Minute)
 			if s.expire(); len(s.used)+len(s.expiring) > 0 {
 				t.Errorf("%v is still counted", s.used)

@@ -43,8 +43,15 @@ func setAccountCookie(w http.ResponseWriter, tenant *reader.Tenant, value string
 
 // addAccountPrompt extends login.Prompt if the user may want another account. It leaves MaxAge as it is, because
 // the client has not asked for a recent login.
-func addAccountPrompt(w http.ResponseWriter, r *http.Request, login *provider.Login) {
+func (s *Server) addAccountPrompt(w http.ResponseWriter, r *http.Request, login *provider.Login) error {
 	requested, previous := r.URL.Query().Get("account"), accountCookie(r, login.Tenant)
+	if loginrules.KeycloakMode(login.Tenant) {
+		if ended, err := s.sessions.endedByBackend(r, login.Tenant); err != nil {
+			return err
+		} else if ended {
+			previous = loggedOut
+		}
+	}
 	clientNamesUser := login.LoginHint != "" || login.HintSubject != ""
 	var prompt []string
 	switch {
@@ -63,4 +70,5 @@ func addAccountPrompt(w http.ResponseWriter, r *http.Request, login *provider.Lo
 		prompt = []string{"select_account", "login"}
 	}
 	login.Prompt = slices.Concat(login.Prompt, prompt)
+	return nil
 }

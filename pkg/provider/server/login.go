@@ -51,7 +51,9 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request, login *provide
 	if !s.attempts.allow(r) {
 		return errTooMany
 	}
-	addAccountPrompt(w, r, login)
+	if err := s.addAccountPrompt(w, r, login); err != nil {
+		return err
+	}
 	if session, err := s.options.Authenticate(w, r, login); session != nil || err != nil {
 		s.finishAuthentication(w, r, login, session, err)
 	}
@@ -140,15 +142,15 @@ func (s *Server) wouldRefuse(r *http.Request, login provider.Login, session *Ses
 const maxRenewalTime = time.Hour
 
 // needsRenewal reports whether to send the user to the other provider, because the session's tokens would end
-// soon, at until, or because it has none of the requested ACRValues. The new session may be no better, so a
-// login that already has a user is not sent again.
+// soon, at until, because it has none of the requested ACRValues, or because the client asks for one of Keycloak's
+// actions. The new session may be no better, so a login that already has a user is not sent again.
 func needsRenewal(login *provider.Login, session *Session, until time.Time) bool {
 	if login.Subject != "" || slices.Contains(login.Prompt, "none") {
 		return false
 	}
 	endsSoon := !until.IsZero() && time.Until(until) < min(until.Sub(session.started)/4, maxRenewalTime)
 	lacksACR := len(login.ACRValues) > 0 && !slices.Contains(login.ACRValues, session.ACR)
-	return endsSoon || lacksACR
+	return endsSoon || lacksACR || login.KeycloakParameters["kc_action"] != ""
 }
 
 // finishAuthentication starts the session that the application returned, or shows its error.

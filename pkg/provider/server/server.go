@@ -72,7 +72,7 @@ type Options struct {
 	//
 	// With HandleCallback, the server expects that a new login rarely needs the user's attention. It then also
 	// calls Authenticate if the session is about to end, has none of the requested ACRValues, or has claims
-	// that a restriction refuses.
+	// that a restriction refuses, and if the login has a kc_action.
 	HandleCallback func(r *http.Request, tenant *reader.Tenant) (CallbackResult, error)
 
 	// Callback is like HandleCallback, but returns only the LoginID and Session of the result. If it has written
@@ -131,7 +131,7 @@ func New(files *reader.Reader, o Options) (_ *Server, err error) {
 	}
 
 	p := o.Provider
-	p.Pages, p.Refuse, p.Logout = s.pages(), s.refuse, s.sessions.endAll
+	p.Pages, p.Refuse, p.Logout, p.BackendLogout = s.pages(), s.refuse, s.sessions.endAll, s.sessions.endChain
 	p.DevicePage, p.LogoutPage = "/device", "/logout"
 	p.Strict, p.TypedAccessTokens = true, true
 	if _, ok := p.Store.(provider.Swapper); ok {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -70,6 +71,9 @@ type storedSession struct {
 
 	Started time.Time
 	Email   string
+
+	// First is the ID of the first session of this one's chain, if that is another. See backendlogout.go.
+	First string `json:",omitempty"`
 }
 
 // storeKey hashes its parts, so that the store's keys do not reveal cookies.
@@ -90,6 +94,36 @@ func tenantCookie(name string, tenant *reader.Tenant) *http.Cookie {
 
 // current returns the browser's session, or nil if it has none.
 func (s sessions) current(r *http.Request, tenant *reader.Tenant) (*Session, error) {
+	session, err := s.loadValid(r, tenant)
+	if session == nil {
+		return nil, err
+	}
+	if session.Expires.IsZero() {
+		session.Expires = session.AuthTime.Add(defaultSessionLifetime)
+	}
+	session.started, session.email = session.Started, session.Email
+	return &session.Session, nil
+}
+
+// loadValid is like load, but returns nil if a logout has ended the session.
+func (s sessions) loadValid(r *http.Request, tenant *reader.Tenant) (*storedSession, error) {
+	session, err := s.load(r, tenant)
+	if session == nil {
+		return nil, err
+	}
+	lastLogout, err := s.store.Get(r.Context(), storeKey("last-logout", tenant.Slug, session.Subject))
+	loggedOut := lastLogout != nil && string(lastLogout) != session.LastLogout
+	if loggedOut || err != nil {
+		return nil, err
+	}
+	if ended, err := s.hasEnded(r.Context(), tenant, session.chain()); ended || err != nil {
+		return nil, err
+	}
+	return session, nil
+}
+
+// load returns the session that the browser's cookie refers to, or nil.
+func (s sessions) load(r *http.Request, tenant *reader.Tenant) (*storedSession, error) {
 	cookie, err := r.Cookie(sessionCookie(tenant).Name)
 	if err != nil {
 		return nil, nil
@@ -102,21 +136,18 @@ func (s sessions) current(r *http.Request, tenant *reader.Tenant) (*Session, err
 	if err := json.Unmarshal(stored, &session); err != nil {
 		return nil, err
 	}
-
-	lastLogout, err := s.store.Get(r.Context(), storeKey("last-logout", tenant.Slug, session.Subject))
-	loggedOut := lastLogout != nil && string(lastLogout) != session.LastLogout
-	if loggedOut || err != nil {
-		return nil, err
-	}
-	if session.Expires.IsZero() {
-		session.Expires = session.AuthTime.Add(defaultSessionLifetime)
-	}
-	session.started, session.email = session.Started, session.Email
-	return &session.Session, nil
+	return &session, nil
 }
 
 // start replaces the browser's session with a new one for a user who has just authenticated.
 func (s sessions) start(w http.ResponseWriter, r *http.Request, tenant *reader.Tenant, session *Session) error {
+	next := &storedSession{Session: *session, Started: time.Now(), Email: session.email}
+	hasChains := loginrules.KeycloakMode(tenant)
+	if hasChains {
+		if err := s.link(r, tenant, next); err != nil {
+			return err
+		}
+	}
 	cookie := sessionCookie(tenant)
 	if old, err := r.Cookie(cookie.Name); err == nil {
 		if err := s.retire(r.Context(), storeKey("session", tenant.UID, old.Value), session.Subject); err != nil {
@@ -128,7 +159,8 @@ func (s sessions) start(w http.ResponseWriter, r *http.Request, tenant *reader.T
 		return err
 	}
 
-	encoded, err := json.Marshal(storedSession{*session, string(lastLogout), time.Now(), session.email})
+	next.LastLogout = string(lastLogout)
+	encoded, err := json.Marshal(next)
 	if err != nil {
 		return err
 	}
@@ -137,6 +169,9 @@ func (s sessions) start(w http.ResponseWriter, r *http.Request, tenant *reader.T
 		return err
 	}
 	http.SetCookie(w, cookie)
+	if hasChains {
+		setChainCookie(w, tenant, next)
+	}
 	return nil
 }
 

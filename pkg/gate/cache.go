@@ -28,7 +28,9 @@ func NewCache(size int) *Cache {
 
 // footprint estimates the memory of a remembered token: its text, the claims that are kept, the list of
 // documents, and the fixed structures.
-func footprint(token string, v *verdict) int { return len(token) + len(token)/2 + 32*cap(v.used) + 640 }
+func footprint(token string, v *verdict) int {
+	return len(token) + len(token)/2 + 32*(cap(v.used)+cap(v.roles)) + 640
+}
 
 // get returns a verdict that may be outdated, or nil.
 func (c *Cache) get(g *Gate, token string) *verdict {

@@ -21,7 +21,8 @@ type step struct {
 	originalID string
 }
 
-// lostScope is a scope that a token has, but would no longer be granted.
+// lostScope is a scope that a token has, but would no longer be granted. A lost role has the same effect, but
+// no name, because a [Token] lists no roles.
 type lostScope struct{ name, reason string }
 
 // decide compares a token with the current files, and returns what remains of it. It reads no clock.
@@ -134,6 +135,9 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 	var allowed []string
 	if token.IsService {
 		allowed = c.EffectiveScopes(t)
+		if s.previous == nil {
+			lost, err = decideService(c, token)
+		}
 	} else {
 		allowed = c.LoginScopes(t, func(name string) bool {
 			if !slices.Contains(scopes, name) { // the verdict must not depend on other scopes
@@ -142,9 +146,10 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 			_, err := files.Scope(t.Slug, name)
 			return err == nil
 		})
-		if lost, err = decidePerson(files, t, c, token, s); err != nil {
-			return nil, err
-		}
+		lost, err = decidePerson(files, t, c, token, s)
+	}
+	if err != nil {
+		return nil, err
 	}
 	for _, scope := range scopes {
 		if !slices.Contains(allowed, scope) {
@@ -168,6 +173,28 @@ func stepClient(files *recorder, t *reader.Tenant, s step) (*reader.Client, erro
 		return nil, invalid("the client's host is no longer in the tenant's client_metadata_hosts")
 	}
 	return &reader.Client{ClientID: s.Client, UID: s.ClientUID, Enabled: true, Registered: true, Scopes: t.RegistrationScopes}, nil
+}
+
+// decideService returns the roles and scopes that the settings of a token's service take away.
+func decideService(c *reader.Client, token *signedToken) (lost []lostScope, err error) {
+	if c.Settings == nil { // nodes before 1.0.0 send none to gates, whereas later ones send at least an empty object
+		return nil, nil
+	}
+	service, err := loginrules.ParseService(c.Settings)
+	if err != nil {
+		return nil, invalid("the client's setting %s is invalid; see cpctl lint", loginrules.KeycloakSetting)
+	}
+	for _, role := range token.roles {
+		if !service.Has(role) {
+			lost = append(lost, lostScope{reason: "the service no longer has the role " + role.Name})
+		}
+	}
+	for scope := range strings.FieldsSeq(token.Scope) {
+		if service.Withholds(scope) {
+			lost = append(lost, lostScope{scope, "the scope " + scope + " is withheld from the service"})
+		}
+	}
+	return lost, nil
 }
 
 // decidePerson applies the tenant's login, and returns the scopes that its restrictions take away.

@@ -31,10 +31,11 @@ type signedToken struct {
 	verifiedBy *keySet
 
 	issuer    string
-	audience  []string
+	audience  []string // without what derives from roles
 	notBefore time.Time
 	stamp     loginrules.Stamp
 	earlier   []loginrules.Step // the tokens that were exchanged for this one, starting with the original
+	roles     []loginrules.Role // only of a service
 }
 
 // keySet is one version of the tenant's JWKS.
@@ -109,12 +110,16 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 		Scope     string            `json:"scope"`
 		Stamp     *loginrules.Stamp `json:"cpctl"`
 
+		RoleAudience []string `json:"cpctl_role_aud"`
+
 		// Chain may come from the upstream unless the header marks the token as exchanged.
 		Chain json.RawMessage `json:"cpctl_chain"`
 
 		// These come from the upstream, and can have any type.
-		Email         any `json:"email"`
-		EmailVerified any `json:"email_verified"`
+		Email          any `json:"email"`
+		EmailVerified  any `json:"email_verified"`
+		RealmAccess    any `json:"realm_access"`
+		ResourceAccess any `json:"resource_access"`
 	}
 	// Unlike encoding/json, this decoder does not take an upstream's claim such as AUD for aud.
 	if json.Unmarshal(payload, &claims) != nil || claims.Stamp == nil {
@@ -125,7 +130,11 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 			Subject: claims.Subject, ClientID: claims.ClientID, IsService: !claims.Stamp.IsPerson(), Scope: claims.Scope, Expiry: time.Unix(claims.Expiry, 0),
 			ID: claims.ID,
 		},
-		verifiedBy: s, issuer: claims.Issuer, audience: claims.Audience, notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+		verifiedBy: s, issuer: claims.Issuer, audience: loginrules.Without(claims.Audience, claims.RoleAudience),
+		notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+	}
+	if t.IsService {
+		t.roles = loginrules.Roles(claims.RealmAccess, claims.ResourceAccess)
 	}
 	if exchanged {
 		var chain []loginrules.Step

@@ -21,7 +21,7 @@ type accessToken struct {
 	stateless bool   // the grant comes from the token's claims instead of the store
 	owner     client // set by lookUpAccessToken
 
-	// issuedFor is the claim aud, or the resources in the entry of an opaque token.
+	// issuedFor is the claim aud without what derives from roles, or the resources in the entry of an opaque token.
 	issuedFor []string
 
 	signed *tokenClaims      // nil for an opaque token
@@ -44,6 +44,7 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 	// Older versions copied user claims of any name and type into tokens. Their ID tokens always have azp.
 	var claims accessClaims
 	wellFormed := json.Unmarshal(t.signed.payload, &claims) == nil && t.signed.AuthorizedParty == ""
+	claims.Audience = loginrules.Without(claims.Audience, claims.RoleAudience)
 	t.id, t.issuedFor = t.signed.JWTID, claims.Audience
 	if t.signed.marker != 0 {
 		t.stamp = claims.Stamp
@@ -73,7 +74,7 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 func (claims *accessClaims) grant(clientUID, secretRef string) *grant {
 	return &grant{
 		Client: claims.ClientID, UID: clientUID, Subject: claims.Subject, Scopes: strings.Fields(claims.Scope),
-		Resources: claims.Audience, SecretRef: secretRef, Until: time.Unix(claims.Expiry, 0),
+		Resources: claims.Audience, RoleAudience: claims.RoleAudience, SecretRef: secretRef, Until: time.Unix(claims.Expiry, 0),
 	}
 }
 
@@ -233,11 +234,19 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 			return nil, err
 		}
 	}
+	claims, err := p.subjectClaims(ctx, t.owner, t.grant, u)
+	if err != nil {
+		return nil, err
+	}
+	remaining, err := p.roleAudience(ctx, t.owner, t.grant, u, claims)
+	if err != nil {
+		return nil, err
+	}
+	t.RoleAudience = intersect(t.RoleAudience, remaining)
 	strict := p.options.Strict || p.options.Restrict != nil // a restricted service must not see the token as active
-	if !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) {
+	if !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) && !slices.Contains(t.RoleAudience, caller.ClientID) {
 		return nil, because(oauth.UnauthorizedClient, "the caller is neither in the token's audience %q, nor the introspection_client of such a resource", t.owner.audience(t.grant))
 	}
-	claims, err := p.subjectClaims(ctx, t.owner, t.grant, u)
 	response := map[string]any{
 		"active": true, "iss": t.owner.tenant.Issuer, "client_id": t.Client, "sub": t.Subject,
 		"exp": u.limit(t.Until).Unix(), "token_type": oauth.BearerToken, "jti": t.id,
@@ -245,14 +254,14 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	if len(t.Scopes) > 0 {
 		response["scope"] = strings.Join(t.Scopes, " ")
 	}
-	if audience := t.owner.audience(t.grant); len(audience) > 0 {
-		response["aud"] = audience
+	if len(t.owner.audience(t.grant))+len(t.RoleAudience) > 0 {
+		response["aud"] = t.owner.tokenAudience(t.grant)
 	}
 	if t.isExchanged() {
 		response["act"] = t.actor()
 	}
 	maps.Copy(response, claims) // subjectClaims omits the names above
-	return response, err
+	return response, nil
 }
 
 // revoke serves the revocation endpoint (RFC 7009). An unknown token is not an error.

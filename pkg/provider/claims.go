@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -97,24 +97,9 @@ func (u account) limit(expiry time.Time) time.Time {
 	return expiry
 }
 
-// Names that a user's claims cannot have, because recipients take them as statements of the provider.
-var (
-	tokenClaimNames = []string{
-		"iss", "sub", "aud", "exp", "iat", "nbf", "jti", "scope", "scp", "client_id", "client_uid", "cpctl", "cpctl_chain",
-		"azp", "cnf", "act", "may_act", "nonce", "at_hash", "c_hash", "s_hash", "events",
-	}
-	loginClaimNames         = []string{"auth_time", "acr", "amr", "sid"}
-	introspectionFieldNames = []string{"active", "token_type"}
-
-	// applicationClaimNames are exceptions for ID tokens and userinfo. [Options.Claims] may supply them,
-	// because its claims come from the application's own users and not from another provider.
-	applicationClaimNames = append([]string{"act", "may_act", "cnf", "scope", "scp", "events"}, loginClaimNames...)
-)
-
-// containsFold ignores case, as encoding/json and other decoders do.
-func containsFold(names []string, name string) bool {
-	return slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
-}
+// applicationClaims are reserved names that [Options.Claims] may supply for ID tokens and userinfo, because its
+// claims come from the application's own users and not from another provider.
+var applicationClaims = append(loginrules.ClaimNames{"act", "may_act", "cnf", "scope", "scp", "events"}, loginrules.LoginClaims...)
 
 // userClaims returns the user's claims that the given scopes allow.
 func (p *Provider) userClaims(ctx context.Context, u account, scopes []string) (map[string]any, error) {
@@ -138,8 +123,8 @@ func (p *Provider) userClaims(ctx context.Context, u account, scopes []string) (
 		copyClaim(allowed, u.claims, name)
 	}
 	maps.DeleteFunc(allowed, func(name string, _ any) bool {
-		supplied := p.options.SessionClaims == nil && slices.Contains(applicationClaimNames, name)
-		reserved := containsFold(tokenClaimNames, name) || containsFold(loginClaimNames, name)
+		supplied := p.options.SessionClaims == nil && slices.Contains(applicationClaims, name)
+		reserved := loginrules.TokenClaims.Has(name) || loginrules.LoginClaims.Has(name)
 		return reserved && !supplied
 	})
 	return allowed, nil
@@ -172,7 +157,7 @@ func (p *Provider) accessTokenUserClaims(ctx context.Context, u account, scopes 
 	}
 	claims, err := p.userClaims(ctx, u, scopes)
 	maps.DeleteFunc(claims, func(name string, _ any) bool {
-		return containsFold(applicationClaimNames, name) || containsFold(introspectionFieldNames, name)
+		return applicationClaims.Has(name) || loginrules.IntrospectionFields.Has(name)
 	})
 	return claims, err
 }

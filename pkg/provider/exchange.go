@@ -115,7 +115,7 @@ func (p *Provider) continueChain(ctx context.Context, c client, token string) (*
 
 	g := &grant{
 		Client: c.ClientID, UID: c.UID, Subject: t.Subject, Family: t.Family, SessionID: t.SessionID, Scopes: t.Scopes, Until: until,
-		revision: max(t.revision, t.owner.Revision),
+		ACR: t.ACR, AuthTime: t.AuthTime, revision: max(t.revision, t.owner.Revision),
 	}
 	if c.secret != nil {
 		g.SecretRef = loginrules.SecretRef(c.secret)
@@ -187,6 +187,7 @@ func (p *Provider) exchangedGrant(ctx context.Context, claims *accessClaims) (*g
 			return nil, err
 		}
 		g.Family, g.SessionID, g.LastLogout = original.Family, original.SessionID, original.LastLogout
+		g.ACR, g.AuthTime = original.ACR, original.AuthTime
 	}
 	return g, nil
 }

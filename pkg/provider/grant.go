@@ -21,6 +21,12 @@ type grant struct {
 	Scopes    []string `json:"scopes"`
 	Resources []string `json:"resources,omitempty"` // empty for the client's whole audience
 
+	// NarrowedBy is what first set Resources: byRequest or byRestriction. Versions before 1.0.0 do not record it.
+	NarrowedBy string `json:"narrowed_by,omitempty"`
+
+	// RoleAudience has the APIs that are in an access token's audience only because of its roles.
+	RoleAudience []string `json:"role_aud,omitempty"`
+
 	// SecretRef identifies the secret that obtained a service's token or an exchanged one.
 	SecretRef string `json:"secret_ref,omitempty"`
 
@@ -56,6 +62,12 @@ type grant struct {
 	revision uint64            // of the newest of their clients
 	previous *loginrules.Stamp // of the token that is being exchanged; may be nil
 }
+
+// Values of grant.NarrowedBy.
+const (
+	byRequest     = "request"
+	byRestriction = "restriction"
+)
 
 // authRequest has the parameters of an authorization request that are needed later.
 type authRequest struct {
@@ -244,6 +256,11 @@ func (c client) narrow(g *grant) error {
 		c = c.asService()
 	}
 	g.Scopes = c.allowed(g.Scopes)
+	if g.isMachine() && !g.isExchanged() {
+		if err := c.withholdScopes(g); err != nil {
+			return err
+		}
+	}
 	if len(g.Resources) > 0 {
 		// An empty list would widen the grant to the client's whole audience.
 		if g.Resources = intersect(g.Resources, c.resources()); len(g.Resources) == 0 {

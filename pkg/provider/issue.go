@@ -40,6 +40,9 @@ type accessClaims struct {
 	ID        string   `json:"jti"`
 	Scope     string   `json:"scope"`
 
+	// RoleAudience is the part of Audience that derives from roles. Gates and exchanges ignore that part.
+	RoleAudience []string `json:"cpctl_role_aud,omitempty"`
+
 	// ClientUID marks a machine token that is not stored. See Options.StatelessMachineTokens.
 	ClientUID string `json:"client_uid,omitempty"`
 	SecretRef string `json:"secret_ref,omitempty"` // of such a token's grant
@@ -76,12 +79,19 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	if err != nil {
 		return nil, err
 	}
+	if selectsNoAPI := len(g.Resources) == 0 || g.NarrowedBy == byRestriction; selectsNoAPI { // an exchange always selects one
+		apis, err := p.roleAudience(ctx, c, &g, u, userClaims)
+		if err != nil {
+			return nil, err
+		}
+		g.RoleAudience = loginrules.Without(apis, c.Audience)
+	}
 	if opaque {
 		response.AccessToken, err = p.sealTokenID(id)
 	} else {
 		claims := accessClaims{
 			Issuer: c.tenant.Issuer, Subject: g.Subject, Audience: c.tokenAudience(&g), ClientID: c.ClientID, ID: id,
-			Expiry: until.Unix(), IssuedAt: now.Unix(), NotBefore: now.Unix(), Scope: scope,
+			Expiry: until.Unix(), IssuedAt: now.Unix(), NotBefore: now.Unix(), Scope: scope, RoleAudience: g.RoleAudience,
 		}
 		if claims.Stamp, err = p.stamp(ctx, c, id, &g, u); err != nil {
 			return nil, err
@@ -110,6 +120,7 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	return response, p.put(ctx, kindAccess, id, &grant{
 		Client: g.Client, UID: g.UID, Subject: g.Subject, Scopes: g.Scopes, Resources: g.Resources, Family: g.Family,
 		SessionID: g.SessionID, SecretRef: g.SecretRef, LastLogout: g.LastLogout, Until: until,
+		RoleAudience: g.RoleAudience, ACR: g.ACR, AuthTime: g.AuthTime,
 	})
 }
 
@@ -156,12 +167,13 @@ func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant
 	return s, nil
 }
 
-// tokenAudience returns the aud claim of an access token, which is the client itself if it has no audience.
+// tokenAudience returns the aud claim of an access token, which has the client itself if it has no audience.
 func (c client) tokenAudience(g *grant) []string {
-	if audience := c.audience(g); len(audience) > 0 {
-		return audience
+	audience := c.audience(g)
+	if len(audience) == 0 {
+		audience = []string{c.ClientID}
 	}
-	return []string{c.ClientID}
+	return append(slices.Clip(audience), loginrules.Without(g.RoleAudience, audience)...)
 }
 
 // signAccessToken signs a token that has both sets of claims. It may modify userClaims.
@@ -198,9 +210,7 @@ func (p *Provider) issueUserTokens(ctx context.Context, c client, g grant, u acc
 	if err != nil {
 		return nil, err
 	}
-	if len(resources) > 0 {
-		g.Resources = resources
-	}
+	g.selectAPIs(resources)
 	response, err := p.issueAccessToken(ctx, c, g, u)
 	if err != nil || !slices.Contains(g.Scopes, oauth.ScopeOpenID) {
 		return response, err
@@ -227,12 +237,7 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 	if g.Request != nil && g.Request.Nonce != "" {
 		claims["nonce"] = g.Request.Nonce
 	}
-	if !g.AuthTime.IsZero() {
-		claims["auth_time"] = g.AuthTime.Unix()
-	}
-	if g.ACR != "" {
-		claims["acr"] = g.ACR
-	}
+	g.addAuthentication(claims)
 	if len(g.AMR) > 0 {
 		claims["amr"] = g.AMR
 	}
@@ -246,6 +251,16 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 		claims["client_id"] = c.ClientID
 	}
 	return sign(key, jwtHeader{Type: typeJWT}, claims)
+}
+
+// addAuthentication adds the claims that say when and how strongly the user authenticated, if that is known.
+func (g *grant) addAuthentication(claims map[string]any) {
+	if !g.AuthTime.IsZero() {
+		claims["auth_time"] = g.AuthTime.Unix()
+	}
+	if g.ACR != "" {
+		claims["acr"] = g.ACR
+	}
 }
 
 // sealTokenID returns an opaque access token. The colon remains from a format that had the subject after it.

@@ -1,11 +1,10 @@
 package provider
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"io"
 	"maps"
@@ -95,6 +94,32 @@ func serveCookieTest(w http.ResponseWriter, t *reader.Tenant, path string) bool 
 	return true
 }
 
+// isRealmRequest reports whether a program requests the issuer's own URL. A logout also ends at "/", but with a cookie.
+func isRealmRequest(r *http.Request, t *reader.Tenant, path string) bool {
+	isIssuer := path == "" || (path == "/" && r.Header.Get("Cookie") == "")
+	return isIssuer && r.Method == http.MethodGet && loginrules.KeycloakMode(t) && !strings.Contains(r.Header.Get("Accept"), "text/html")
+}
+
+// realm serves Keycloak's description of a realm, with the key that currently signs access tokens.
+func (p *Provider) realm(w http.ResponseWriter, r *http.Request) {
+	t := p.Tenant(r)
+	var der []byte
+	key, err := p.signingKey(t, "")
+	if err == nil {
+		der, err = x509.MarshalPKIXPublicKey(key.Key.Public())
+	}
+	if err != nil {
+		p.writeError(w, r, unavailable(r.Context(), err))
+		return
+	}
+	issuer := issuerURL(t, "")
+	w.Header().Set("Access-Control-Allow-Origin", "*")
+	writeJSON(w, http.StatusOK, map[string]any{
+		"realm": issuer[strings.LastIndex(issuer, "/")+1:], "public_key": der,
+		"token-service": issuer + strings.TrimSuffix(keycloakPrefix, "/"), "tokens-not-before": 0,
+	})
+}
+
 // allowCredentials lets keycloak-js read a response. It sends cookies, which the endpoints with CORS ignore.
 func (c client) allowCredentials(w http.ResponseWriter) {
 	if loginrules.KeycloakMode(c.tenant) {
@@ -135,70 +160,31 @@ func (p *Provider) idTokenClaims(ctx context.Context, c client, u account, scope
 		return p.userClaims(ctx, u, scopes)
 	}
 	claims, err := p.userClaims(ctx, u, slices.DeleteFunc(scopes, func(scope string) bool { return scope == "roles" }))
-	maps.DeleteFunc(claims, func(name string, _ any) bool { return loginrules.IsKeycloakRoleClaim(name) })
-	return claims, err
-}
-
-// keycloakService returns a client's setting. A misspelled field is an error, because it may withhold a scope.
-func keycloakService(c *reader.Client) (service loginrules.KeycloakService, err error) {
-	setting := c.Settings[loginrules.KeycloakSetting]
-	if setting == nil {
-		return service, nil
-	}
-	decoder := json.NewDecoder(bytes.NewReader(setting))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&service); err != nil {
-		return service, because(oauth.UnauthorizedClient.Describe("the client's setting %s is invalid", loginrules.KeycloakSetting),
-			"settings.%s of client %s is invalid: %v", loginrules.KeycloakSetting, c.ClientID, err)
-	}
-	return service, nil
-}
-
-// withholdScopes removes the scopes for which a service lacks the role from its own grant. This also applies
-// without Keycloak mode, so that turning the mode off grants nothing.
-func (c client) withholdScopes(g *grant) error {
-	service, err := keycloakService(c.Client)
-	g.Scopes = slices.DeleteFunc(g.Scopes, func(scope string) bool { return slices.Contains(service.WithheldScopes, scope) })
-	return err
-}
-
-// subjectClaims returns the claims about the subject of c's access token g. A service has only roles, which need
-// a scope that lists them, like a person's. After an exchange, they are still those of the original service.
-func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u account) (map[string]any, error) {
-	if !g.isMachine() || !loginrules.KeycloakMode(c.tenant) {
-		return p.accessTokenUserClaims(ctx, u, g.Scopes)
-	}
-	if g.isExchanged() {
-		var err error
-		if c, err = p.client(ctx, g.Subject); err != nil {
-			return nil, err
-		}
-	}
-	roles, err := c.serviceRoles()
 	if err != nil {
 		return nil, err
 	}
-	return p.userClaims(ctx, account{claims: roles}, g.Scopes)
+	maps.DeleteFunc(claims, func(name string, _ any) bool { return loginrules.IsKeycloakRoleClaim(name) })
+	claims["typ"] = "ID"
+	return claims, nil
 }
 
-// serviceRoles returns the client's own roles as claims. A self-registered client has none.
-func (c client) serviceRoles() (map[string]any, error) {
-	service, err := keycloakService(c.Client)
-	if err != nil || c.Registered {
-		return nil, err
+// subjectClaims returns the claims that c's access token g has in addition to [accessClaims]. Unlike Keycloak's,
+// they never include azp, by which providers recognize an ID token.
+func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u account) (claims map[string]any, err error) {
+	if !loginrules.KeycloakMode(c.tenant) {
+		return p.accessTokenUserClaims(ctx, u, g.Scopes)
 	}
-
-	claims, byAPI := map[string]any{}, map[string]any{}
-	if len(service.RealmRoles) > 0 {
-		claims["realm_access"] = map[string]any{"roles": service.RealmRoles}
+	if g.isMachine() {
+		claims, err = p.serviceClaims(ctx, c, g)
+	} else {
+		claims, err = p.accessTokenUserClaims(ctx, u, g.Scopes)
 	}
-	for api, roles := range service.ClientRoles {
-		byAPI[api] = map[string]any{"roles": roles}
+	if claims == nil {
+		claims = map[string]any{}
 	}
-	if len(byAPI) > 0 {
-		claims["resource_access"] = byAPI
-	}
-	return claims, nil
+	claims["typ"] = oauth.BearerToken
+	g.addAuthentication(claims)
+	return claims, err
 }
 
 // A login without offline_access gets a refresh token too, and its tokens end at the next logout. A store cannot

@@ -46,6 +46,8 @@ type Options struct {
 	// It is called for every code, device code and refresh of a user, and for userinfo and introspection.
 	// To refuse the user, it returns a [Restriction]. If Restrict is set, only the services in a token's
 	// audience can introspect it, as with Strict. See also [Provider.Restrict].
+	//
+	// In Keycloak mode, a second call has the audience that derives from roles. A Restriction then only removes it.
 	Restrict func(ctx context.Context, s Session, claims map[string]any, requested Access) (Access, error)
 
 	// Observe is called once for each token response, each finished login or logout, each inactive token and each
@@ -272,6 +274,9 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name, serve := p.endpoint(path)
+	if isRealmRequest(r, tenant, path) {
+		name, serve = "keys", (*Provider).realm
+	}
 	r = p.begin(r, tenant, name)
 	address := *r.URL
 	address.Path, address.RawPath = path, ""

@@ -42,10 +42,7 @@ func (p *Provider) restrict(ctx context.Context, c client, g *grant, u *account)
 		return nil
 	}
 	isLogin := g.Family == ""
-	requested := Access{Scopes: g.Scopes, Audience: c.audience(g), Named: isLogin && len(g.Resources) > 0}
-	if !slices.Contains(g.Scopes, oauth.ScopeOfflineAccess) {
-		requested.Scopes = slices.Concat(g.Scopes, []string{oauth.ScopeOfflineAccess})
-	}
+	requested := Access{Scopes: withOfflineAccess(g.Scopes), Audience: c.audience(g), Named: isLogin && len(g.Resources) > 0}
 	granted, err := p.options.Restrict(ctx, c.session(g), u.claims, requested)
 	audience := intersect(requested.Audience, granted.Audience)
 	if err == nil && len(audience) == 0 && len(requested.Audience) > 0 { // in g, an empty list would mean the whole audience
@@ -61,9 +58,19 @@ func (p *Provider) restrict(ctx context.Context, c client, g *grant, u *account)
 	g.Scopes = intersect(g.Scopes, granted.Scopes)
 	u.noRefresh, u.removed = !slices.Contains(granted.Scopes, oauth.ScopeOfflineAccess), granted.Removed
 	if !slices.Equal(audience, requested.Audience) {
+		if len(g.Resources) == 0 {
+			g.NarrowedBy = byRestriction
+		}
 		g.Resources = audience
 	}
 	return nil
+}
+
+func withOfflineAccess(scopes []string) []string {
+	if slices.Contains(scopes, oauth.ScopeOfflineAccess) {
+		return scopes
+	}
+	return slices.Concat(scopes, []string{oauth.ScopeOfflineAccess})
 }
 
 // Restrict applies [Options.Restrict] to a login that has a user, and removes from l.Scopes those that the

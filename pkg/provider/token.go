@@ -107,7 +107,27 @@ func (p *Provider) newGrant(ctx context.Context, c client, scope string, allByDe
 	if err != nil {
 		return nil, err
 	}
-	return &grant{Client: c.ClientID, UID: c.UID, Scopes: scopes, Resources: resources}, nil
+	g := &grant{Client: c.ClientID, UID: c.UID, Scopes: scopes}
+	g.selectAPIs(resources)
+	return g, nil
+}
+
+// selectAPIs narrows g to the resources that a request names, if there are any.
+func (g *grant) selectAPIs(resources []string) {
+	if len(resources) > 0 {
+		g.Resources, g.NarrowedBy = resources, byRequest
+	}
+}
+
+// checkAudience refuses an audience parameter that c lists, but that the login left out. Ignoring it would
+// return a token for another API. Call it before restrictions narrow g, because what they remove is ignored.
+func (g *grant) checkAudience(c client, form url.Values) error {
+	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
+	leftOut := g.NarrowedBy == byRequest && slices.ContainsFunc(c.Audience, isNamed) && !slices.ContainsFunc(g.Resources, isNamed)
+	if leftOut && strings.Join(form["resource"], "") == "" {
+		return oauth.InvalidTarget.Describe("the login was for another audience")
+	}
+	return nil
 }
 
 // usedCodeTime is how long the reuse of an authorization code revokes its tokens.
@@ -206,6 +226,9 @@ func (p *Provider) derive(input string) string {
 
 // issueFirstTokens creates the tokens for a grant that a user has just approved.
 func (p *Provider) issueFirstTokens(ctx context.Context, c client, g grant, familyID string, form url.Values) (*tokenResponse, error) {
+	if err := g.checkAudience(c, form); err != nil {
+		return nil, err
+	}
 	g.Family = hash(familyID)
 	u, err := p.account(ctx, c, &g, true)
 	if err != nil {
@@ -267,6 +290,9 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 
 	scopes, err := g.refreshScopes(c, form.Get("scope"))
 	if err != nil {
+		return nil, err
+	}
+	if err := g.checkAudience(c, form); err != nil {
 		return nil, err
 	}
 	narrowed := *g // the stored grant keeps what a restriction removes, in case that is lifted

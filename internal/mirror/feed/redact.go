@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -63,6 +64,9 @@ type gateClient struct {
 		EndedBy actorRole  `json:"ended_by"`
 	} `json:"ended_secrets,omitempty"`
 
+	// Settings is never omitted, so that a gate can tell a service without roles from an earlier node's document.
+	Settings gateSettings `json:"settings"`
+
 	// These decide which scopes and resources a self-registered client has.
 	Registered    bool      `json:"registered,omitempty"`
 	FirstParty    bool      `json:"first_party,omitempty"`
@@ -71,6 +75,23 @@ type gateClient struct {
 	LockedFields  []string  `json:"locked_fields,omitempty"`
 	Applied       *struct{} `json:"applied,omitempty"`
 	UpdatedBy     actorRole `json:"updated_by"`
+}
+
+// gateSettings has only a service's roles and withheld scopes.
+type gateSettings struct {
+	Service any `json:"cpctl/keycloak,omitempty"`
+}
+
+func (s *gateSettings) UnmarshalJSON(text []byte) error {
+	var all loginrules.Settings
+	if err := json.Unmarshal(text, &all); err != nil || all[loginrules.KeycloakSetting] == nil {
+		return err
+	}
+	var err error
+	if s.Service, err = loginrules.ParseService(all); err != nil {
+		s.Service = "invalid" // it fails at the gate too, and reveals nothing
+	}
+	return nil
 }
 
 type gateScope struct {

@@ -85,14 +85,15 @@ func (m manifests) adapt(base string) manifests {
 	return m
 }
 
-// omitSettings keeps only the setting that the provider reads, because the others can refer to secrets.
+// omitSettings keeps only the settings that the provider reads, because the others can refer to secrets.
 func omitSettings(w *plan.Wanted) {
 	fields, _ := output.Members(w.Manifest) // it has been parsed before
 	text, _ := output.Lookup(fields, "settings")
 	settings, _ := output.Members(text)
 	edit(w, []string{"settings"})
-	if value, given := output.Lookup(settings, loginrules.KeycloakSetting); given {
-		edit(w, nil, output.Member{Name: "settings", Value: output.Object(output.Put(nil, loginrules.KeycloakSetting, value))})
+	settings = slices.DeleteFunc(settings, func(m output.Member) bool { return !strings.HasPrefix(m.Name, loginrules.SettingPrefix) })
+	if len(settings) > 0 {
+		edit(w, nil, output.Member{Name: "settings", Value: output.Object(settings)})
 	}
 }
 

@@ -114,7 +114,7 @@ func (e *endpoint) serveCheck(w http.ResponseWriter, r *http.Request) {
 
 // refuseIfSuspended reports whether it has responded. See [Server.Suspend].
 func (e *endpoint) refuseIfSuspended(w http.ResponseWriter, r *http.Request, a *api) bool {
-	if !e.server.suspended.Load() {
+	if !e.server.suspended() {
 		return false
 	}
 	e.server.count(w, nil, errSuspended)

@@ -99,7 +99,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			switch context.Cause(r.Context()) {
-			case errStopping: // a browser reconnects after a broken connection, but not after a 502
+			case errStopping, errSuspended: // a browser reconnects after a broken connection, but not after a 502
 				panic(http.ErrAbortHandler)
 			case nil:
 				noteReason(w, "the API did not respond")
@@ -131,12 +131,13 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 		if r.ContentLength != 0 { // an upload may take long; if this undoes an abort, the next sweep repeats it
 			_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 		}
+		r, finished := cancelAfter(s.period.Load(), r, errSuspended)
+		defer finished()
 		if r.ProtoMajor == 2 {
 			defer closeIfStalled(r.Context())()
 		}
 		if asksForNotifications(r) {
-			var finished func()
-			r, finished = s.cancelOnStop(r)
+			r, finished = cancelAfter(s.stopping, r, errStopping)
 			defer finished()
 		}
 		proxy.ServeHTTP(w, r)

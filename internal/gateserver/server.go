@@ -82,7 +82,7 @@ type Server struct {
 	proxied   []*api               // those with To
 	endpoints map[string]*endpoint // see [Server.Serve] for the names
 	logged    limit.Once
-	suspended atomic.Bool
+	period    atomic.Pointer[servingPeriod]
 
 	requests  [len(Results)]atomic.Uint64
 	apiErrors atomic.Uint64
@@ -102,6 +102,7 @@ func New(files *reader.Cache, c Config) (*Server, error) {
 	sockets, maxIdle := newSockets(c.MaxFiles)
 	s := &Server{config: c, files: files, sockets: sockets, endpoints: map[string]*endpoint{}}
 	s.stopping, s.stop = context.WithCancel(context.Background())
+	s.Resume()
 
 	cache := gate.NewCache(cacheSize)
 	for _, name := range slices.Sorted(maps.Keys(c.APIs)) {
@@ -144,14 +145,24 @@ func (s *Server) Serve(name string, l net.Listener) error {
 	return s.endpoints[name].http.Serve(l)
 }
 
-var errSuspended = errors.New("the gate has started with an unusable token file, so its state may lack revocations")
+var errSuspended = errors.New("the gate's own token is unusable or has expired, so its state may lack revocations")
 
-// Suspend makes the server respond with 503 instead of checking tokens, until resume is called. It does not
-// abort requests, so call it before [Server.Serve].
-func (s *Server) Suspend() (resume func()) {
-	s.suspended.Store(true)
-	return func() { s.suspended.Store(false) }
+// A servingPeriod is a context that is done when the server is suspended.
+type servingPeriod struct {
+	context.Context
+	end context.CancelFunc
 }
+
+// Suspend aborts the forwarded requests, and makes the server respond with 503 instead of checking tokens.
+func (s *Server) Suspend() { s.period.Load().end() }
+
+// Resume makes a suspended server check tokens again.
+func (s *Server) Resume() {
+	ctx, end := context.WithCancel(context.Background())
+	s.period.Store(&servingPeriod{ctx, end})
+}
+
+func (s *Server) suspended() bool { return s.period.Load().Err() != nil }
 
 // Drain asks callers to close their connections. Requests are still served.
 func (s *Server) Drain() {
@@ -239,7 +250,7 @@ func (s *Server) Figures() Figures {
 
 // Ready returns an error if the server cannot decide for any of its APIs.
 func (s *Server) Ready() (err error) {
-	if s.suspended.Load() {
+	if s.suspended() {
 		return errSuspended
 	}
 	for _, a := range s.apis {

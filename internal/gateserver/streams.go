@@ -25,10 +25,10 @@ func asksForNotifications(r *http.Request) bool {
 	return isSubscription(r) || (r.Method == http.MethodGet && r.Header.Get("Accept") == eventStream)
 }
 
-// cancelOnStop returns a request that is canceled with errStopping when the listener closes.
-func (s *Server) cancelOnStop(r *http.Request) (_ *http.Request, finished func()) {
+// cancelAfter returns a request that is canceled with the given cause when trigger is done.
+func cancelAfter(trigger context.Context, r *http.Request, cause error) (_ *http.Request, finished func()) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	forget := context.AfterFunc(s.stopping, func() { cancel(errStopping) })
+	forget := context.AfterFunc(trigger, func() { cancel(cause) })
 	return r.WithContext(ctx), func() { forget(); cancel(nil) }
 }
 

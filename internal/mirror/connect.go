@@ -66,6 +66,7 @@ func (m *Mirror) connectLoop(ctx context.Context) error {
 			sleep(ctx, rand.N(reconnectJitter))
 		default:
 			m.withdrawIfRevoked()
+			m.reportExpiry()
 			sleep(ctx, jitter(backoff))
 			backoff = min(2*backoff, maxBackoff)
 		}
@@ -106,6 +107,7 @@ func (m *Mirror) round(ctx context.Context, last outcome) outcome {
 		if err == nil {
 			result, err = m.followOrMove(ctx, a.stream, address)
 		}
+		m.noteExpiry(err)
 		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 			m.silent = address
 		}
@@ -143,6 +145,7 @@ func (m *Mirror) connect(ctx context.Context, addresses []string) (a attempt, fa
 		if a.err == nil || reasonOf(a.err) == protocol.Revoked || wrongRole || isLast || ctx.Err() != nil {
 			break
 		}
+		m.noteExpiry(a.err)
 		m.logProblem(a.address, "cannot follow a member", a.err)
 		failed = append(failed, a.address)
 	}

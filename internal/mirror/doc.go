@@ -24,5 +24,5 @@
 //
 // A mirror keeps serving through every failure to reach the cluster. It stops only when a member
 // says that its token is revoked or its trust is deleted; see revoke.go. token.go reads the token
-// file, and stop.go has the shutdown.
+// file and handles the expiry of a gate's token, and stop.go has the shutdown.
 package mirror

@@ -213,7 +213,7 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 	}
 
 	m.adopt(w)
-	s.followed = true
+	s.followed, m.expiry = true, nil
 	m.updateStatus(func(status *Status) {
 		status.Member, status.TokenErr = w.Node, nil
 		status.Connections++

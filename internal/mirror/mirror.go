@@ -50,6 +50,10 @@ type Config struct {
 	// The cluster then stops counting the mirror at once.
 	WithdrawOnStop bool
 
+	// Permanent makes Run return without a goodbye, so that the cluster keeps counting the mirror, as it
+	// does after a crash. It excludes WithdrawOnStop.
+	Permanent bool
+
 	// MaxAge, if not 0, promises that a gate serves nothing once its files are older. The cluster stops
 	// counting the gate when it has been disconnected for that long.
 	MaxAge time.Duration
@@ -64,6 +68,10 @@ type Config struct {
 	// Enforce, if not nil, is called after the files have changed or were withdrawn, and before the cluster
 	// is told so. It must end whatever the files no longer allow. Until it succeeds, the mirror confirms nothing.
 	Enforce func(context.Context) error
+
+	// TokenExpired, if not nil, makes an expired token unusable, and is called after [Status.TokenErr] has
+	// been set for that reason. It must not block.
+	TokenExpired func()
 
 	Log *slog.Logger
 
@@ -104,6 +112,7 @@ type Mirror struct {
 	token     pki.Token // unset with a trust
 	grantID   string    // ID of the token, or of the trust at the last login
 	admission admission
+	expiry    error             // a member's report that the token has expired, until any member delivers a state
 	learned   []string          // members' addresses, until the first state is stored
 	silent    string            // address of the member that has last failed to respond in time
 	problems  map[string]string // the last error that was logged, by address

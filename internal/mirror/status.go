@@ -16,7 +16,8 @@ type Status struct {
 	NotReady string
 
 	// TokenErr is set if the mirror has restarted with an unusable token, until it has a usable one or has
-	// connected. The files stay in place, but nothing updates them.
+	// connected. It is also set if a gate's token has expired, until the gate has connected. The files stay in
+	// place, but nothing updates them.
 	TokenErr error
 
 	// Member is the name of the node that the mirror is connected to, or empty.

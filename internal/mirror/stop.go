@@ -15,7 +15,8 @@ import (
 
 // A mirror that stops says goodbye. Otherwise the cluster must assume that the mirror is cut off and still
 // serves its files, and --wait-all fails until the mirror is dismissed. One member that has saved the goodbye
-// is enough, but the mirror tells all of them, because any may be stopping too.
+// is enough, but the mirror tells all of them, because any may be stopping too. A permanent mirror wants to be
+// awaited, so it only closes its stream.
 
 const (
 	// leaveTimeout limits how long a mirror that is stopping waits for the end of its stream.
@@ -69,8 +70,8 @@ func (m *Mirror) stopPublishing() protocol.Reason {
 	return m.stop.reason
 }
 
-// leave sends the pending reports of use and a goodbye. It then waits for the member to close the
-// connection, because closing a socket with unread data could discard what was sent. next reads from the
+// leave sends the pending reports of use and, unless the mirror is permanent, a goodbye. It then waits for the member
+// to close the connection, because closing a socket with unread data could discard what was sent. next reads from the
 // stream. A member that is stopping also closes its connections, so closed does not prove a delivery.
 func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool) {
 	reason := m.stopPublishing()
@@ -78,7 +79,9 @@ func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool)
 	m.forwarding.Wait()
 	uses := m.uses.Take()
 	err := stream.SendUses(uses)
-	if err == nil {
+	if err == nil && m.cfg.Permanent {
+		err = stream.CloseWrite()
+	} else if err == nil {
 		err = stream.Leave(reason)
 	}
 	for err == nil {
@@ -102,7 +105,13 @@ func closedByMember(err error) bool {
 func (m *Mirror) finish(ctx context.Context) error {
 	reason := m.stopPublishing()
 	neverAdmitted := m.dir.record.ClusterID == "" && m.admission.grantID == ""
-	if !neverAdmitted && !m.notifyMembers(context.WithoutCancel(ctx), reason) {
+	switch {
+	case neverAdmitted:
+		return m.stop.err
+	case m.cfg.Permanent:
+		m.log.Info("because of --permanent, --wait-all keeps waiting for this "+string(roleOf(m.cfg.Gate)),
+			"hint", "if it is gone for good, see: cpctl cluster dismiss --help")
+	case !m.notifyMembers(context.WithoutCancel(ctx), reason):
 		m.log.Warn("could not notify the cluster of the shutdown, so --wait-all may fail until this process returns or is dismissed",
 			"hint", "see: cpctl cluster dismiss --help")
 	}

@@ -15,6 +15,10 @@ import (
 // A mirror that restarts with an unusable token never connects, and the cluster stops waiting for it ten minutes
 // after its goodbye. Unlike an outage, that does not end by itself, so the mirror reports that it is not ready. It
 // keeps its files and keeps trying, because a CA that it does not know may come from a rotation that it has missed.
+//
+// A gate's token also becomes unusable when a member reports that it has expired, and no other member accepts it.
+// That member's clock may be wrong, so nothing is recorded. Only a state from a member ends the condition. An outage
+// or an untested replacement does not, because the copy would still lack the revocations since the expiry.
 
 // tokenPollInterval is the delay between reads of the token while the mirror is connected.
 const tokenPollInterval = 2 * time.Second
@@ -72,13 +76,32 @@ func (m *Mirror) loadToken() {
 
 // recheckToken updates [Status.TokenErr] after m.token has been read again. It never sets an error that was cleared.
 func (m *Mirror) recheckToken() {
-	if m.Status().TokenErr == nil {
+	if m.Status().TokenErr == nil || m.expiry != nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err := m.dir.record.checkToken(m.token)
 	m.updateStatus(func(s *Status) { s.TokenErr = err })
+}
+
+// noteExpiry remembers err if it is a member's report that the token has expired.
+func (m *Mirror) noteExpiry(err error) {
+	if reasonOf(err) != protocol.Expired || m.cfg.TokenExpired == nil || m.cfg.Trust != nil {
+		return
+	}
+	m.expiry = err
+	if m.Status().Connections == 0 { // a starting gate must not fall back on its copy while another member hangs
+		m.reportExpiry()
+	}
+}
+
+// reportExpiry sets [Status.TokenErr] if an expiry has been noted. It is called when no member has accepted the token.
+func (m *Mirror) reportExpiry() {
+	if m.expiry != nil {
+		m.updateStatus(func(s *Status) { s.TokenErr = m.expiry })
+		m.cfg.TokenExpired()
+	}
 }
 
 // rereadToken updates m.token. It keeps the previous token if the file cannot be read.

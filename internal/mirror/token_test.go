@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -70,5 +71,71 @@ func TestUnusableTokenMakesARestartedMirrorUnready(t *testing.T) {
 	stream.confirm(2)
 	if reason := m.Status().NotReady; reason != "" {
 		t.Errorf("after the first update, NotReady is %q", reason)
+	}
+}
+
+func TestExpiredTokenIsUnusableOnlyWhileNoMemberAcceptsIt(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	first := c.addMember()
+	var reports atomic.Int32
+	m := c.start(Config{TokenExpired: func() { reports.Add(1) }})
+	s := first.accept()
+	s.confirm(1)
+
+	// One member's clock is wrong.
+	expired := &protocol.Goodbye{Reason: protocol.Expired, Message: "expired"}
+	second := c.addMember()
+	s.goodbye(protocol.Renew)
+	s = first.accept() // its welcome names the second member
+	s.confirm(1)
+	first.refusal.Store(expired)
+	s.goodbye(protocol.Renew)
+	s = second.accept()
+	s.confirm(2)
+
+	// rejectAll returns once a whole round has failed.
+	rejectAll := func(goodbye *protocol.Goodbye) {
+		first.refusal.Store(goodbye)
+		second.refusal.Store(goodbye)
+		before := second.admissions.Load()
+		s.goodbye(protocol.Renew)
+		poll.Until(t, patience, "the mirror retries", func() bool { return second.admissions.Load() >= before+2 })
+	}
+	unknown := &protocol.Goodbye{Reason: protocol.UnknownToken}
+	rejectAll(unknown)
+	if reports.Load() > 0 {
+		t.Fatal("an expiry is reported, although a member has accepted the token since")
+	}
+
+	for _, goodbye := range []*protocol.Goodbye{expired, unknown} {
+		rejectAll(goodbye)
+		if reason := m.Status().NotReady; !strings.Contains(reason, "expired") || reports.Load() == 0 {
+			t.Fatalf("after %s, NotReady is %q, with %d reports", goodbye.Reason, reason, reports.Load())
+		}
+	}
+	m.wantServes(t, 2)
+
+	second.refusal.Store(nil)
+	second.accept().confirm(3)
+	if reason := m.Status().NotReady; reason != "" {
+		t.Errorf("after a member has accepted the token, NotReady is %q", reason)
+	}
+}
+
+func TestExpiredTokenIsReportedAtStartupWhileAMemberHangs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	member := c.addMember()
+	member.refusal.Store(&protocol.Goodbye{Reason: protocol.Expired})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	m, err := Open(Config{DataDir: t.TempDir(), TokenExpired: cancel, Token: func() (pki.Token, error) { return c.token, nil }})
+	check(t, err)
+	defer m.Close()
+
+	m.connect(ctx, []string{member.Address, hangingAddress(t)})
+	if m.Status().TokenErr == nil {
+		t.Error("the expiry is not reported before the end of the round")
 	}
 }

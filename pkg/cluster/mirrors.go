@@ -110,6 +110,10 @@ type WaitAnswer struct {
 	Mirrors Tally  `json:"mirrors"`
 	Gates   Tally  `json:"gates,omitzero"` // see [WaitRequest.SeparateGates]
 
+	// Stopped counts the mirrors and gates that are no longer awaited, because they stopped more than ten
+	// minutes ago. Their copies are still usable. They are not included in Mirrors or Gates.
+	Stopped Tally `json:"stopped,omitzero"`
+
 	// MirrorsUnknown is set if a member is unreachable and the tenants have a token for mirrors or
 	// gates, so that there may be more of them than were counted.
 	MirrorsUnknown bool `json:"mirrors_unknown,omitempty"`

@@ -65,6 +65,75 @@ func TestVanishedMirrorCountsAfterACrashUntilItIsDismissed(t *testing.T) {
 	wantOutput(t, w.run("cluster dismiss --all"), 0, "^mirror/login/m dismissed\n$")
 }
 
+// restartMuchLater restarts a node, and moves the disconnections that it has saved into the distant past.
+func (w world) restartMuchLater(n *live.Node) {
+	w.t.Helper()
+	n.Stop()
+	path := filepath.Join(n.Dir, "mirrors.json")
+	aged := regexp.MustCompile(`"disconnected_at":"\d+`).ReplaceAll(read(w.t, path), []byte(`"disconnected_at":"2020`))
+	check(w.t, os.WriteFile(path, aged, 0o600))
+	n.Start()
+}
+
+func TestPermanentMirrorCountsUntilItReturnsOrIsDismissed(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"), "--permanent")
+	reportUse(t, m.Dir)
+	until(t, "the first report arrives, after which the mirror waits for a minute", func() bool { return w.newestSecret().Use != nil })
+	w.run("client secret rotate web -t acme --overlap 0s --wait")
+	reportUse(t, m.Dir)
+	m.Stop()
+	if w.newestSecret().Use == nil {
+		t.Error("the mirror has not sent its last report of use")
+	}
+
+	w.restartMuchLater(n)
+	w.unconfirmed(`mirror login/m disconnected at 2020.* \(closed\)`)
+	w.run("client disable web -t beta --wait-all")
+	m.Start()
+	wantOutput(t, w.run("client enable web -t acme --wait-all"), 0, "1 of 1 mirror\n$")
+	m.Stop()
+	w.run("cluster dismiss login/m")
+	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "1 of 1 node\n$")
+}
+
+func TestWaitAllWarnsAboutStoppedMirrors(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	own, shared := w.StartMirror("a", w.MirrorToken("own", "-t", "acme")), w.StartMirror("b", w.MirrorToken("shared", "-t", "acme", "-t", "beta"))
+	own.Stop()
+	shared.Stop()
+	w.revoke(own.TokenFile)
+	w.restartMuchLater(n)
+	w.StartMirror("withdrawn", shared.TokenFile, "--withdraw-on-stop").Stop()
+	until(t, "the node has pruned its list", func() bool { return !bytes.Contains(read(t, n.Dir, "mirrors.json"), []byte("withdrawn")) })
+
+	wantStderr := func(r *live.Result, pattern string) {
+		t.Helper()
+		if r.Exit != 0 || !regexp.MustCompile(pattern).MatchString(r.Stderr) {
+			t.Errorf("%s: exit %d, want 0 and %q\n%s", r.Args, r.Exit, pattern, r.Stderr)
+		}
+	}
+	const change = "client disable web -q -t"
+	wantStderr(w.run(change, "acme --wait-all"), `^warning: .* 2 stopped .*(own/a, shared/b|shared/b, own/a).*--permanent.*cluster dismiss NAME\n$`)
+	wantStderr(w.run(change, "beta --wait-all"), `1 stopped mirror or gate \(shared/b\)`)
+	wantStderr(w.run(change, "acme --wait"), "^$")
+	if list := live.Decode[cluster.MirrorList](t, w.run("cluster mirrors -o json")); len(list.Items) > 0 {
+		t.Errorf("the list has %+v", list.Items)
+	}
+
+	token := filepath.Join(w.Dir, "ana.token")
+	w.run("token create --role operator --name ana -t acme --out", token)
+	wantOutput(t, w.try("login", w.Address(n), "--name prod --token-file", token), 0, "")
+	wantStderr(w.try(change, "acme --wait-all"), `2 stopped mirrors or gates \(own/a and others\)`)
+
+	wantOutput(t, w.run("cluster dismiss own/a"), 0, "^mirror/own/a dismissed\n$")
+	shared.Start()
+	w.mirrorIs("b", cluster.MirrorCurrent)
+	wantStderr(w.run(change, "acme --wait-all"), "^$")
+}
+
 func TestDismissFailsWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
 	w := populate(t, live.Found(t, 3))

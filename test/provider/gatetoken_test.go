@@ -25,6 +25,16 @@ func (g *gateProcess) wantCheck(exit int, text string, flags ...string) {
 	}
 }
 
+// firstDecision returns the first response of a suspended gate that is not a 503.
+func (g *gateProcess) firstDecision(token string) (first page) {
+	g.t.Helper()
+	poll.Until(g.t, live.Patience, "the gate decides again", func() bool {
+		first = g.send("GET", "/check", token)
+		return first.status != http.StatusServiceUnavailable
+	})
+	return first
+}
+
 func TestGateRefusesAllAfterARestartWithAnUnusableToken(t *testing.T) {
 	t.Parallel()
 	w := newGateWorld(t)
@@ -59,13 +69,49 @@ func TestGateRefusesAllAfterARestartWithAnUnusableToken(t *testing.T) {
 		must(t, os.WriteFile(g.TokenFile, []byte(valid), 0o600))
 	}
 	for _, g := range gates {
-		var first page
-		poll.Until(t, live.Patience, "the gate decides again", func() bool {
-			first = g.send("GET", "/check", ana)
-			return first.status != http.StatusServiceUnavailable
-		})
-		first.want(http.StatusUnauthorized)
+		g.firstDecision(ana).want(http.StatusUnauthorized)
 		g.send("GET", "/check", ben).want(http.StatusOK)
 		g.probe("/readyz").want(http.StatusOK)
 	}
+}
+
+func TestGateRefusesAllWhileItsTokenIsExpired(t *testing.T) {
+	t.Parallel()
+	w := newGateWorld(t)
+	ana, ben := w.personToken("", person("ana")), w.personToken("", person("ben"))
+	g, valid := w.startProxy("gate"), readFile(t, w.gateToken)
+	bystander := w.startGate("bystander", w.GateToken("other", "-t", "acme"), "-t", "acme", "--resource", ledger)
+	streams := []openStream{g.open(ana), g.open(ana, webSocket...)}
+	useToken := func(token string) { must(t, os.WriteFile(g.TokenFile, []byte(token), 0o600)) }
+
+	short := readFile(t, w.GateToken("short", "-t", "acme", "--ttl", "15s"))
+	useToken(short)
+	g.Logs("refusing all requests.*expired")
+	g.send("GET", "/", ben).want(http.StatusServiceUnavailable)
+	g.probe("/readyz").want(http.StatusServiceUnavailable, "expired")
+	bystander.send("GET", "/check", ben).want(http.StatusOK)
+	for _, s := range streams {
+		poll.Until(t, live.Patience, "the stream is aborted", s.isClosed)
+	}
+
+	w.cpctl("session", "revoke", "-t", "acme", "--claim", "sub=ana", "--yes")
+	useToken(valid)
+	g.firstDecision(ana).want(http.StatusUnauthorized)
+	g.send("GET", "/", ben).want(http.StatusOK)
+	g.probe("/readyz").want(http.StatusOK)
+
+	g.Stop()
+	useToken(short)
+	g.Start()
+	g.Logs("refusing all requests.*expired")
+	g.send("GET", "/", ben).want(http.StatusServiceUnavailable)
+
+	// The gate has kept its copy and recorded nothing, so it serves after a restart during an outage.
+	g.Stop()
+	for _, n := range w.Nodes {
+		n.Stop()
+	}
+	g.Start()
+	g.Ready()
+	g.send("GET", "/", ben).want(http.StatusOK)
 }

@@ -44,7 +44,7 @@ const (
 
 // GateFlagNames lists the flags of "cpctl gate" that environment variables can set.
 var GateFlagNames = []string{
-	"name", "token-file", "trust", "ca-fingerprint", "max-age", "withdraw-on-stop", "resource", "scope", "optional-scope", "apis", "to",
+	"name", "token-file", "trust", "ca-fingerprint", "max-age", "permanent", "withdraw-on-stop", "resource", "scope", "optional-scope", "apis", "to",
 	"pass-token", "stream-grace", "cors-origin", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay", "access-log",
 	"http", "log-level", "log-format",
 }
@@ -96,8 +96,8 @@ still receive notifications for those 12 hours, unless you run "cpctl session re
 
 The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
 appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
-seconds for the cluster. If it restarts with an unusable token file, it responds with 503 until
-you fix that file.
+seconds for the cluster. If its token expires, or it restarts with an unusable token file, it
+responds with 503 until that file has a valid token.
 
 The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, a line
 of JSON follows for each request, with those of these fields that apply: time, event, resource,
@@ -108,8 +108,9 @@ of the connection. If that is your proxy's, see forwarded_for, the last item of 
 
 After Ctrl-C or SIGTERM, MCP's notification streams end cleanly, other GET event streams are
 aborted, and the remaining requests have ten seconds to finish. --wait-all then fails for ten
-minutes unless the gate returns. With --withdraw-on-stop, --wait-all does not wait for it, but its
-next start needs the cluster. A second signal stops the gate at once, without withdrawing.`,
+minutes unless the gate returns, and afterward only warns. With --permanent, it keeps failing. With
+--withdraw-on-stop, it does not wait for the gate, whose next start then needs the cluster. A second
+signal stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml
@@ -143,7 +144,7 @@ next start needs the cluster. A second signal stops the gate at once, without wi
 
 	cli.AddFlagGroup(c, "API Flags", "resource", "scope", "optional-scope", "apis", "to", "pass-token", "stream-grace", "cors-origin")
 	cli.AddFlagGroup(c, "Listener Flags", "listen", "tls-cert-file", "tls-key-file", "shutdown-delay")
-	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "max-age", "withdraw-on-stop")
+	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "max-age", "permanent", "withdraw-on-stop")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "access-log", "http", "log-level", "log-format")
 	return c
 }
@@ -337,7 +338,8 @@ type runningGate struct {
 	server *gateserver.Server
 	mirror *mirror.Mirror
 
-	synced            atomic.Bool // a state from the cluster has been published
+	expired           chan struct{} // wakes watchToken
+	synced            atomic.Bool   // a state from the cluster has been published
 	serving, draining atomic.Bool
 }
 
@@ -361,12 +363,12 @@ func (g *runningGate) status() mirror.Status {
 	return s
 }
 
-// awaitCluster returns when the gate's files are current, after gateStartWait, or when ctx is done. It returns an
-// error if the gate must not use its stored copy, because its token is unusable.
-func (g *runningGate) awaitCluster(ctx context.Context) error {
+// awaitCluster returns when the gate's files are current and were confirmed after notBefore, after gateStartWait, or
+// when ctx is done. It returns an error if the gate must not use its stored copy, because its token is unusable.
+func (g *runningGate) awaitCluster(ctx context.Context, notBefore time.Time) error {
 	for start := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
 		s := g.mirror.Status()
-		if g.synced.Load() && s.AgeKnown && s.Age <= gateStartAge {
+		if g.synced.Load() && s.AgeKnown && s.Age <= min(gateStartAge, time.Since(notBefore)) {
 			return nil
 		}
 		if time.Since(start) > gateStartWait {
@@ -379,20 +381,42 @@ func (g *runningGate) awaitCluster(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// tokenExpired is the mirror's [mirror.Config.TokenExpired].
+func (g *runningGate) tokenExpired() {
+	select {
+	case g.expired <- struct{}{}:
+	default:
+	}
+}
+
+// watchToken suspends the server whenever the token is unusable, until ctx is done. tokenErr is the error at startup, if any.
+func (g *runningGate) watchToken(ctx context.Context, tokenErr error) {
+	for {
+		if tokenErr != nil {
+			g.suspendUntilToken(ctx, tokenErr)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.expired:
+			tokenErr = g.mirror.Status().TokenErr
+		}
+	}
+}
+
 // suspendUntilToken refuses all requests until the token is usable. The gate then waits for the cluster as it does
 // at startup, so that fixing the file does not briefly admit revoked callers.
-func (g *runningGate) suspendUntilToken(ctx context.Context) {
-	slog.Error("refusing all requests until the token file is usable")
-	resume := g.server.Suspend()
-	go func() {
-		for ctx.Err() == nil && g.mirror.Status().TokenErr != nil {
-			time.Sleep(gateTokenInterval)
-		}
-		if g.awaitCluster(ctx) == nil {
-			resume()
+func (g *runningGate) suspendUntilToken(ctx context.Context, tokenErr error) {
+	g.server.Suspend()
+	slog.Error("refusing all requests until the token file is usable", "error", tokenErr,
+		"hint", "the gate rereads the file; to create a token: cpctl token create --role gate")
+	for ; ctx.Err() == nil; time.Sleep(gateTokenInterval) {
+		if g.mirror.Status().TokenErr == nil && g.awaitCluster(ctx, time.Now()) == nil {
+			g.server.Resume()
 			slog.Info("the token file is usable; checking requests again")
+			return
 		}
-	}()
+	}
 }
 
 // run runs a gate until ctx is done.
@@ -422,8 +446,8 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	}
 	defer listeners.close()
 
-	g, published := new(runningGate), make(chan struct{})
-	config.MaxAge = f.maxAge
+	g, published := &runningGate{expired: make(chan struct{}, 1)}, make(chan struct{})
+	config.MaxAge, config.TokenExpired = f.maxAge, g.tokenExpired
 	config.Enforce, config.Ready = g.enforce, func(mirror.Status) { close(published) }
 	if g.mirror, err = mirror.Open(config); err != nil {
 		return err
@@ -445,10 +469,11 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	defer fail()
 	mirrorErr, serveErr := make(chan error, 1), make(chan error, len(listeners))
 	go func() { mirrorErr <- g.mirror.Run(running); fail() }()
-	if err := g.awaitCluster(ctx); ctx.Err() == nil {
+	if err := g.awaitCluster(ctx, time.Time{}); ctx.Err() == nil {
 		if err != nil {
-			g.suspendUntilToken(ctx)
+			g.server.Suspend() // before the first request
 		}
+		go g.watchToken(running, err)
 		g.serving.Store(true)
 		for name, l := range listeners {
 			go func() { serveErr <- listenerError(name, g.server.Serve(name, l)); fail() }()

@@ -27,7 +27,7 @@ import (
 const mirrorMemoryInterval = 10 * time.Second
 
 // MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
-var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop", "http", "log-level", "log-format"}
+var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "permanent", "withdraw-on-stop", "http", "log-level", "log-format"}
 
 // mirrorOptions holds the flags of "cpctl mirror", some of which "cpctl gate" has too.
 type mirrorOptions struct {
@@ -70,8 +70,9 @@ unusable token file keeps its files, but fails /readyz until you fix that file.
 
 The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
 SIGTERM stops it and leaves the files and keys in place, so --wait-all fails for ten minutes
-unless it returns. With --withdraw-on-stop, it withdraws the files, deletes the keys and its copy,
-and no longer counts. Stop its server first. The next start then needs the cluster.`,
+unless it returns, and afterward only warns. With --permanent, --wait-all keeps failing. With
+--withdraw-on-stop, the mirror withdraws the files, deletes the keys and its copy, and no longer
+counts. Stop its server first. The next start then needs the cluster.`,
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -86,7 +87,7 @@ and no longer counts. Stop its server first. The next start then needs the clust
 	fs.StringVar(&f.keysGroup, "keys-group", "", "let `GROUP` (name or ID) read the signing keys (default: only the mirror's user)")
 	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "withdraw the files and delete the keys when stopping, so that --wait-all does not wait for this mirror")
 
-	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name")
+	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name", "permanent")
 	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
 	return c
@@ -104,6 +105,7 @@ func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread when it changes")
 	f.trust.Add(fs)
 	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this "+f.role()+" (default: the host name)")
+	fs.BoolVar(&f.config.Permanent, "permanent", false, "after a stop, make --wait-all wait for this "+f.role()+" until it returns or is dismissed")
 	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
 	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
 	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
@@ -194,6 +196,11 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 	c.Lookup = env.Lookup
 	if c.Log, err = newLogger(env, f.logLevel, f.logFormat); err != nil {
 		return c, err
+	}
+
+	if c.Permanent && c.WithdrawOnStop {
+		return c, cli.Usagef("--permanent cannot be combined with --withdraw-on-stop").
+			WithHint("use --permanent only if the %s is expected back; CPCTL_PERMANENT and CPCTL_WITHDRAW_ON_STOP also set these flags", f.role())
 	}
 
 	// Ignore the current context. It belongs to a person, while a mirror is a service of the machine.

@@ -296,6 +296,26 @@ func (w *Wait) printWarnings(e *cli.Env) {
 	if w.all && !w.answer.MirrorsRemembered {
 		cli.Warn(e, "warning: a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
 	}
+	if w.all && w.answer.Stopped.Absent > 0 {
+		cli.Warn(e, stoppedWarning(&w.answer.Stopped))
+	}
+}
+
+// stoppedWarning names the stopped mirrors and gates that --wait-all no longer waits for.
+func stoppedWarning(stopped *cluster.Tally) string {
+	which := "1 stopped mirror or gate"
+	if stopped.Absent > 1 {
+		which = fmt.Sprintf("%d stopped mirrors or gates", stopped.Absent)
+	}
+	var names []string
+	for _, u := range stopped.Unconfirmed {
+		names = append(names, u.Name)
+	}
+	if len(names) > 0 {
+		which += " (" + listSome(names, stopped.Absent) + ")"
+	}
+	return "warning: --wait-all no longer waits for " + which + ", whose files may still be in use without the change; " +
+		"if one is expected back, start it with --permanent; if it is gone for good, an admin can run: cpctl cluster dismiss NAME"
 }
 
 // printSummary prints where the change is in effect, and where it is not. With an output format for

@@ -31,6 +31,11 @@ const (
 
 	// maxDeparted limits the number of disconnected mirrors that are listed individually.
 	maxDeparted = 2 * MaxMirrors
+
+	// Rollouts can leave any number of lapsed mirrors behind. The limit per token keeps those of one
+	// deployment from displacing all others.
+	maxLapsed         = 1000
+	maxLapsedPerToken = 100
 )
 
 // departures holds the disconnected mirrors by process.
@@ -113,6 +118,34 @@ func (f *Feed) Expire() {
 	}
 	if len(expired) > 0 {
 		_ = f.Forget(expired) // the error is logged, and after a restart the gates only expire again
+	}
+}
+
+// LimitLapsed dismisses the oldest lapsed mirrors if there are too many. It does not remove them, because
+// other members may still need their goodbyes.
+func (f *Feed) LimitLapsed() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var lapsed []Mirror
+	for _, m := range f.departed {
+		if m.Lapsed() {
+			lapsed = append(lapsed, m)
+		}
+	}
+	slices.SortFunc(lapsed, func(a, b Mirror) int { return b.DisconnectedAt.Compare(a.DisconnectedAt) })
+
+	kept, byToken := 0, map[string]int{}
+	for _, m := range lapsed {
+		if byToken[m.TokenID]++; byToken[m.TokenID] <= maxLapsedPerToken && kept < maxLapsed {
+			kept++
+			continue
+		}
+		m.Dismissed = true
+		f.departed[m.key()] = m
+		f.version++
+	}
+	if kept < len(lapsed) {
+		f.Log.Warn("too many stopped mirrors and gates; --wait-all no longer warns about the oldest", "count", len(lapsed)-kept)
 	}
 }
 

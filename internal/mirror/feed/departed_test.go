@@ -212,6 +212,50 @@ func TestOverflowOfDepartedMirrorsCountsForTheirTenants(t *testing.T) {
 	}
 }
 
+func TestLapsedMirrorsHaveAUsableCopy(t *testing.T) {
+	stopped, old := string(protocol.Stopped), time.Now().Add(-time.Hour)
+	for name, tt := range map[string]struct {
+		mirror Mirror
+		want   bool
+	}{
+		"stopped":              {Mirror{Reason: stopped, DisconnectedAt: old}, true},
+		"within its age limit": {Mirror{Reason: stopped, DisconnectedAt: old, staleAt: time.Now().Add(time.Hour)}, true},
+		"past its age limit":   {Mirror{Reason: stopped, DisconnectedAt: old, staleAt: old}, false},
+		"withdrawn":            {Mirror{Reason: string(protocol.Left), DisconnectedAt: old}, false},
+	} {
+		if got := tt.mirror.Lapsed(); got != tt.want {
+			t.Errorf("%s: Lapsed = %t", name, got)
+		}
+	}
+}
+
+func TestLapsedMirrorsAreLimited(t *testing.T) {
+	run(t, func(w *world) {
+		f := w.restart(filepath.Join(w.TempDir(), FileName))
+		stop := func(token string, count int) (lapsed []string) {
+			for i := range count {
+				f.departed.add(Mirror{TokenID: token, Host: fmt.Sprint(token, "-", i), DisconnectedAt: time.Now(), Reason: string(protocol.Stopped)})
+				time.Sleep(time.Second)
+			}
+			time.Sleep(StoppedMemory)
+			f.LimitLapsed()
+			for _, m := range f.Mirrors() {
+				if m.Lapsed() {
+					lapsed = append(lapsed, m.Host)
+				}
+			}
+			return lapsed
+		}
+		stop("host", 1)
+		lapsed := stop("pod", maxLapsedPerToken+1)
+		w.wantEqual("after a rollout", []any{len(lapsed), lapsed[:2]}, []any{maxLapsedPerToken + 1, "[host-0 pod-1]"})
+		for i := range maxLapsed / maxLapsedPerToken {
+			lapsed = stop(fmt.Sprint("token", i), maxLapsedPerToken)
+		}
+		w.wantEqual("with many tokens", []any{len(lapsed), lapsed[0]}, []any{maxLapsed, "token0-0"})
+	})
+}
+
 func saveOn(fsys disk.FS) func(string, []byte) error {
 	return func(path string, content []byte) error { return disk.Save(fsys, path, content) }
 }

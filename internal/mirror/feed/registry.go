@@ -63,19 +63,25 @@ type Mirror struct {
 	DisconnectedAt time.Time `json:"disconnected_at,omitzero"` // zero while the mirror is connected
 	Reason         string    `json:"reason,omitempty"`         // why it was disconnected: a [protocol.Reason], or a constant above
 
-	// Dismissed is set if an operator has dismissed a mirror that had said goodbye.
+	// Dismissed is set if an operator has dismissed a mirror that had said goodbye, or if too many
+	// mirrors have lapsed.
 	Dismissed bool `json:"dismissed,omitempty"`
 
 	// Confirmed is set by [Feed.Wait] if the mirror has every change up to the given index.
 	Confirmed bool `json:"-"`
 }
 
-// Retired reports whether the mirror has said goodbye and no longer counts. It is listed only to end
-// the entries that other members have for it.
+// Retired reports whether the mirror has said goodbye and no longer counts. Unless it has lapsed, it is
+// listed only to end the entries that other members have for it.
 func (m *Mirror) Retired() bool {
-	expired := m.Reason == string(protocol.Stopped) && time.Since(m.DisconnectedAt) > StoppedMemory
 	stale := protocol.EndsProcess(m.Reason) && m.stale()
-	return expired || stale || m.Dismissed || m.Reason == string(protocol.Left)
+	return m.Lapsed() || stale || m.Dismissed || m.Reason == string(protocol.Left)
+}
+
+// Lapsed reports whether the mirror is retired only because it stopped more than [StoppedMemory] ago. Its
+// copy is still usable, so --wait-all warns about it.
+func (m *Mirror) Lapsed() bool {
+	return m.Reason == string(protocol.Stopped) && time.Since(m.DisconnectedAt) > StoppedMemory && !m.Dismissed && !m.stale()
 }
 
 // stale reports whether a disconnected gate can no longer use what this node has sent it.

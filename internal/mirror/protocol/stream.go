@@ -194,10 +194,13 @@ func (s *Stream) write(frames []byte) error {
 // everything that was sent before.
 func (s *Stream) Leave(reason Reason) error {
 	if !s.Welcome.ReadsGoodbye {
-		return s.conn.CloseWrite()
+		return s.CloseWrite()
 	}
 	return s.write(AppendGoodbye(nil, &Goodbye{Reason: reason}))
 }
+
+// CloseWrite is like [Stream.Leave], but sends no goodbye, so the node lists the mirror as lost.
+func (s *Stream) CloseWrite() error { return s.conn.CloseWrite() }
 
 // Close closes the connection, which interrupts Next and Ack.
 func (s *Stream) Close() error {

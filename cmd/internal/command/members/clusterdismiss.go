@@ -16,9 +16,10 @@ import (
 func newClusterDismiss(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dismiss [MIRROR...]", Short: "Stop waiting for mirrors and gates that are gone for good",
-		Long: `Make the members forget disconnected mirrors, so that --wait-all no longer waits for them. First
-make sure that their servers are stopped: a mirror that is only cut off still accepts revoked
-secrets. A dismissed mirror counts again when it reconnects. Gates are dismissed in the same way.
+		Long: `Make the members forget disconnected mirrors, so that --wait-all neither waits for them nor warns
+about them. First make sure that their servers are stopped: a mirror that is only cut off still
+accepts revoked secrets. A dismissed mirror counts again when it reconnects. Gates are dismissed in
+the same way.
 
 MIRROR is TOKEN/NAME, as --wait prints it, or only NAME. It stands for every disconnected mirror
 with that name. The command needs no leader, and is written to the audit log.

@@ -15,7 +15,7 @@ import (
 // A member lists a disconnected mirror until an operator dismisses it, a member has a later entry for
 // it, or it is a gate that is past its age limit. So every mirror that may be serving is always listed by
 // at least one member, without any Raft write, and --wait-all needs a response from each. A goodbye stays
-// until the entries that it ends are gone.
+// until the entries that it ends are gone, and for as long as --wait-all must warn about it.
 
 const (
 	// The delay between checks for obsolete entries doubles while this node's mirrors do not change.
@@ -41,6 +41,7 @@ func (s *Server) pruneMirrors() {
 	var due time.Time
 	for delay := minPruneDelay; sleep(s.ctx, minPruneDelay); {
 		s.mirrors.Expire()
+		s.mirrors.LimitLapsed()
 
 		// The entries must be older than the reports that they are compared with. Otherwise two members
 		// could each leave a mirror to the other.
@@ -81,7 +82,7 @@ func (m *mirrorReport) obsolete(family []mirrorReport, complete bool) bool {
 		}
 		needed = needed || (m.final() && m.takesOver(other))
 	}
-	return m.Retired && complete && !needed
+	return m.Retired && !m.Lapsed && complete && !needed
 }
 
 // takesOver reports whether m makes an earlier entry of the same family unnecessary.
@@ -123,7 +124,7 @@ func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.Dismi
 	all := s.surveyMembers(ctx, nil, reportTimeout)
 	connected, disconnected := map[string]bool{}, map[string][]string{} // by spelling
 	var names []string
-	for _, m := range all.mirrors {
+	for _, m := range slices.Concat(all.mirrors, all.lapsed) {
 		name := mirrorName(m.TokenName, m.Name)
 		for _, spelling := range spellings(m.TokenName, m.Name) {
 			if m.connected() {

@@ -64,6 +64,7 @@ type mirrorReport struct {
 	Dropped bool `json:"dropped,omitempty"`
 
 	Retired bool `json:"retired,omitempty"` // see [feed.Mirror.Retired]
+	Lapsed  bool `json:"lapsed,omitempty"`  // see [feed.Mirror.Lapsed]
 	Acked   bool `json:"acked,omitempty"`   // it has confirmed a state on this connection
 	Durable bool `json:"durable,omitempty"` // see memberReport
 
@@ -110,6 +111,8 @@ func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 		return m.final()
 	case m.Confirmed != other.Confirmed:
 		return m.Confirmed
+	case m.Retired && other.Retired && m.Lapsed != other.Lapsed: // versions before 1.0.0 do not report Lapsed
+		return m.Lapsed
 	case m.final() && m.Revision != other.Revision: // every member has the goodbye, but only one had the stream
 		return m.Revision > other.Revision
 	case m.connected() != other.connected():
@@ -211,6 +214,7 @@ func (s *Server) reportsOf(mirrors []feed.Mirror, began time.Time) (reports []mi
 			Confirmed: m.Confirmed,
 			Dropped:   unresponsive && m.DisconnectedAt.After(began),
 			Retired:   m.Retired(),
+			Lapsed:    m.Lapsed(),
 			Acked:     m.Index > 0,
 			Durable:   s.mirrors.Durable(),
 			StartedAt: timeOrNone(m.StartedAt),
@@ -251,15 +255,22 @@ func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
 type survey struct {
 	members     int
 	mirrors     []mirrorReport
+	lapsed      []mirrorReport        // not among mirrors, because they no longer count
 	unpublished []cluster.Unconfirmed // members whose files lack the change
 	unreachable []cluster.Unconfirmed
 	forgetful   bool // a member that has responded does not remember its mirrors
 }
 
-// surveyMembers returns the mirrors that count, each of them once. wait may be nil.
+// surveyMembers returns the mirrors that count and the lapsed ones, each of them once. wait may be nil.
 func (s *Server) surveyMembers(ctx context.Context, wait *cluster.WaitRequest, timeout time.Duration) *survey {
 	all := s.collectReports(ctx, wait, timeout)
-	all.mirrors = withoutRetired(mergeMirrors(all.mirrors))
+	merged := mergeMirrors(all.mirrors)
+	for _, m := range merged {
+		if m.Lapsed {
+			all.lapsed = append(all.lapsed, m)
+		}
+	}
+	all.mirrors = withoutRetired(merged)
 	return all
 }
 

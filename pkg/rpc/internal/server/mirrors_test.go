@@ -88,6 +88,7 @@ func TestMirrorIsForgottenOnlyIfALaterEntryTakesOver(t *testing.T) {
 		return m
 	}
 	gone, moved, restarted, left := entry("n1", "timeout", "a"), entry("n2", "", "a"), entry("n2", "", "b", "a"), entry("n2", "left", "a")
+	lapsed := with(entry("n1", "stopped", "a"), func(m *mirrorReport) { m.Retired, m.Lapsed = true, true })
 
 	for name, tt := range map[string]struct {
 		old, other mirrorReport
@@ -107,6 +108,8 @@ func TestMirrorIsForgottenOnlyIfALaterEntryTakesOver(t *testing.T) {
 		"a goodbye that is needed":    {left, gone, false, 0},
 		"a goodbye while half open":   {left, entry("n1", "", "a"), false, 0},
 		"a goodbye that has arrived":  {left, left, true, 0},
+		"lapsed":                      {lapsed, lapsed, false, 0},
+		"lapsed, and restarted":       {lapsed, restarted, true, 1},
 	} {
 		if got := tt.old.obsolete([]mirrorReport{tt.old, tt.other}, true); got != tt.obsolete {
 			t.Errorf("%s: obsolete = %t", name, got)
@@ -114,6 +117,10 @@ func TestMirrorIsForgottenOnlyIfALaterEntryTakesOver(t *testing.T) {
 		if got := len(withoutRetired(mergeMirrors([]mirrorReport{tt.old, tt.other}))); got != tt.counted {
 			t.Errorf("%s: %d mirrors count, want %d", name, got, tt.counted)
 		}
+	}
+	atEarlierVersion := with(lapsed, func(m *mirrorReport) { m.Lapsed, m.Revision = false, 7 })
+	if !mergeMirrors([]mirrorReport{lapsed, atEarlierVersion})[0].Lapsed {
+		t.Error("a member of an earlier version hides a lapsed mirror")
 	}
 	if left.obsolete([]mirrorReport{left}, false) {
 		t.Error("a goodbye is forgotten while a member is unreachable")

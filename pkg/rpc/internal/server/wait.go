@@ -71,6 +71,7 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 		Nodes:   all.tallyNodes(ctx.Err() != nil),
 		Mirrors: tallyMirrors(mirrors, img, by.Tenant),
 		Gates:   tallyMirrors(gates, img, by.Tenant),
+		Stopped: tallyMirrors(all.lapsed, img, by.Tenant),
 	}
 	selectsMirrors := req.AllTenants || len(req.Tenants) > 0
 	answer.MirrorsRemembered = !all.forgetful || !selectsMirrors || !everHadMirrors(img)

@@ -276,7 +276,10 @@ func TestReadRejectsInvalidFraming(t *testing.T) {
 		{"nothing", nil, "empty"},
 		{"text", []byte("hello, this is a text file\n"), "not a cpctl archive"},
 		{"zeros", make([]byte, 100), "not a cpctl archive"},
-		{"a tar that is not compressed", plain, "not a cpctl archive"},
+		{"half of a plain tar", plain[:len(plain)/2], "truncated"},
+		{"a plain tar twice", bytes.Repeat(plain, 2), "unexpected data after the tar end-of-archive marker"},
+		{"an edited plain tar", bytes.Replace(plain, []byte("key-c"), []byte("key-d"), 1), "does not match its checksum"},
+		{"a gzip of an archive", zip(t, good), "not a cpctl archive"},
 		{"the first bytes of a gzip header", good[:5], "truncated"},
 		{"a gzip of nothing", zip(t, nil), "truncated"},
 		{"a gzip of text", zip(t, []byte(strings.Repeat("hello ", 200))), ""},
@@ -292,8 +295,6 @@ func TestReadRejectsInvalidFraming(t *testing.T) {
 			b[bytes.Index(b, []byte("}\n\x00"))+2] = 'x' // the first padding byte after the manifest
 			return zip(t, b)
 		}(), "padding"},
-		{"a gzip time", func() []byte { b := bytes.Clone(good); b[4] = 1; return b }(), "gzip header"},
-		{"a gzip system", func() []byte { b := bytes.Clone(good); b[9] = 3; return b }(), "gzip header"},
 	} {
 		t.Run(c.fact, func(t *testing.T) { wantRefused(t, c.bytes, store.CodeIntegrity, c.words) })
 	}

@@ -42,7 +42,7 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// archiveSource counts and hashes the compressed bytes of an archive. It remembers errors from the
+// archiveSource counts and hashes the bytes of an archive file. It remembers errors from the
 // underlying reader, so that an I/O error is not reported as corruption.
 type archiveSource struct {
 	r   io.Reader

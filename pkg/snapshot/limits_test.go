@@ -13,6 +13,9 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
+// gzipHeader is the header that Write produces.
+var gzipHeader = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255}
+
 // stored wraps plain in a gzip stream of uncompressed blocks, with an archive's gzip
 // header.
 func stored(plain []byte) []byte {

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -82,5 +83,30 @@ func TestHMACCoversTheDocuments(t *testing.T) {
 	b, errB := digestToWrite(small(t), manifest)
 	if err := errors.Join(errA, errB); err != nil || bytes.Equal(a, b) {
 		t.Errorf("digests %x and %x, error %v", a, b, err)
+	}
+}
+
+func TestReadAcceptsAnyGzipHeaderAndAPlainTar(t *testing.T) {
+	var saved, again bytes.Buffer
+	if _, err := WriteAuthenticated(&saved, sample(t), testCluster, ownKey); err != nil {
+		t.Fatal(err)
+	}
+	plain := tarOf(parts(t, saved.Bytes()))
+	gz := gzip.NewWriter(&again)
+	gz.Name, gz.OS = "backup.tar", 3
+	gz.Write(plain)
+	gz.Close()
+
+	for name, archive := range map[string][]byte{"plain": plain, "compressed again": again.Bytes()} {
+		c, err := Read(bytes.NewReader(archive), Limits{})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := Check(c.Proof, []testKey{ownKey}); got != Authentic || c.Size != int64(len(archive)) {
+			t.Errorf("%s: %s, with %d of %d bytes", name, got, c.Size, len(archive))
+		}
+		if _, err := Read(bytes.NewReader(archive), Limits{Total: int64(len(plain) / 2)}); !errors.Is(err, store.ErrIntegrity) {
+			t.Errorf("%s, over the size limit: %v", name, err)
+		}
 	}
 }

@@ -96,36 +96,60 @@ type memberSum struct {
 	sum  [sha256.Size]byte
 }
 
-// gzipHeader is the header of every archive: deflate, no file name, no timestamp, compression
-// level 1, unknown OS (RFC 1952 section 2.3).
-var gzipHeader = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255}
+// gzipMagic starts a gzip stream that uses deflate (RFC 1952 section 2.3).
+var gzipMagic = []byte{0x1f, 0x8b, 8}
 
 // errNotSnapshot is returned for input that is not in this package's format.
-var errNotSnapshot = damaged("not a cpctl archive")
+var errNotSnapshot = store.Errorf(store.CodeIntegrity, "not a cpctl archive").
+	WithHint("if another program has encrypted or compressed the archive, undo that first")
 
-// readArchive reads the whole archive.
-func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
-	packed := bufio.NewReaderSize(src, 32<<10)
-	switch head, err := packed.Peek(len(gzipHeader)); {
-	case err != nil && !bytes.HasPrefix(gzipHeader, head):
-		return nil, errNotSnapshot
-	case err != nil && len(head) == 0 && err == io.EOF:
-		return nil, damaged("not a cpctl archive: the file is empty")
-	case err != nil:
-		return nil, earlyEOF(err)
-	case !bytes.Equal(head[:3], gzipHeader[:3]):
-		return nil, errNotSnapshot
-	case !bytes.Equal(head, gzipHeader):
-		return nil, damaged("the gzip header was not written by cpctl")
+// decompress returns the tar stream in packed, which may or may not be compressed with gzip.
+func decompress(packed *bufio.Reader) (io.Reader, error) {
+	if head, _ := packed.Peek(len(gzipMagic)); !bytes.Equal(head, gzipMagic) {
+		return packed, nil
 	}
-
 	gz, err := gzip.NewReader(packed)
 	if err != nil {
 		return nil, err
 	}
-
 	gz.Multistream(false)
-	rd.tar = &tarReader{r: &unpackedReader{r: gz, src: src, lim: rd.lim}}
+	return gz, nil
+}
+
+// checkStart rejects a tar stream that does not start with manifest.json, so that other kinds of
+// files are not reported as damaged archives.
+func checkStart(plain *bufio.Reader) error {
+	head, err := plain.Peek(blockSize)
+	name := cString(head[:min(len(head), shortName)])
+	switch {
+	case err != nil && (err != io.EOF || len(head) == 0):
+		return err
+	case name == headName:
+		return nil
+	case len(head) < blockSize || !bytes.HasPrefix(head[257:], []byte("ustar")):
+		return errNotSnapshot
+	}
+	return store.Errorf(store.CodeIntegrity, "not a cpctl archive: the first file is %q, expected %s", name, headName).
+		WithHint("a tar of data/ is not a backup, because it lacks the checksums and the cluster's own records, such as revocations;\n" +
+			"use an archive whose files were not extracted, or save one: cpctl snapshot save FILE")
+}
+
+// readArchive reads the whole archive.
+func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
+	packed := bufio.NewReaderSize(src, 32<<10)
+	if _, err := packed.Peek(1); err == io.EOF {
+		return nil, damaged("not a cpctl archive: the file is empty")
+	}
+	unpacked, err := decompress(packed)
+	if err != nil {
+		return nil, err
+	}
+	plain := bufio.NewReaderSize(unpacked, blockSize)
+	if err := checkStart(plain); err != nil {
+		return nil, err
+	}
+
+	rd.tar = &tarReader{r: &unpackedReader{r: plain, src: src, lim: rd.lim}}
 	for {
 		name, size, err := rd.tar.next()
 		if err == io.EOF {

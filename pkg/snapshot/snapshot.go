@@ -20,7 +20,10 @@
 // Names longer than 100 bytes use a PAX record. The gzip level is 1, and the compressor receives
 // fixed-size blocks.
 //
-// [Read] rejects any archive that deviates from this form or exceeds the caller's [Limits]. If
+// [Read] also accepts the plain tar file, and any gzip header and level, because browsers and backup
+// tools change the compression. The checksums and the HMAC do not depend on it.
+//
+// Read rejects any other deviation from this form, and an archive that exceeds the caller's [Limits]. If
 // manifest.json shows that a newer version of cpctl wrote the archive, Read still verifies the
 // checksums before reporting that. Within format version 1, later versions may only add fields to
 // manifest.json. Any change to documents or tar entries requires a higher level or major version.

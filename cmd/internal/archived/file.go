@@ -56,9 +56,9 @@ func ReadManifest(path string) (m snapshot.Manifest, err error) {
 	defer f.Close()
 
 	const maxSize = 1 << 20
-	unpacked, err := gzip.NewReader(io.LimitReader(f, maxSize))
-	if err != nil {
-		return m, err
+	var unpacked io.Reader = io.NewSectionReader(f, 0, maxSize) // a plain tar, unless it has a gzip header
+	if gz, err := gzip.NewReader(io.LimitReader(f, maxSize)); err == nil {
+		unpacked = gz
 	}
 	members := tar.NewReader(io.LimitReader(unpacked, maxSize))
 	if _, err := members.Next(); err != nil {

@@ -23,31 +23,26 @@ import (
 func NewRestore(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "restore FILE [OBJECT...]", Short: "Restore all or part of the state from an archive",
-		Long: "Restore selected objects, or the whole state, from an archive.\n\n" +
-			"To restore selected objects with their secrets and keys, pass their names, -t SLUG or\n" +
-			"--only KINDS. The command shows the diff first and does not affect other objects. Missing\n" +
-			"scopes that a restored client needs are restored too. Objects created since the archive was\n" +
-			"saved are kept, and nothing that was revoked is restored. If a tenant was deleted and then\n" +
-			"recreated, restoring it requires --replace.\n\n" +
-			"Without a selection, the command verifies the archive and then atomically replaces all tenants,\n" +
-			"clients, scopes and keys on all nodes. Members, certificates and the cluster's identity are\n" +
-			"kept. Without --yes, it first shows what would be removed and asks for the name of the context,\n" +
-			"or of the leader if there is no context.\n\n" +
-			"Keys, secrets and registration access tokens revoked since the archive was saved stay\n" +
-			"revoked and are listed. --reinstate-revoked overrides this and is recorded in the audit log.\n" +
-			"If the restore removes or replaces a tenant, the certificates and tokens bound to it are\n" +
-			"revoked.\n\n" +
-			"Changes that others make while the restore is in progress are overwritten. To prevent that,\n" +
-			"pass the revision that --dry-run reports to --expect-revision. If the state has changed since\n" +
-			"then, the command exits with 5 and changes nothing. Only one restore can run at a time; a\n" +
-			"second one exits with 5 and reports who started the first. The objects that differ from the\n" +
-			"archive must not exceed 512 MiB and must fit on every voter's disk (otherwise exit 8).\n\n" +
-			"The signing keys in an archive can be decrypted only with the cluster.key that encrypted them,\n" +
-			"so an archive from another cluster is rejected (exit 11). Use --without-keys to restore only\n" +
-			"its tenants, clients and scopes. Existing tenants then keep their current keys, and restored\n" +
-			"tenants that had keys get new ones.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp + "\n\n" + restoreJSONHelp,
-		Example: "  cpctl restore friday.tgz client/acme/web\n  cpctl restore friday.tgz -t acme --dry-run\n" +
-			"  cpctl restore backup.tgz --dry-run\n  cpctl restore backup.tgz --expect-revision 4711\n" + offlineExample,
+		Long: `Replace all tenants, clients, scopes and keys with those in an archive, in one atomic change.
+Newer objects are lost, so the command shows its effect and asks for confirmation. The cluster
+keeps its members, and revoked keys and secrets stay revoked.
+
+To restore only some objects, pass their names, -t SLUG or --only KINDS. Missing scopes that a
+restored client needs are restored too, and all other objects stay as they are.
+
+If the cluster is lost, --offline creates a new one in an empty --data-dir, which you then start
+with "cpctl node". It needs the archive's cluster key. The new cluster has its own ID and CA, and
+does not know what was revoked after the archive was saved.
+
+If others could have changed the file, pass --require-authentic. Without it, an archive whose
+origin cannot be verified causes only a warning. A damaged or forged archive always exits with 11.
+
+The manual's page "Backups and restores" describes the limits and the JSON output.`,
+		Example: `  cpctl restore backup.tgz
+  cpctl restore backup.tgz --dry-run
+  cpctl restore friday.tgz client/acme/web --require-authentic
+  cpctl restore friday.tgz -t acme --require-authentic
+  cpctl restore backup.tgz --offline --data-dir /srv/n1 --cluster-key-file cluster.key --require-authentic --name n1`,
 		Args: cli.SeveralArgs("FILE"),
 	}
 	var args cluster.RestoreRequest
@@ -279,10 +274,3 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 
 	return e.Pairs(effectLines(r, most))
 }
-
-const restoreJSONHelp = `In JSON output, "authenticity" is authentic, forged or unauthenticated, and "tenants" counts the added,
-changed and removed objects of each tenant. "gone" lists up to ten objects that are lost, and
-"gone_total" counts them all. "still_revoked" and "reinstated" list the credentials that stay revoked
-or become valid again, and "revoked_access" the certificates and tokens that are revoked with their
-tenant. "inherited" lists the tenants that get another tenant's signing keys. "saved" has the node
-and path of the archive of the previous state.`

@@ -12,20 +12,6 @@ type offlineFlags struct {
 	name string
 }
 
-const (
-	offlineHelp = `With --offline, the command does not contact a cluster. It creates a new single-node cluster
-in an empty --data-dir, which you then start with "cpctl node". The new cluster has the
-archive's tenants, clients, scopes and keys, and continues from its revision. It has a new
-ID, CA and membership, so users and nodes need new certificates (cpctl token create).
-
-For --offline, pass a copy of the archive's cluster.key with --cluster-key-file to decrypt the
-signing keys. Keys and secrets that were revoked after the archive was saved are valid again
-in the new cluster. If the command is interrupted, run it again. It exits with 8 if the
-directory contains anything but backup/, which it keeps, and with 11 if the cluster key is wrong.
-With --unlock-file, the keys in the new directory are encrypted.`
-	offlineExample = "  cpctl restore backup.tgz --offline --data-dir /srv/n1 --cluster-key-file cluster.key --require-authentic --name n1"
-)
-
 func addOffline(cmd *cobra.Command) *offlineFlags {
 	f := new(offlineFlags)
 	fs := cmd.Flags()

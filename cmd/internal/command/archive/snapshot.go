@@ -29,8 +29,8 @@ func NewSnapshot(env *cli.Env) *cobra.Command {
 	restore.Example = "  cpctl restore friday.tgz client/acme/web"
 	return cli.Group(&cobra.Command{
 		Use: "snapshot", Aliases: []string{"snapshots"}, Short: "Save and check archives of the whole state",
-		Long: "Save and check archives of the whole state. An archive is a .tgz file in the same format as\n" +
-			"the cluster's Raft snapshots. inspect and verify work without a server.",
+		Long: "Save and check archives. An archive is a snapshot of the whole state in a .tgz file, which you\n" +
+			"keep as a backup. inspect and verify work without a server.",
 	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotCopy(env), newSnapshotVerify(env), newSnapshotInspect(env), newSnapshotDiff(env), restore)
 }
 
@@ -256,6 +256,7 @@ func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archive
 		line += fmt.Sprintf(", and the cluster key decrypts its %s", output.Plural(opened, "signing key"))
 	}
 	return e.View(verified, name, func() error {
+		defer noteUnchecked(e, verified, origin)
 		if err := e.Line(line); err != nil {
 			return err
 		}
@@ -284,11 +285,21 @@ func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *
 		}
 	}
 
-	shown := e.View(doc, name, func() error { return e.Pairs(lines) })
+	shown := e.View(doc, name, func() error {
+		defer noteUnchecked(e, doc, origin)
+		return e.Pairs(lines)
+	})
 	if err != nil {
 		return err
 	}
 	return shown
+}
+
+// noteUnchecked explains the result "unauthenticated" if the user did not ask to check the HMAC.
+func noteUnchecked(e *cli.Env, archive verifiedArchive, origin *archived.Origin) {
+	if archive.Authenticity == snapshot.Unauthenticated && archive.HMACKeyID != "" && len(origin.Flags()) == 0 {
+		e.Note("the origin was not checked; to have the cluster check it, add --require-authentic")
+	}
 }
 
 func infoLines(e *cli.Env, i *snapshot.Info) []output.Pair {

@@ -110,7 +110,7 @@ func TestSnapshotInspect(t *testing.T) {
 	for _, verb := range []string{"inspect", "verify"} {
 		w := clitest.NewWorld()
 		w.Stdin = "a text file"
-		if r := w.Run("snapshot", verb, "-"); r.Code != 11 || r.Out != "" || strings.Count(r.Err, "\n") != 1 {
+		if r := w.Run("snapshot", verb, "-"); r.Code != 11 || r.Out != "" || !strings.HasPrefix(r.Err, "cpctl: -: not a cpctl archive\n") {
 			t.Errorf("%s of a text file: %+v", verb, r)
 		}
 	}

@@ -23,8 +23,10 @@ func newSnapshotList(env *cli.Env) *cobra.Command {
   restore   the state before a restore
   delete    the state before tenants were deleted
 
-To restore one, run "cpctl restore PATH" on that node's machine, or copy the file. Members that
-do not respond are named on stderr. The command needs no leader.`,
+The files that "cpctl snapshot save" writes are not listed.
+
+To restore an archive, run "cpctl restore PATH" on its node's machine, or copy the file. Members
+that do not respond are named on stderr. The command needs no leader.`,
 		Example: "  cpctl snapshot list",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -55,7 +57,7 @@ func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
 	}
 	return e.ShowObjects(true, writing.Document("snapshot_list", list), "archives", paths, func() error {
 		if len(paths) == 0 {
-			e.Note("no archives")
+			e.Note(`no archives on the nodes; the files that "cpctl snapshot save" writes are not listed`)
 			return nil
 		}
 		return e.Table(table)

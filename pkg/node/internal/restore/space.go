@@ -7,7 +7,7 @@ import (
 
 // room is the space that a restore needs, in bytes.
 type room struct {
-	archive int64 // compressed size of the archive
+	archive int64 // size of the archive, as an estimate of the size of a snapshot
 	staged  int64 // size of the documents sent through the log
 	files   int64 // growth of data/ on disk
 }

@@ -35,13 +35,22 @@ func writeEvent(r *mutation.Request) audit.Event {
 
 	e := audit.Event{Type: string(r.Op), Target: target, RequestID: r.ID}
 	switch r.Op {
-	case mutation.OpKeyRotate, mutation.OpKeyRevoke, mutation.OpClientSecretRotate, mutation.OpClientSecretRevoke:
+	case mutation.OpKeyRotate, mutation.OpClientSecretRotate:
 		e.Message = r.Reason
+	case mutation.OpKeyRevoke:
+		e.Message = revocationMessage(r.KID, r.Reason)
+	case mutation.OpClientSecretRevoke:
+		e.Message = revocationMessage(r.SecretID, r.Reason)
 	case mutation.OpSessionRevoke:
 		e.Target = "tenant/" + r.Tenant
-		e.Message = strings.TrimSuffix(cmp.Or(loginreview.Rules(r.Claims), "all")+": "+r.Reason, ": ")
+		e.Message = revocationMessage(cmp.Or(loginreview.Rules(r.Claims), "all"), r.Reason)
 	}
 	return e
+}
+
+// revocationMessage names what was revoked, so that an operator can repeat the revocation after a rebuild.
+func revocationMessage(revoked, reason string) string {
+	return strings.TrimSuffix(revoked+": "+reason, ": ")
 }
 
 func exportEvent(a *cluster.ExportRequest) audit.Event {

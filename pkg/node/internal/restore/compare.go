@@ -102,7 +102,7 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 	}
 
 	// 2. List the documents that differ, and the signing keys and secrets that would be lost.
-	var warnings, access []string
+	var access, secrets, keys []string
 	restored := loginreview.Change{Before: live, Restore: true}
 	for change := range snapshot.Diff(live, d.target) {
 		was := live.Get(change.Path)
@@ -126,9 +126,13 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 		case kinds.Keyset:
 			found, err = lostKeys(was, is)
 			d.result.LostKeys = append(d.result.LostKeys, found...)
+			if err == nil && live.TenantUID(ref.Tenant) == d.target.TenantUID(ref.Tenant) {
+				found, err = retiredKeyWarnings(was, is)
+				keys = append(keys, found...)
+			}
 		case kinds.Client:
 			found, err = secretWarnings(ref, was, is, r.now())
-			warnings = append(warnings, found...)
+			secrets = append(secrets, found...)
 		}
 		if err != nil {
 			return nil, err
@@ -141,7 +145,7 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 	for _, f := range findings {
 		access = append(access, f.String())
 	}
-	d.result.SetWarnings(append(access, warnings...))
+	d.result.SetWarnings(slices.Concat(access, secrets, keys))
 
 	// 3. Account for the keysets that must be generated.
 	if d.kept != nil {
@@ -263,6 +267,34 @@ func lostKeys(current, restored *store.Doc) ([]string, error) {
 	}
 
 	return lost, nil
+}
+
+// retiredKeyWarnings describes the keys that have stopped signing, and would sign again after the restore.
+// Such a key may have leaked without being revoked, because it cannot be named once it has left the keyset.
+func retiredKeyWarnings(current, restored *store.Doc) (warnings []string, err error) {
+	before, err := store.Stored[store.Keyset](current)
+	if err != nil {
+		return nil, err
+	}
+	after, err := store.Stored[store.Keyset](restored)
+	if err != nil {
+		return nil, err
+	}
+
+	states := map[string]string{}
+	for _, k := range before.All() {
+		states[k.KID] = k.State
+	}
+	effects := map[string]string{store.KeyActive: "becomes active again", store.KeyNext: "becomes active again at the next rotation"}
+	for _, k := range after.All() {
+		dropped := states[k.KID] == "" && k.CreatedAt < before.UpdatedAt // a newer key returns when a restore is reverted
+		retired := dropped || states[k.KID] == store.KeyRetiring
+		if effect := effects[k.State]; retired && effect != "" {
+			name := store.Ref{Kind: kinds.Key, Tenant: after.Tenant, Name: k.KID}.String()
+			warnings = append(warnings, fmt.Sprintf("a retired signing key %s; if it may have leaked, revoke it after the restore: cpctl key revoke %s", effect, store.ShellWord(name)))
+		}
+	}
+	return warnings, nil
 }
 
 // secretWarnings describes the valid secrets of a client that the restore drops, or whose expiry it

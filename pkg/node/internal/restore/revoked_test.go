@@ -279,3 +279,35 @@ func TestRestoreReportsForgottenRevocations(t *testing.T) {
 		t.Errorf("got %d evicted revocations, want 7", got)
 	}
 }
+
+func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, mutation.Level)
+	first, second := w.kids(t)
+	old := w.archive(t)
+	w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
+	if got := w.mustRestore(t, old, "retiring").Warnings; len(got) != 1 || !strings.HasSuffix(got[0], "key/acme/"+first) {
+		t.Errorf("after one rotation: %q", got)
+	}
+
+	for range 2 {
+		w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
+	}
+	recent, path := w.archive(t), store.KeysetPath("acme")
+	later, err := store.Stored[store.Keyset](w.Image().Get(path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := w.mustRestore(t, old, "both").Warnings
+	if len(want) != 2 || !strings.Contains(want[1], "next rotation") || !strings.HasSuffix(want[1], second) {
+		t.Errorf("after two rotations: %q", want)
+	}
+
+	later.Keys, later.UpdatedAt = later.Keys[:2], later.UpdatedAt.Add(store.DefaultOverlap)
+	if got, err := retiredKeyWarnings(&store.Doc{Path: path, Bytes: store.Encode(later)}, w.Image().Get(path)); err != nil || !slices.Equal(got, want) {
+		t.Errorf("after the keys have left the keyset: %q, %v", got, err)
+	}
+	if got := w.mustRestore(t, recent, "revert").Warnings; len(got) != 0 {
+		t.Errorf("after reverting the restore: %q", got)
+	}
+}

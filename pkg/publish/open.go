@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -59,7 +60,7 @@ func (p *Publisher) openData() error {
 	if err := p.perm.apply(p.sys, fd, p.perm.dir); err != nil {
 		return fmt.Errorf("change group of %s/%s to %d: %w", p.cfg.Dir, dataName, p.perm.gid, err)
 	}
-	if mounted, err := isMountPoint(p.dir, dataName); err != nil {
+	if mounted, err := datadir.IsMountPoint(p.dir, dataName); err != nil {
 		return fmt.Errorf("%s: %w", p.cfg.Dir, err)
 	} else if mounted {
 		return fmt.Errorf("%s/%s is a mount point, but the node must be able to replace the whole directory; mount %s instead", p.cfg.Dir, dataName, p.cfg.Dir)
@@ -89,21 +90,4 @@ func (p *Publisher) readMarker() (err error) {
 			WithHint("if no program reads these files anymore, remove %s/%s", p.cfg.Dir, dataName)
 	}
 	return nil
-}
-
-// isMountPoint reports whether name in dir is a mount point.
-func isMountPoint(dir int, name string) (bool, error) {
-	var parent, child unix.Statx_t
-	flags := unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT
-	mask := unix.STATX_BASIC_STATS | unix.STATX_MNT_ID
-	if err := unix.Statx(dir, ".", flags, mask, &parent); err != nil {
-		return false, fmt.Errorf("stat: %w", err)
-	}
-	if err := unix.Statx(dir, name, flags, mask, &child); err != nil {
-		return false, fmt.Errorf("stat %s: %w", name, err)
-	}
-	if parent.Mask&child.Mask&unix.STATX_MNT_ID != 0 { // mount IDs (Linux 5.8 and later) also detect bind mounts
-		return parent.Mnt_id != child.Mnt_id, nil
-	}
-	return parent.Dev_major != child.Dev_major || parent.Dev_minor != child.Dev_minor, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -135,6 +136,10 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 	r, err := s.Recover(e.CurrentTime())
 	if err != nil {
 		return err
+	}
+
+	if target, err := os.Readlink(r.Aside); err == nil {
+		e.Note("warning: raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir)
 	}
 
 	message := fmt.Sprintf("generation %d, recovery %s; excluded members: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))

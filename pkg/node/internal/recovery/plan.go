@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -112,7 +113,24 @@ func keepRaft(d *home.Dir, name string) error {
 	if _, err := os.Lstat(d.File(name)); err == nil {
 		return disk.Remove(d.Disk, d.File("raft"))
 	}
+	if err := checkRaftMovable(d.Path); err != nil { // an earlier version may have begun this recovery
+		return err
+	}
 	return disk.Move(d.Disk, d.File("raft"), d.File(name))
+}
+
+// checkRaftMovable returns an error if raft/ in the data directory dir is a mount point.
+func checkRaftMovable(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if mounted, err := datadir.IsMountPoint(int(f.Fd()), "raft"); err != nil || !mounted {
+		return err
+	}
+	return store.Errorf(store.CodeRefused, "cannot recover the cluster in %s: raft/ is a mount point, and a recovery must rename it", dir).
+		WithHint("nothing was changed; copy the data directory to a single disk, then recover the copy and run the node from it:\ncp -a %s/. NEW_DIR", store.ShellWord(dir))
 }
 
 // outcome returns the result of carrying out the plan in d.

@@ -97,7 +97,7 @@ func (s *Survivor) checkRecoverable() error {
 	if !s.Whole() {
 		return store.Errorf(store.CodeIntegrity, "cannot recover the cluster from %s: it is damaged", s.Dir).WithHint("see: cpctl recover plan --dir %s", store.ShellWord(s.Dir))
 	}
-	return nil
+	return checkRaftMovable(s.Dir)
 }
 
 // plan returns the recovery plan and the record of the node's new certificate.

@@ -127,7 +127,7 @@ await 'grep ready: sso.log'
 host cp corp.secret globex.secret
 {add a tenant}
 {add an API}
-for slip in 'sed -i s/scopes:/scope:/ apis.yaml' 'chown root gate.token' 'chmod 600 provider/globex.secret'; do
+for slip in 'sed -i s/scopes:/scope:/ apis.yaml' 'chown root gate.token' 'chmod 600 provider/globex.secret' 'sed -i s/8084/3004/ apis.yaml # :3004'; do
 	host "cp -aT /etc/cpctl correct && cd /etc/cpctl && $slip"
 	if check_and_restart >report 2>&1; then exit 1; fi
 	grep -v ^+ report | grep "${slip##* }"
@@ -157,10 +157,8 @@ for order in 'cpctl cpctl-mirror cpctl-gate' 'cpctl-mirror cpctl cpctl-gate' 'cp
 	check_revocation
 done
 
-# 6. Keep what the guide lists. Without its archives, the node saves the next one at once. A revocation follows it.
-{save the settings}
-host 'systemctl stop cpctl && rm -rf /var/lib/cpctl-backup/* && systemctl start cpctl'
-await 'host "cpctl snapshot verify /var/lib/cpctl-backup/remote/*.tgz"'
+# 6. Keep what the guide lists. A revocation follows the uploaded archive.
+{save the settings and an archive}
 mkdir kept
 cp -R /run/10.0.0.1/{root/host.tgz,root/prod.key,var/lib/cpctl-backup/remote} kept/
 host cpctl token create --role auditor --name copy --quiet | cpctl login 10.0.0.1:7700 --token-file - --name prod
@@ -190,6 +188,7 @@ await 'host "cpctl snapshot verify /var/lib/cpctl-backup/remote/*.tgz --cluster-
 // a placeholder in script and its commands.
 func runOnOneHost(t *testing.T, script string, replacements ...string) {
 	need(t, "caddy")
+	need(t, "ss")
 	check := manualBlock(t, productionGuide, "One host", "client create")
 	setUp, _, _ := strings.Cut(productionCommands(t, "One host"), check)
 	replacements = append(replacements, "{set up}", prepareHost+onHost(setUp), "{call an API}", onHost(check))
@@ -221,7 +220,7 @@ func TestProductionGuideChangesAndRebuildsOneHost(t *testing.T) {
 		"{add an API}", add("apis.yaml"),
 		"{check and restart}", add("--check"),
 		"{create tokens}", onHost(manualBlock(t, productionGuide, "One host", "token create")),
-		"{save the settings}", onHost(productionCommands(t, "Keep what a rebuild needs")),
+		"{save the settings and an archive}", onHost(productionCommands(t, "Keep what a rebuild needs")),
 		"{copy the audit log}", manualBlock(t, recovery, audit, "--follow"),
 		"{install rclone}", installRclone,
 		"{rebuild}", rebuild("rclone")+rebuild("--offline")+rebuild("token create"),

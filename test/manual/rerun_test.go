@@ -41,7 +41,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 	s := &sandbox{terminal: open(t)}
 	s.root = filepath.Join(s.home, "work")
 	s.serve()
-	setup := `mkdir -p etc/cpctl/provider etc/caddy var/lib/cpctl-{mirror,gate} volumes data/backup tmp
+	setup := `mkdir -p etc/cpctl/provider etc/caddy var/lib/cpctl-{mirror,gate,backup} volumes data/backup tmp
 		echo old | tee rclone.conf tls.{crt,key} etc/caddy/Caddyfile etc/cpctl/{node,mirror,provider}.env etc/cpctl/{node,mirror,gate}.token \
 			var/lib/cpctl-{mirror,gate}/state volumes/state
 		`

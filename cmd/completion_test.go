@@ -9,8 +9,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -80,19 +80,40 @@ func TestCompletionFailsSilentlyAndQuickly(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		names, err := cli.FindNames(t.Context(), hanging{}, cluster.ListRequest{Kind: "tenant"})
-		if took := time.Since(start); err == nil || names != nil || took > time.Second {
-			t.Errorf("%v, %v after %v", names, err, took)
+		out := completeWithDelay(clitest.NewWorld(), time.Hour)
+		if took := time.Since(start); !strings.HasPrefix(out, ":4\n") || took > time.Second {
+			t.Errorf("%q after %v", out, took)
 		}
 	})
 }
 
-// hanging is a source whose List blocks until its context is canceled.
-type hanging struct{ reading.Source }
+func TestCompletionWaitsForADistantServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if out := completeWithDelay(prodWorld(t), 3*300*time.Millisecond); !strings.HasPrefix(out, "acme\n") {
+			t.Errorf("got %q after three round trips", out)
+		}
+	})
+}
 
-func (hanging) List(ctx context.Context, _ cluster.ListRequest) (*cluster.ListAnswer, error) {
-	<-ctx.Done()
-	return nil, ctx.Err()
+// completeWithDelay returns the completions of a tenant from a cluster that responds after delay.
+func completeWithDelay(w *clitest.World, delay time.Duration) string {
+	return w.With(func(e *cli.Env) {
+		e.Dial = func(rpc.Options) cli.Cluster { return delayed{w.Fake, delay} }
+	}, "__complete", "tenant", "get", "").Out
+}
+
+type delayed struct {
+	cli.Cluster
+	delay time.Duration
+}
+
+func (d delayed) List(ctx context.Context, req cluster.ListRequest) (*cluster.ListAnswer, error) {
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(d.delay):
+		return d.Cluster.List(ctx, req)
+	}
 }
 
 func TestCompletionScripts(t *testing.T) {

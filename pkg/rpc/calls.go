@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
@@ -98,6 +99,7 @@ func (c *Client) List(ctx context.Context, args cluster.ListRequest) (*cluster.L
 		if limit > 0 {
 			args.Limit = limit - count
 		}
+		stall.Progress(ctx)
 		args.Continue = page.Continue
 		args.Read.MinIndex = max(args.Read.MinIndex, all.Index) // later pages may be newer but not older
 	}
@@ -212,6 +214,7 @@ func allPages[T any](ctx context.Context, c *Client, list *server.Method[server.
 	args := server.PageRequest{ReadOptions: read, Paged: true}
 	all, err := callRetrying(ctx, c, list, args)
 	for err == nil && all.Continue != "" {
+		stall.Progress(ctx)
 		args.Continue = all.Continue
 		args.MinIndex = max(args.MinIndex, all.Index) // later pages may be newer but not older
 		var page *server.Page[T]

@@ -11,12 +11,13 @@ import (
 // State returns the documents of several tenants, all read at the same revision.
 func (c *Client) State(ctx context.Context, args cluster.StateRequest) (*cluster.StateAnswer, error) {
 	answer := new(cluster.StateAnswer)
+	progress := &progressReader{ctx: ctx}
 	reply, err := c.readStream(ctx, wire.StreamRequest{Op: wire.StreamDocuments, Documents: &args}, func(conn net.Conn) (err error) {
 		from := wire.DeadlineConn{Conn: conn}
 		if err := wire.AwaitReady(from, "read several tenants at once"); err != nil {
 			return err
 		}
-		answer.Items, err = wire.ReadSequence[cluster.StateItem](wire.NewChunkReader(from, nil))
+		answer.Items, err = wire.ReadSequence[cluster.StateItem](progress.begin(from))
 		return err
 	}, func() bool { return true })
 	if err != nil {

@@ -114,3 +114,20 @@ func TestHealthReportsPublishingErrors(t *testing.T) {
 		t.Errorf("%+v, %v", h, err)
 	}
 }
+
+// A server closes idle connections. That says nothing about its health, and is no reason to use another one.
+func TestHealthReconnectsAfterAnIdleConnectionWasClosed(t *testing.T) {
+	t.Parallel()
+	_, healthy := serveFake(t, &fake{leads: true})
+	_, leaderless := serveFake(t, &fake{})
+	for _, servers := range [][]string{{"unix:" + healthy}, {"unix:" + healthy, "unix:" + leaderless}} {
+		c := NewClient(Options{Servers: servers})
+		defer c.Close()
+		for check := range 3 {
+			if h, err := c.Health(soon(t), false); err != nil || !h.Ready {
+				t.Fatalf("check %d with %d servers: %+v, %v", check, len(servers), h, err)
+			}
+			c.conn.Raw.Close()
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -30,6 +31,7 @@ func (c *Client) Mirrors(ctx context.Context) (*cluster.MirrorList, error) {
 		if all.Continue == "" {
 			break
 		}
+		stall.Progress(ctx)
 	}
 
 	slices.SortStableFunc(all.Items, func(a, b cluster.Mirror) int {

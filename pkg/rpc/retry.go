@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -96,17 +97,26 @@ func callOptional[A, R any](ctx context.Context, c *Client, method *server.Metho
 	}, func(last *store.Error) *store.Error { return last })
 }
 
-// callOnce calls the first reachable server and does not retry.
+// callOnce calls the first reachable server and does not retry. However, a reused connection may have been
+// closed while it was idle, so its server gets one more attempt.
 func callOnce[A, R any](ctx context.Context, c *Client, method *server.Method[A, R], args A) (R, error) {
 	began, failures := time.Now(), map[string]string{}
 	var zero R
+	reconnected := false
 	for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
 		conn, server, err := c.connection(ctx)
 		if err == nil {
 			var v R
+			reused := conn.Raw.HasResponded()
 			v, err = method.Send(ctx, conn, args)
 			if err == nil {
 				return v, nil
+			}
+			if reused && !reconnected && errors.Is(err, wire.ErrBroken) && !deadlinePassed(ctx) {
+				c.dropConn(conn)
+				reconnected = true
+				asked--
+				continue
 			}
 			if refusal := c.recordAttempt(server, conn.Raw, err); refusal == nil && !errors.Is(err, wire.ErrBroken) {
 				return v, err
@@ -153,6 +163,9 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 				}
 			}
 			c.nextServer(conn, refusal != nil || errors.Is(err, wire.ErrBroken))
+			if len(failures) == 0 && errors.Is(err, context.DeadlineExceeded) && conn.Raw.HasResponded() { // the server is not to blame
+				return zero, final(store.Errorf(store.CodeUnavailable, "timed out while waiting for a response from %s", server))
+			}
 		} else if errors.Is(err, store.ErrInvalid) {
 			return zero, err // later attempts would fail too
 		} else {
@@ -179,8 +192,7 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 // deadline before the context does. Callers use this to prefer an earlier, more useful error to a
 // timeout.
 func deadlinePassed(ctx context.Context) bool {
-	at, ok := ctx.Deadline()
-	return ctx.Err() != nil || (ok && !time.Now().Before(at))
+	return ctx.Err() != nil || stall.Expired(ctx)
 }
 
 // waitRetry waits before the next attempt and reports whether to make it. It returns false if an
@@ -247,7 +259,7 @@ func (c *Client) nextServer(conn *wire.Conn, broken bool) {
 	}
 }
 
-// dropConn closes a connection that the server has rejected, without moving on to the next server.
+// dropConn closes a connection that the server has rejected or closed, without moving on to the next server.
 // The server would not read further calls on it, so their outcome would appear unknown.
 func (c *Client) dropConn(conn *wire.Conn) {
 	c.mu.Lock()

@@ -169,6 +169,27 @@ func TestClientWaitsForASlowServer(t *testing.T) {
 	})
 }
 
+func TestTimeoutDoesNotBlameAResponsiveServer(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		arrives := make(chan struct{})
+		defer close(arrives)
+		c, _ := serveFake(t, &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			<-arrives
+			return &mutation.Answer{Outcome: mutation.Created}, nil
+		}})
+		if _, err := c.Health(soon(t), false); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := c.Write(ctx, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+		if e := wire.ErrorOf(err); e.Code != store.CodeUnknown || e.Hint != "" {
+			t.Errorf("got %v with the hint %q", err, e.Hint)
+		}
+	})
+}
+
 // A follower waits for a silent leader only while it is still the leader.
 func TestForwardingStopsWhenTheLeaderChanges(t *testing.T) {
 	t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/restorereport"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -39,6 +40,7 @@ func (c *Client) StaleSnapshot(ctx context.Context, w io.Writer) (*cluster.Stale
 func (c *Client) download(ctx context.Context, op string, w io.Writer) (*wire.StreamReply, error) {
 	sent := int64(0)
 	to := &errorWriter{w: w}
+	progress := &progressReader{ctx: ctx}
 	reply, err := c.readStream(ctx, wire.StreamRequest{Op: op}, func(conn net.Conn) (err error) {
 		from := wire.DeadlineConn{Conn: conn}
 		if op == wire.StreamStaleSnapshot {
@@ -46,13 +48,37 @@ func (c *Client) download(ctx context.Context, op string, w io.Writer) (*wire.St
 				return err
 			}
 		}
-		sent, err = io.Copy(to, wire.NewChunkReader(from, nil))
+		sent, err = io.Copy(to, progress.begin(from))
 		return err
 	}, func() bool { return to.err == nil && (sent == 0 || rewind(w)) })
 	if to.err != nil {
 		return nil, to.err
 	}
 	return reply, err
+}
+
+// progressReader reads the payload of a download, and reports progress. What an earlier attempt has
+// already received does not count.
+type progressReader struct {
+	ctx      context.Context
+	chunks   io.Reader
+	offset   int64 // in this attempt
+	furthest int64 // in any attempt
+}
+
+// begin starts an attempt that reads from conn.
+func (p *progressReader) begin(conn io.Reader) io.Reader {
+	p.chunks, p.offset = wire.NewChunkReader(conn, nil), 0
+	return p
+}
+
+func (p *progressReader) Read(b []byte) (int, error) {
+	n, err := p.chunks.Read(b)
+	if p.offset += int64(n); p.offset > p.furthest {
+		p.furthest = p.offset
+		stall.Progress(p.ctx)
+	}
+	return n, err
 }
 
 // readStream runs a read-only stream. It retries after temporary errors as long as canRetry returns
@@ -64,6 +90,9 @@ func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfe
 		reply, err := c.stream(ctx, req, transfer)
 		if err == nil {
 			return reply, nil
+		}
+		if errors.As(err, new(transferError)) && stall.Expired(ctx) {
+			err = store.Errorf(store.CodeUnavailable, "timed out during the download").WithHint("increase --timeout (at most 1h)")
 		}
 		if lastErr == nil || !deadlinePassed(ctx) { // prefer an earlier error to a timeout
 			lastErr = err
@@ -256,6 +285,9 @@ func runStream(ctx context.Context, conn net.Conn, req wire.StreamRequest, trans
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	req.TimeoutMS = wire.ServerTime(ctx, wire.StreamAnswerTime)
+	if req.IsDownload() && stall.Restarts(ctx) {
+		req.TimeoutMS = 0 // the deadline will move, so only the server's own limit applies
+	}
 	if err := wire.WriteJSON(wire.DeadlineConn{Conn: conn}, req); err != nil {
 		return nil, newTransferError("connection lost", err)
 	}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 )
@@ -23,5 +24,6 @@ func (c *Client) Usage(ctx context.Context, args cluster.UsageRequest) ([]cluste
 		if !page.More {
 			return uses, nil
 		}
+		stall.Progress(ctx)
 	}
 }

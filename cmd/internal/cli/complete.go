@@ -49,16 +49,17 @@ func CompleteNames(env *Env, kind string, most int) Completer {
 
 // CompleteFromServer calls ask to fetch names from a server. It returns the names that start with
 // the partly typed word (the parameter to) and are not already in args. It times out after
-// [Patience].
+// [PatienceFor].
 func CompleteFromServer(e *Env, cmd *cobra.Command, args []string, to string, ask func(context.Context, Cluster) ([]string, error)) []cobra.Completion {
 	e.Flags.quiet, e.Flags.verbose = true, false
-	e.Flags.Timeout = Duration(Patience) // ClientOptions may send a request too
+	limit := PatienceFor(e)
+	e.Flags.Timeout = Duration(limit) // ClientOptions may send a request too
 	o, err := e.ClientOptions()
 	if err != nil {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(cmd.Context(), Patience)
+	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 	defer cancel()
 	c := e.Dial(o)
 	defer c.Close()
@@ -174,8 +175,18 @@ func NamesOf(page *cluster.ListAnswer) []string {
 	return names
 }
 
-// Patience is the timeout for requests that fetch suggestions or completions.
-const Patience = 400 * time.Millisecond
+// Patience is the timeout for requests that fetch suggestions or completions. They take up to six round
+// trips, which may cross an ocean.
+const Patience = 3 * time.Second
+
+// PatienceFor is like [Patience], but is short if all servers are local sockets. It is for frequent
+// requests that a stopped node would hold up.
+func PatienceFor(e *Env) time.Duration {
+	if servers, _ := e.Servers(); slices.ContainsFunc(servers, IsRemote) { // the request reports an invalid server
+		return Patience
+	}
+	return 400 * time.Millisecond
+}
 
 // lister lists the documents of a kind.
 type lister interface {

@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -71,7 +70,7 @@ type Cluster interface {
 	Close() error
 }
 
-// WithCluster calls work with a client and a context that expires after --timeout. The timeout
+// WithCluster calls work with a client and a context from [Env.WithTimeout]. The timeout
 // covers connecting, retries and waiting.
 func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluster) error) error {
 	o, err := e.ClientOptions()
@@ -91,14 +90,6 @@ func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluste
 	err = work(ctx, c)
 	e.refreshMembers(ctx, c, err)
 	return err
-}
-
-// WithTimeout returns a context that expires after --timeout.
-func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if e.Flags.Timeout <= 0 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, time.Duration(e.Flags.Timeout))
 }
 
 // log returns the logger for --verbose, or nil if the flag is not set.

@@ -2,15 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -36,7 +37,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 		return // the error has already been printed
 	}
 
-	p := problemOf(e.timeoutError(err))
+	p := e.withTimeoutHint(problemOf(e.timeoutError(err)))
 	if interrupted && p.Code != store.CodeUnknown { // if the outcome of a write is unknown, report that instead of the interrupt
 		p = problem{Code: store.CodeUnavailable, Message: "interrupted", Retryable: true}
 	}
@@ -182,19 +183,6 @@ func shorten(message string) string {
 	return strings.ToValidUTF8(message[:head], "") + " ... " + strings.ToValidUTF8(message[len(message)-tail:], "")
 }
 
-// timeoutError converts the error of a context whose deadline has passed. Typed errors
-// are returned unchanged.
-func (e *Env) timeoutError(err error) error {
-	var typed *store.Error
-	if errors.As(err, &typed) || !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	servers, _ := e.Servers() // already checked before the call
-	return store.Errorf(store.CodeUnavailable, "no response from %s after %s",
-		strings.Join(servers, ", "), time.Duration(e.Flags.Timeout)).
-		WithHint("see: cpctl cluster status; or increase --timeout")
-}
-
 // Note prints additional information on stderr. --quiet hides it.
 func (e *Env) Note(format string, args ...any) {
 	if !e.Flags.quiet {
@@ -231,8 +219,8 @@ func (e *Env) NoteLines(text string) {
 	}
 }
 
-// Each calls work for every name, printing errors and continuing. The returned error has the exit
-// code of the first failure.
+// Each calls work for every name, printing errors and continuing until ctx expires. A completed name
+// counts as progress. The returned error has the exit code of the first failure.
 func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) error {
 	e.Names = len(names)
 	if len(names) == 1 {
@@ -240,18 +228,28 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 	}
 
 	first := 0
-	for _, name := range names {
+	for i, name := range names {
 		err := work(name)
 		if err != nil && ctx.Err() == context.Canceled { // the caller reports the interrupt
 			return err
 		}
-		if err == nil || e.stoppedByReader(err) {
-			continue
+		unanswered := err != nil && problemOf(err).Retryable
+		if !unanswered {
+			stall.Progress(ctx)
+		}
+		expired := stall.Expired(ctx)
+		if expired && unanswered {
+			e.timedOut = true
+			err = fmt.Errorf("%v: %w", name, e.timeoutError(err))
 		}
 
-		e.ReportError(err, false)
-		if first == 0 {
-			first = ExitCode(err)
+		if err != nil && !e.stoppedByReader(err) {
+			e.ReportError(err, false)
+			first = cmp.Or(first, ExitCode(err))
+		}
+		if rest := names[i+1:]; expired && len(rest) > 0 {
+			first = cmp.Or(first, ExitCode(ReportUnattempted(e, rest, "")))
+			break
 		}
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -19,6 +20,20 @@ type Subject struct {
 	Name     string
 	Document *manifest.Document // nil without -f
 	Request  *mutation.Request
+}
+
+// String returns the name of the object, or the position of a document without a name.
+func (s *Subject) String() string {
+	switch req := s.Request; {
+	case s.Name != "" || s.Document == nil:
+		return s.Name
+	case req == nil || req.Name == "":
+		return s.Document.Where()
+	case req.Op == mutation.OpTenantCreate || req.Op == mutation.OpTenantUpdate:
+		return req.Name
+	default:
+		return req.Tenant + "/" + req.Name
+	}
 }
 
 // Subjects pairs the names on the command line with the documents from -f. A single document
@@ -88,16 +103,28 @@ func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) e
 	if len(all) < 2 || all[0].Document == nil || all[0].Request.DryRun {
 		return nil
 	}
-	return cli.Each(ctx, in.env, all, func(s *Subject) error {
+	// Each must not see the deadline, because a timeout here leaves all documents unattempted.
+	lastHint := ""
+	err := cli.Each(context.WithoutCancel(ctx), in.env, all, func(s *Subject) error {
+		if ctx.Err() != nil {
+			return nil
+		}
 		trial := *s.Request
 		trial.DryRun = true
 		_, err := c.Write(ctx, &trial)
+		if typed, ok := errors.AsType[*store.Error](err); ok && stall.Expired(ctx) {
+			lastHint = typed.Hint
+		}
 		if errors.Is(err, store.ErrInvalid) && !onlyDependencyErrors(err) {
 			kind, _, _ := strings.Cut(string(trial.Op), ".")
 			return s.Document.Locate(fields.SuggestNames(kind, err))
 		}
 		return nil
 	})
+	if err == nil && stall.Expired(ctx) {
+		return cli.ReportUnattempted(in.env, all, lastHint)
+	}
+	return err
 }
 
 // onlyDependencyErrors reports whether all field errors in err concern depends_on. Such errors may be

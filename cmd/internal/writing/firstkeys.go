@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -107,7 +108,7 @@ func (w *Wait) CheckKeys(ctx context.Context, e *cli.Env, c cli.Cluster, slugs [
 }
 
 func waitForKeys(ctx context.Context, e *cli.Env, c cli.Cluster, slugs []string) error {
-	ctx, cancel := context.WithTimeout(ctx, maxKeyWait)
+	ctx, cancel := context.WithTimeout(stall.Fixed(ctx), maxKeyWait) // each poll is a download, but no progress
 	defer cancel()
 	found, err := readKeyStatus(ctx, c, slugs)
 	if err != nil {

@@ -36,7 +36,7 @@ func (w *Wait) WarnUnmirrored(ctx context.Context, e *cli.Env, c cli.Cluster, sl
 	if len(slugs) == 0 {
 		return
 	}
-	limit := cli.Patience
+	limit := cli.PatienceFor(e)
 	if w.on {
 		limit = maxAdviceTime
 	}

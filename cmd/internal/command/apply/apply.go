@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -93,6 +94,7 @@ func NewApply(env *cli.Env) *cobra.Command {
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			env.Flags.Timeout = limit
+			ctx = stall.Fixed(ctx)
 			if err := env.NoteCluster(ctx, c); err != nil {
 				return err
 			}

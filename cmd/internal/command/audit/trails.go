@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -109,6 +110,9 @@ func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster
 		r, err := t.c.Audit(ctx, args)
 		if err != nil {
 			return page{one, r, err}
+		}
+		if r.More {
+			stall.Progress(ctx)
 		}
 		if t.wanted == nil {
 			return page{one, r, nil}

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -54,6 +55,7 @@ func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		if err != nil {
 			break
 		}
+		stall.Progress(ctx)
 		logs[i].Silent, logs[i].Report = reply.Silent, reply.Report
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -95,6 +96,7 @@ func (src source) all(ctx context.Context, a cluster.HistoryRequest, limit int) 
 		if !page.More {
 			return f, nil
 		}
+		stall.Progress(ctx)
 		a.After, a.Skip = page.Next, page.Skip
 	}
 }

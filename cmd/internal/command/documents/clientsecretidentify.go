@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -64,6 +65,7 @@ func identifySecret(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster
 	matches := page.Matches
 	var incomplete error
 	for page.Continue != "" {
+		stall.Progress(ctx)
 		args.Continue = page.Continue
 		next, err := c.IdentifySecret(ctx, args)
 		if err != nil {

@@ -106,7 +106,7 @@ func TestRotateCAReportsProgressAndWaits(t *testing.T) {
 		}
 		w.Authorities = []cluster.Authorities{announced}
 		w.Run("cluster", "rotate-ca", "--wait", "--timeout", "300ms").Want(t, 10, "",
-			"cpctl: the new CA is not issuing certificates yet: waiting for n2 to trust both CAs\n  the rotation continues automatically; check it with: cpctl cluster rotate-ca\n")
+			"cpctl: the new CA is not issuing certificates yet: waiting for n2 to trust both CAs\n  the rotation continues automatically; check it with: cpctl cluster rotate-ca\n  to allow more than 300ms, increase --timeout\n")
 		w.Authorities = []cluster.Authorities{{Phase: "one", Signs: next, Waiting: []string{}}}
 		w.Run("cluster", "rotate-ca", "--retire", "-o", "json").Want(t, 0, `{
   "format_version": "1.0",

@@ -44,7 +44,7 @@ func TestClusterHealthWaitReportsTheCauseOnTimeout(t *testing.T) {
 		w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n1", Index: 9, Ready: true}
 		w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: inStates("alive", "alive", "lost")}
 		w.Run("cluster", "health", "--can-lose", "0", "--wait", "--timeout", "20ms").
-			Want(t, 10, "", "cpctl: node n3 is lost\n  see: cpctl cluster status\n")
+			Want(t, 10, "", "cpctl: node n3 is lost\n  see: cpctl cluster status\n  to allow more than 20ms, increase --timeout\n")
 	})
 }
 

@@ -48,6 +48,11 @@ type streamCall struct {
 
 // runStream authorizes the caller of a stream, runs work, and records it in the audit log.
 func runStream[R any](ctx context.Context, s *Server, c *streamCall, outcome func(*audit.Event, R), work func(context.Context) (R, error)) (R, error) {
+	if c.req.IsDownload() { // the client does not wait longer for the first chunk
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wire.StreamStall-wire.StreamAnswerTime)
+		defer cancel()
+	}
 	e := newEvent(s, c.event, c.by, &c.req)
 	v, err := recordCall(ctx, s, c.by.Actor, e, outcome, func(ctx context.Context) (v R, err error) {
 		if err := s.admit(ctx, c.by, c.may, c.fromNode); err != nil {

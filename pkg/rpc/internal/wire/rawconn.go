@@ -39,6 +39,9 @@ func (c *RawConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
+// HasResponded reports whether the peer has sent anything on this connection.
+func (c *RawConn) HasResponded() bool { return c.reads.Load() > 0 }
+
 // ReadError drains a broken connection and returns its first read error.
 func (c *RawConn) ReadError() error {
 	if err := c.Conn.SetReadDeadline(time.Now().Add(alertTimeout)); err == nil {

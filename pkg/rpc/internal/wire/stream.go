@@ -28,6 +28,11 @@ type StreamRequest struct {
 	Documents *cluster.StateRequest  `json:"documents,omitempty"`
 }
 
+// IsDownload reports whether the stream sends an archive or documents to a client.
+func (r *StreamRequest) IsDownload() bool {
+	return r.Op == "snapshot" || r.Op == StreamStaleSnapshot || r.Op == StreamDocuments
+}
+
 // StreamReply ends a stream.
 type StreamReply struct {
 	Err      *store.Error           `json:"err,omitempty"`

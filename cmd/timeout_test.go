@@ -1,0 +1,73 @@
+package cmd
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// slowWorld returns a cluster whose writes take 20 seconds. The write of "stuck" never ends.
+func slowWorld() *clitest.World {
+	w := clitest.NewWorld()
+	w.OnWrite = func(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
+		done := time.After(20 * time.Second)
+		if req.Name == "stuck" {
+			done = nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, store.Errorf(store.CodeUnknown, "no response")
+		case <-done:
+		}
+		if req.Name == "taken" {
+			return nil, store.Errorf(store.CodeExists, "taken")
+		}
+		return &mutation.Answer{Outcome: mutation.Created, Name: req.Name, Published: true}, nil
+	}
+	return w
+}
+
+func TestTimeoutOfSeveralNames(t *testing.T) {
+	const limited = "cpctl: b: no response\n  to allow more than 30s, increase --timeout\ncpctl: 1 of 3 not attempted before --timeout expired:\n  c\n"
+	for _, tt := range []struct {
+		name, args, variable string
+		took                 time.Duration
+		exit                 int
+		out, err             string
+	}{
+		{"the default restarts, also after an error", "a taken c", "", time.Minute, 4, "a created\nc created\n", "cpctl: taken\n"},
+		{"the flag limits the whole command", "a b c --timeout 30s", "", 30 * time.Second, 9, "a created\n", limited},
+		{"so does the variable", "a b c", "30s", 30 * time.Second, 9, "a created\n", limited},
+		{"the first stall ends the command", "a stuck c", "", 50 * time.Second, 9, "a created\n", strings.Replace(limited, "b:", "stuck:", 1)},
+		{"one name", "stuck", "", 30 * time.Second, 9, "", "cpctl: no response\n  to allow more than 30s, increase --timeout\n"},
+		{"a stalled validation attempts nothing", "-f -", "", 70 * time.Second, 10, "",
+			"cpctl: 4 of 4 not attempted before --timeout expired:\n  acme/a acme/b acme/stuck acme/d\n"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, began := slowWorld(), time.Now()
+				w.Env["CPCTL_TIMEOUT"] = tt.variable
+				w.Stdin = "name: a\n---\nname: b\n---\nname: stuck\n---\nname: d\n"
+				w.Run(strings.Fields("scope create -t acme "+tt.args)...).Want(t, tt.exit, tt.out, tt.err)
+				if took := time.Since(began); took != tt.took {
+					t.Errorf("took %s of simulated time, want %s", took, tt.took)
+				}
+			})
+		})
+	}
+}
+
+func TestTimeoutKeepsOneJSONErrorPerName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := slowWorld().Run("client", "disable", "stuck", "b", "c", "-t", "acme", "-o", "json")
+		if r.Code != 9 || strings.Count(r.Err, `"error"`) != 3 || strings.Count(r.Err, `"unavailable"`) != 2 || !strings.Contains(r.Err, `"c: not attempted`) {
+			t.Errorf("%+v", r)
+		}
+	})
+}

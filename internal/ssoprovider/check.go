@@ -243,6 +243,8 @@ func (p *Provider) checkTenant(slug string) (t *reader.Tenant, r report) {
 		r.problemf("it cannot sign tokens: %v", err)
 	}
 
+	r.warnings = append(r.warnings, loginrules.TenantSettingMistakes(t.Settings)...)
+
 	switch u, err := p.sso.upstreamOf(t); {
 	case t.Login == nil:
 		r.notef(`it serves only machines, because it has no "login" field`)
@@ -273,7 +275,7 @@ func allowsAnyGoogleAccount(rule map[string]string) bool {
 	return rule["hd"]+rule["email"]+rule["sub"] == ""
 }
 
-// checkClients reports the enabled clients of operators that the provider rejects.
+// checkClients reports the enabled clients of operators that the provider rejects, or whose settings have mistakes.
 func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 	ids, err := p.files.Clients(t.Slug)
 	if err != nil {
@@ -281,6 +283,10 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 	}
 	keys, _ := p.cache.Keys(t.Slug) // checkTenant reports missing keys
 	plan := loginrules.KeyPlanOf(t, keys)
+	hasScope := func(name string) bool {
+		_, err := p.cache.Scope(t.Slug, name)
+		return err == nil
+	}
 	for _, id := range ids {
 		c, err := p.files.Client(t.Slug, id)
 		if err != nil {
@@ -289,6 +295,9 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		}
 		if !c.Enabled || c.Registered {
 			continue
+		}
+		for _, mistake := range loginrules.ClientSettingMistakes(c.Settings, hasScope) {
+			r.warnf("client %q: %s", id, mistake)
 		}
 		if alg := c.IDTokenSignedResponseAlg; alg != "" {
 			const remedy = "cpctl tenant update %s --add more_key_algs=%s"

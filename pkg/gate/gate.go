@@ -39,7 +39,7 @@ type Options struct {
 	// A token without them is admitted, so the API must read [Token.Scope].
 	OptionalScopes []string
 
-	// DropLostScopes admits a token that has lost scopes since it was issued, if Scopes is not empty and all
+	// DropLostScopes admits a token that has lost scopes or roles since it was issued, if Scopes is not empty and all
 	// of them remain. [Token.Scope] then lacks the lost scopes and those that depend on them. Set it only if
 	// nothing behind the gate reads the token itself.
 	DropLostScopes bool

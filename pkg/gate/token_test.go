@@ -75,14 +75,14 @@ func TestTokenHasOnlyAVerifiedAddress(t *testing.T) {
 func TestCacheIsBounded(t *testing.T) {
 	c, gates := NewCache(10_000), []*Gate{{}, {}}
 	for i := range 200 {
-		c.put(gates[i%2], strings.Repeat("x", i), &verdict{})
-		c.put(gates[i%2], strings.Repeat("x", i), &verdict{used: make([]document, i%5)})
+		c.put(gates[i%2], strings.Repeat("x", i), &verdict{signedToken: new(signedToken)})
+		c.put(gates[i%2], strings.Repeat("x", i), &verdict{signedToken: new(signedToken), used: make([]document, i%5)})
 	}
 	var size int
 	for key, v := range c.verdicts {
 		size += footprint(key.token, v)
 	}
-	largest := footprint(strings.Repeat("x", 199), &verdict{used: make([]document, 4)})
+	largest := footprint(strings.Repeat("x", 199), &verdict{signedToken: new(signedToken), used: make([]document, 4)})
 	if size != c.size || size > 10_000 || size <= 10_000-largest { // it evicts no more than necessary
 		t.Errorf("the cache has %d bytes, and counts %d", size, c.size)
 	}

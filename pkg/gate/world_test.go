@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -46,6 +47,8 @@ type world struct {
 
 	tenant store.Tenant
 	app    store.Client
+
+	moreClaims map[string]any // for new tokens
 }
 
 func newWorld(t testing.TB) *world {
@@ -127,10 +130,12 @@ func (w *world) token(subject, scope string, groups ...any) string {
 		request := loginrules.Request{Scopes: strings.Fields(scope), DependsOn: loginrules.Dependencies(files, tenant, &err)}
 		stamp.SetPerson(tenant, id, loginrules.User{Claims: claims.Set{"sub": subject, "groups": groups}}, request)
 	}
-	payload, _ := json.Marshal(map[string]any{
+	all := map[string]any{
 		"iss": issuer, "sub": subject, "aud": []string{ledger}, "exp": time.Now().Add(15 * time.Minute).Unix(), "client_id": "app",
 		"jti": id, "nbf": time.Now().Unix(), "scope": scope, "cpctl": stamp, "email": subject + "@acme.test", "email_verified": true,
-	})
+	}
+	maps.Copy(all, w.moreClaims)
+	payload, _ := json.Marshal(all)
 	return signed(w.t, gatedHeader, string(payload))
 }
 

@@ -26,7 +26,10 @@ func TestAudienceParameterOnlyNarrows(t *testing.T) {
 		x.equal(grant+" with a resource too", audience(request("web", "audience", mailAPI, "resource", stockAPI)), stock)
 	}
 	narrowed := x.tokens("web", "audience", stockAPI)
-	x.equal("a refresh for another audience", audience(x.refresh("web", narrowed, "audience", mailAPI)), stock)
+	x.want(x.refresh("web", narrowed, "audience", mailAPI), http.StatusBadRequest, "invalid_target")
+	x.equal("the next refresh, with an unlisted audience", audience(x.refresh("web", narrowed, "audience", shopAPI)), stock)
+	x.equal("a refresh with the login's audience", audience(x.refresh("web", narrowed, "audience", stockAPI)), stock)
+	x.want(x.redeem("web", x.authorize("web", "audience", stockAPI).get("code"), "audience", mailAPI), http.StatusBadRequest, "invalid_target")
 }
 
 func TestExpiresInHasAMarginOnlyForAPersonAtAResource(t *testing.T) {

@@ -116,7 +116,7 @@ func writeField(b *bytes.Buffer, u output.Painter, action plan.Action, f plan.Fi
 	case isNone(f.New):
 		fmt.Fprintf(b, "    %s\n", u.Change("-", path+": "+value(f.Old)))
 	default:
-		fmt.Fprintf(b, "    %s\n", u.Change("~", path+": "+value(f.Old)+" -> "+value(f.New)))
+		fmt.Fprintf(b, "    %s\n", u.Change("~", path+": "+replacement(f)))
 	}
 }
 
@@ -156,7 +156,16 @@ func Line(f plan.Field) string {
 	case isNone(f.New):
 		return path + "- " + value(f.Old)
 	}
-	return path + value(f.Old) + " -> " + value(f.New)
+	return path + replacement(f)
+}
+
+// replacement formats the old and the new value. It uses JSON if they would look the same, as true and "true" do.
+func replacement(f plan.Field) string {
+	old, next := value(f.Old), value(f.New)
+	if truncated := len(old) > maxValue; old == next && !truncated {
+		old, next = output.Clean(output.OneLine(string(f.Old))), output.Clean(output.OneLine(string(f.New)))
+	}
+	return old + " -> " + next
 }
 
 // Elements formats the first few elements of a list and the number of remaining ones.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -200,7 +201,7 @@ func revertedBy(d byhand.Difference, r *byhand.Record) string {
 		}
 		return fmt.Sprintf("brings back %.200s", value)
 	}
-	lossNarrows := slices.Contains(grantLists, d.Field) || (slices.Contains(filterLists, d.Field) && len(d.New) > 0)
+	lossNarrows := slices.Contains(grantLists, d.Field) || isRoleList(d.Field) || (slices.Contains(filterLists, d.Field) && len(d.New) > 0)
 	if d.IsList && !lossNarrows {
 		for _, item := range d.Removed() {
 			if r.Added(d, item) {
@@ -211,12 +212,21 @@ func revertedBy(d byhand.Difference, r *byhand.Record) string {
 	return ""
 }
 
+// isRoleList reports whether a field has roles of a service.
+func isRoleList(field string) bool {
+	const service = "settings." + loginrules.KeycloakSetting
+	return field == service+".realm_roles" || strings.HasPrefix(field, service+".client_roles.")
+}
+
 // narrows reports whether a field that is not a list gets a value that grants less.
 func narrows(d byhand.Difference) bool {
 	if d.IsList {
 		return false
 	}
 	old, next := d.Old[0], d.New[0]
+	if d.Field == "settings."+loginrules.RoleAudiencesSetting {
+		return next != "true"
+	}
 	if slices.Contains(limits, strings.TrimPrefix(d.Field, "token_policy.")) {
 		var was, is store.Duration // it also decodes a number
 		isValid := json.Unmarshal([]byte(old), &was) == nil && json.Unmarshal([]byte(next), &is) == nil

@@ -33,6 +33,7 @@ func TestCompareFindsRevertedChangesByHand(t *testing.T) {
 		key3 = `{"kty": "OKP", "crv": "Ed25519", "kid": "3", "x": "_FHNjmIYoaONpH7QAjDwWAgW7RO6MwOsXeuRFUiQgCU"}`
 	)
 	keys := func(list ...string) string { return `{"jwks": {"keys": [` + strings.Join(list, ",") + `]}}` }
+	service := func(value string) string { return `{"settings": {"cpctl/keycloak": ` + value + `}}` }
 	only := func(groups ...string) string {
 		return `{"login": {"restrict": [{"client": "web", "allow": [{"groups": "` + strings.Join(groups, `"}, {"groups": "`) + `"}]}]}}`
 	}
@@ -64,6 +65,9 @@ func TestCompareFindsRevertedChangesByHand(t *testing.T) {
 		{"client web", `{"settings": {"mfa": {"required": true}}}`, `{"settings": {"mfa": {"required": false, "new": 1}}}`, "settings.mfa.required"},
 		{"client web", `{"enabled": false}`, `{"enabled": true}`, "is disabled"},
 		{"client signer", keys(key1), keys(key1, key2, key3), "jwks.keys"},
+		{"client signer", service(`{"realm_roles": ["a"], "client_roles": {"api": ["b"]}}`), service("null"), ""},
+		{"client signer", service(`{"withheld_scopes": ["a"]}`), service("null"), `removes "a" again`},
+		{"client web", `{"settings": {"cpctl/role-audiences": true}}`, `{"settings": {"cpctl/role-audiences": null}}`, ""},
 		{"client signer", keys(key1), keys(key1, key3), ""},
 		{"scope a", `{"consent": "required"}`, `{"consent": "implicit"}`, "consent"},
 		{"scope a", `{"consent": "never"}`, `{"consent": "implicit"}`, ""},

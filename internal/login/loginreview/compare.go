@@ -140,6 +140,7 @@ func (c *comparison) run() error {
 		}
 		c.after = doc.Head.(*store.Tenant)
 		c.compareTenant()
+		c.compareTenantSettings()
 		c.compareLogin()
 		c.compareResources()
 	}
@@ -259,6 +260,7 @@ func (c *comparison) compareClients() {
 		if ref.Kind != kinds.Client {
 			continue
 		}
+		c.compareClientSettings(ref, next)
 		if old := c.stored(ref); old != nil && !field[bool](old, "enabled") && field[bool](next, "enabled") {
 			message := fmt.Sprintf("is disabled, and becomes enabled again; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
 			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})

@@ -37,7 +37,7 @@ func (c *comparison) compareRestrictions() {
 		if target.Client != "" && find(old, target) == nil {
 			continue // only its own entry restricts a client
 		}
-		if after.Has(target) && !after.isRestricted(target) {
+		if remains := after.Has(target) || after.isRoleAudience(target); remains && !after.isRestricted(target) {
 			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(target), Everyone)
 		}
 		if target.Resource != "" && !slices.ContainsFunc(old, func(r store.Restriction) bool { return keyOf(r) == keyOf(target) }) {
@@ -57,7 +57,7 @@ func (c *comparison) compareRestrictions() {
 		openedKeys[i] = keyOf(target)
 	}
 	for n, r := range watched {
-		lost, kept := before.Has(r) && !after.Has(r), after.isRestricted(r)
+		lost, kept := before.Has(r) && !after.Has(r) && !after.isRoleAudience(r), after.isRestricted(r)
 		isAlike := func(target store.Restriction) bool { return sameKind(r, target) }
 		retired := lost && !kept && r.Client != "" // together with its restriction, so only a copy is its successor
 		i := -1
@@ -75,7 +75,7 @@ func (c *comparison) compareRestrictions() {
 			continue // it has no entry of its own
 		case lost && kept: // another change may add the successor
 			c.add(GuardRemoved, "the restriction of %s loses its target, and would not cover it under another name; update or remove the entry in login.restrict", Name(r))
-		case !kept && !before.Has(r) && after.clients[r.Resource] != nil: // its ID is the audience of its tokens
+		case !kept && !before.Has(r) && (after.clients[r.Resource] != nil || after.isRoleAudience(r)): // a client's ID is an audience
 			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(r), Everyone)
 		case !kept && !before.Has(r):
 			c.add(Advice, "%s is no longer restricted, also if it is created again", Name(r))
@@ -84,6 +84,16 @@ func (c *comparison) compareRestrictions() {
 
 	for i, r := range next {
 		if find(old, r) != nil || after.Has(r) {
+			continue
+		}
+		if after.isOwnAudience(r) {
+			c.add(Advice, "the restriction of %s also limits who may log in to client %s, which has no other audience", Name(r), r.Resource)
+		}
+		if after.Affects(r) {
+			continue
+		}
+		if after.derivesAudience && r.Resource != "" && !strings.Contains(r.Resource, "://") {
+			c.add(Advice, "the tenant has no %s, so its restriction applies only if the SSO sends roles for it; check the spelling", Name(r))
 			continue
 		}
 		message := fmt.Sprintf("the tenant has no %s, so this would restrict nothing; check the spelling, or create it first", Name(r))
@@ -183,7 +193,11 @@ func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Tar
 		case doc != nil && ref.Kind == kinds.Scope:
 			targets.AddScope(ref.Name, field[[]string](doc, "depends_on"))
 		case doc != nil && ref.Kind == kinds.Client:
-			targets.AddClient(&store.Client{ClientID: ref.Name, Audience: field[[]string](doc, "audience"), GrantTypes: field[[]string](doc, "grant_types")})
+			client := &store.Client{ClientID: ref.Name, Audience: field[[]string](doc, "audience"), GrantTypes: field[[]string](doc, "grant_types")}
+			if targets.keycloakMode {
+				client.Settings = field[loginrules.Settings](doc, "settings")
+			}
+			targets.AddClient(client)
 		}
 	}
 	return targets

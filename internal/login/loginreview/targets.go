@@ -20,11 +20,15 @@ type Targets struct {
 	restrict  []store.Restriction
 	byName    map[string][]reader.Restriction // restrict, by the normalized name of the target
 	resources []reader.Resource
+
+	keycloakMode    bool
+	derivesAudience bool // some client has a [loginrules.RoleAudience]
 }
 
 // NewTargets returns a set with the tenant's own resources.
 func NewTargets(tenant *store.Tenant) *Targets {
 	t := &Targets{all: map[string]store.Restriction{}, clients: map[string]*store.Client{}, dependsOn: map[string][]string{}, restrict: loginOf(tenant).Restrict}
+	t.keycloakMode = inKeycloakMode(tenant)
 	for _, r := range tenant.Resources {
 		t.add(store.Restriction{Resource: r.URI})
 		t.resources = append(t.resources, reader.Resource{URI: r.URI, IntrospectionClient: r.IntrospectionClient})
@@ -41,9 +45,12 @@ func NewTargets(tenant *store.Tenant) *Targets {
 	return t
 }
 
-// AddClient adds a client and its audience. It also uses the client's grant types.
+// AddClient adds a client and its audience. It also uses the client's grant types and settings.
 func (t *Targets) AddClient(c *store.Client) {
 	t.clients[c.ClientID] = c
+	if t.keycloakMode && loginrules.IsOn(c.Settings, loginrules.RoleAudiencesSetting) {
+		t.derivesAudience = true
+	}
 	t.add(store.Restriction{Client: c.ClientID})
 	for _, audience := range c.Audience {
 		t.add(store.Restriction{Resource: audience})
@@ -72,6 +79,24 @@ func (t *Targets) Has(r store.Restriction) bool {
 	}
 	_, found := t.all[keyOf(r)]
 	return found
+}
+
+// Affects is like [Targets.Has], but also covers the audiences that tokens have although no document lists them.
+func (t *Targets) Affects(r store.Restriction) bool {
+	return t.Has(r) || t.isRoleAudience(r) || t.isOwnAudience(r)
+}
+
+// keycloakClients have roles in every realm, and are not imported.
+var keycloakClients = []string{"account", "broker", "realm-management"}
+
+func (t *Targets) isRoleAudience(r store.Restriction) bool {
+	return t.derivesAudience && (t.clients[r.Resource] != nil || slices.Contains(keycloakClients, r.Resource))
+}
+
+// isOwnAudience reports whether a resource is the ID of a client that has no other audience for people's tokens.
+func (t *Targets) isOwnAudience(r store.Restriction) bool {
+	c := t.clients[r.Resource]
+	return c != nil && len(c.Audience) == 0 && loginrules.LogsInPeople(c.GrantTypes)
 }
 
 // HasKindOf reports whether the set has any target of the same kind as that of a restriction.

@@ -191,6 +191,21 @@ func TestRedactedClientKeepsWhatAGateReads(t *testing.T) {
 	}
 }
 
+func TestRedactedClientHasOnlyItsRolesAsSettings(t *testing.T) {
+	for settings, want := range map[string]string{
+		`{}`: `{}`,
+		`{"smtp": 1, "cpctl/service-claims": {"a": 1}}`:                    `{}`,
+		`{"cpctl/keycloak": {"realm_roles": ["a"]}, "cpctl/keycloaK": {}}`: `{"cpctl/keycloak":{"realm_roles":["a"]}}`,
+		`{"cpctl/keycloak": {"note": "private"}}`:                          `{"cpctl/keycloak":"invalid"}`,
+	} {
+		var c reader.Client
+		err := json.Unmarshal(redact(&store.Doc{Path: store.ClientPath("acme", "web"), Bytes: []byte(`{"settings": ` + settings + `}`)}).Bytes, &c)
+		if got, _ := json.Marshal(c.Settings); err != nil || string(got) != want {
+			t.Errorf("%s: got %s, %v; want %s", settings, got, err, want)
+		}
+	}
+}
+
 // Each update's digest is checked by the test's mirror.
 func TestGatesFollowRandomChanges(t *testing.T) {
 	run(t, func(w *world) {

@@ -30,11 +30,11 @@ var groups = []Group{
 		"grant_types", "response_types", "response_modes", "scopes", "default_scopes", "audience", "registered",
 		"token_endpoint_auth_method", "token_endpoint_auth_signing_alg", "jwks_uri", "jwks", "workload", "secrets", "require_pkce",
 		"access_token_ttl", "id_token_ttl", "refresh_token_ttl", "refresh_token_idle_ttl", "access_token_format",
-		"id_token_signed_response_alg", "default_max_age", "require_auth_time", "default_acr_values",
+		"id_token_signed_response_alg", "default_max_age", "require_auth_time", "default_acr_values", "settings",
 	}},
 	{Descriptive, "The field is information for people, consent pages or cpctl, or describes an optional feature that the provider does not offer. Ignoring it weakens nothing.", []string{
 		"client_name", "description", "first_party", "client_uri", "logo_uri", "tos_uri", "policy_uri", "contacts", "localized",
-		"software_id", "software_version", "initiate_login_uri", "labels", "annotations", "managed_by", "settings",
+		"software_id", "software_version", "initiate_login_uri", "labels", "annotations", "managed_by",
 		"request_uris", "authorization_details_types", "backchannel_token_delivery_mode", "backchannel_client_notification_endpoint",
 		"backchannel_authentication_request_signing_alg", "backchannel_user_code_parameter",
 		"format_version", "kind", "ended_secrets", "registration_token_hash", "locked_fields", "applied",

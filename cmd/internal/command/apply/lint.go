@@ -50,6 +50,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  deny-mismatch       a rule of login.deny with pasted text, or a subject of another upstream\n" +
 			"  missing-target      an entry of login.restrict whose client, scope or resource does not exist\n" +
 			"  open-name           a restricted application that stays open under another name\n" +
+			"  mistyped-setting    a wrong name, type or withheld scope in a setting under cpctl/\n" +
 			"  tenant-nearly-full  a tenant at 80% of its size or of its session revocations\n" +
 			"  placeholder         a ${NAME} in a manifest that is checked without --values\n" +
 			"  invalid-manifest    a manifest that a new cluster would reject\n\n" +

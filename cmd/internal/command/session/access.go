@@ -93,6 +93,8 @@ type tenant struct {
 	reader.Tenant
 	clients   map[string]*reader.Client
 	dependsOn map[string][]string // by scope
+	claims    map[string][]string // by scope
+	listed    []string            // the resources in the tenant or in a client's audience
 	keys      []reader.Key
 	rows      []row
 }
@@ -131,7 +133,7 @@ func (x *exchange) String() string {
 
 // decodeTenant decodes a tenant with its clients, scopes and keys, and lists the rows of the output.
 func decodeTenant(objects []reading.Object) (*tenant, error) {
-	t := &tenant{clients: map[string]*reader.Client{}, dependsOn: map[string][]string{}}
+	t := &tenant{clients: map[string]*reader.Client{}, dependsOn: map[string][]string{}, claims: map[string][]string{}}
 	names := map[loginrules.Kind][]string{}
 	add := func(kind loginrules.Kind, more ...string) { names[kind] = append(names[kind], more...) }
 	for _, o := range objects {
@@ -148,7 +150,7 @@ func decodeTenant(objects []reading.Object) (*tenant, error) {
 		case kinds.Scope:
 			var scope reader.Scope
 			err = json.Unmarshal(o.Document, &scope)
-			t.dependsOn[o.Ref.Name] = scope.DependsOn
+			t.dependsOn[o.Ref.Name], t.claims[o.Ref.Name] = scope.DependsOn, scope.Claims
 			add(loginrules.KindScope, o.Ref.Name)
 		case kinds.Keyset:
 			var keyset struct{ Keys, More []reader.Key }
@@ -167,6 +169,7 @@ func decodeTenant(objects []reading.Object) (*tenant, error) {
 	for _, r := range t.Resources {
 		add(loginrules.KindResource, r.URI)
 	}
+	t.listed = slices.Compact(slices.Sorted(slices.Values(names[loginrules.KindResource])))
 	for _, r := range t.Login.Restrict {
 		add(loginrules.Target(r))
 		if u, err := url.Parse(r.Client); err == nil && u.Scheme == "https" && loginrules.TrustsHost(&t.Tenant, u.Hostname()) {
@@ -233,9 +236,9 @@ func (t *tenant) reach(c *reader.Client, user *loginrules.User) (_ *exchange, re
 		return nil, err.Error()
 	}
 	x := &exchange{To: c.Audience, Scopes: c.EffectiveScopes(&t.Tenant)}
-	for _, r := range t.rows {
-		if r.Kind == loginrules.KindResource && len(loginrules.ExchangeAudience(&t.Tenant, c, []string{r.Name})) > 0 {
-			x.From = append(x.From, r.Name)
+	for _, resource := range t.listed {
+		if len(loginrules.ExchangeAudience(&t.Tenant, c, []string{resource})) > 0 {
+			x.From = append(x.From, resource)
 		}
 	}
 	switch {
@@ -373,7 +376,27 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 		for _, dropped := range d.Dropped {
 			r.Reason += fmt.Sprintf("; without %s %s", dropped.Kind, dropped.Target)
 		}
+		if apis := t.roleAudience(t.clients[r.Name], user, d.Scopes); len(apis) > 0 {
+			r.Audience = slices.Concat(r.Audience, apis)
+			r.Reason += "; roles add the audience " + strings.Join(apis, " and ")
+		}
 	}
+}
+
+// roleAudience returns the APIs that a person's roles add to the audience of a login with the given scopes.
+func (t *tenant) roleAudience(c *reader.Client, user loginrules.User, scopes []string) []string {
+	byAPI := map[string]any{}
+	for name, roles := range user.Claims {
+		rest, hasPrefix := strings.CutPrefix(name, "resource_access.")
+		api, hasSuffix := strings.CutSuffix(rest, ".roles")
+		covers := func(claim string) bool { return strings.HasPrefix(name+".", claim+".") }
+		inToken := slices.ContainsFunc(scopes, func(scope string) bool { return slices.ContainsFunc(t.claims[scope], covers) })
+		if hasPrefix && hasSuffix && inToken && loginrules.LogsInPeople(c.GrantTypes) {
+			byAPI[api] = map[string]any{"roles": roles}
+		}
+	}
+	apis := loginrules.Without(loginrules.RoleAudience(&t.Tenant, c, map[string]any{"resource_access": byAPI}), c.Audience)
+	return loginrules.Decide(t.Login, user, loginrules.Request{Audience: apis, Resources: t.Resources}).Audience
 }
 
 func (t *tenant) show(e *cli.Env, user loginrules.User, index uint64) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/login/loginreview"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -50,6 +51,7 @@ var warningRules = []rule{
 	{"deny-mismatch", denyMismatches},
 	{"missing-target", restrictionsWithoutTarget},
 	{"open-name", openNames},
+	{"mistyped-setting", mistypedSettings},
 	{"tenant-nearly-full", tenantsNearlyFull},
 	{"placeholder", unfilledPlaceholders},
 	{"invalid-manifest", invalidManifests}, // after the rules whose findings it does not repeat
@@ -380,7 +382,7 @@ func restrictionsWithoutTarget(c *check) {
 		}
 		for _, r := range t.Login.Restrict {
 			definedElsewhere := c.Manifests && (!set.HasKindOf(r) || isBuiltIn(&store.Scope{Tenant: t.Slug, Name: r.Scope}))
-			if !set.Has(r) && !definedElsewhere {
+			if !set.Affects(r) && !definedElsewhere {
 				c.add(tenantRef(t), fmt.Sprintf("Correct or remove the entry for %s in login.restrict, because %s.", loginreview.Name(r), reason))
 			}
 		}
@@ -393,6 +395,28 @@ func openNames(c *check) {
 		for _, open := range set.OpenNames() {
 			c.add(store.Ref{Kind: kinds.Tenant, Tenant: slug}, "Check login.restrict: "+open+".")
 		}
+	}
+}
+
+// mistypedSettings finds mistakes in the settings that the provider reads.
+func mistypedSettings(c *check) {
+	report := func(object store.Ref, mistakes []string) {
+		for _, mistake := range mistakes {
+			c.add(object, "Correct a setting: "+mistake+".")
+		}
+	}
+	for _, t := range c.Tenants {
+		report(tenantRef(t), loginrules.TenantSettingMistakes(t.Settings))
+	}
+	scopes := map[string][]string{} // by tenant
+	for _, s := range c.Scopes {
+		scopes[s.Tenant] = append(scopes[s.Tenant], s.Name)
+	}
+	for _, client := range c.Clients {
+		report(clientRef(client), loginrules.ClientSettingMistakes(client.Settings, func(name string) bool {
+			definedElsewhere := scopes[client.Tenant] == nil || slices.Contains(client.Scopes, name) || isBuiltIn(&store.Scope{Tenant: client.Tenant, Name: name})
+			return slices.Contains(scopes[client.Tenant], name) || (c.Manifests && definedElsewhere)
+		}))
 	}
 }
 

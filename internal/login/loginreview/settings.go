@@ -1,0 +1,51 @@
+package loginreview
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// All findings about settings are advice, because guarded pipelines have been free to change them.
+
+func (c *comparison) compareTenantSettings() {
+	for _, mistake := range loginrules.TenantSettingMistakes(c.after.Settings) {
+		c.add(Advice, "%s", mistake)
+	}
+	if inKeycloakMode(c.before) && !inKeycloakMode(c.after) {
+		c.add(Advice, "leaves Keycloak mode, so Keycloak's endpoints stop working, and people must log in again")
+	}
+}
+
+func inKeycloakMode(t *store.Tenant) bool {
+	return loginrules.IsOn(t.Settings, loginrules.KeycloakSetting)
+}
+
+func (c *comparison) compareClientSettings(ref store.Ref, next []byte) {
+	settings := field[loginrules.Settings](next, "settings")
+	messages := loginrules.ClientSettingMistakes(settings, c.hasScope)
+
+	old, _ := loginrules.ParseService(field[loginrules.Settings](c.stored(ref), "settings")) // an invalid one allowed no tokens at all
+	service, err := loginrules.ParseService(settings)
+	for _, scope := range old.WithheldScopes {
+		getsTokens := err == nil && slices.Contains(field[[]string](next, "grant_types"), store.GrantClientCredentials)
+		if getsTokens && !service.Withholds(scope) && slices.Contains(field[[]string](next, "scopes"), scope) {
+			messages = append(messages, fmt.Sprintf("the scope %s is no longer withheld, so the client's own tokens can have it", scope))
+		}
+	}
+	for _, message := range messages {
+		c.findings = append(c.findings, Finding{Kind: Advice, Object: ref, Message: message})
+	}
+}
+
+// hasScope reports whether the tenant has a scope after the change.
+func (c *comparison) hasScope(name string) bool {
+	ref := store.Ref{Kind: kinds.Scope, Tenant: c.tenant.Tenant, Name: name}
+	if next, changed := c.changed[ref]; changed {
+		return next != nil
+	}
+	return c.stored(ref) != nil
+}

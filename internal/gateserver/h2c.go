@@ -2,9 +2,12 @@ package gateserver
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync"
+
+	"github.com/cpctl/cpctl/internal/base/httperror"
 )
 
 // h2c is the scheme of an API that speaks HTTP/2 without TLS, as gRPC servers do. The protocol never depends on the
@@ -53,3 +56,39 @@ type onceClosedBody struct {
 }
 
 func (b *onceClosedBody) Close() error { return b.close() }
+
+// reportLostAPI makes a gRPC response end with UNAVAILABLE if the connection to the API fails. The proxy would reset
+// the stream, which clients report as INTERNAL and do not retry.
+func (s *Server) reportLostAPI(response *http.Response) {
+	if response.ProtoMajor == 2 && httperror.IsGRPC(response.Header) {
+		response.Body = &grpcBody{response.Body, response, s}
+	}
+}
+
+type grpcBody struct {
+	io.ReadCloser
+	response *http.Response
+	server   *Server
+}
+
+func (b *grpcBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == nil || err == io.EOF || b.response.Request.Context().Err() != nil || errors.As(err, new(streamReset)) {
+		return n, err
+	}
+	b.server.warn("lost the connection to the API during a gRPC call", "address", b.response.Request.URL.Host, "error", err)
+	if b.response.Trailer == nil {
+		b.response.Trailer = http.Header{}
+	}
+	httperror.SetGRPCStatus(b.response.Trailer, "The connection to the API was lost. Please try again later.", http.StatusBadGateway)
+	return n, io.EOF
+}
+
+// streamReset matches the error for a single stream that the API has reset. net/http does not export that type, but
+// lets [errors.As] convert it to any struct with the same fields.
+type streamReset struct {
+	StreamID, Code uint32
+	Cause          error
+}
+
+func (streamReset) Error() string { return "the API has reset the stream" }

@@ -68,10 +68,14 @@ func (a *api) dial(ctx context.Context) (net.Conn, error) {
 		time.Sleep(redialDelay)
 		conn, err = dialer.DialContext(ctx, network, address)
 	}
-	if err == nil {
-		a.reached.Store(true)
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	a.reached.Store(true)
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		return watchConn(tcp, deadTimeout), nil
+	}
+	return conn, nil
 }
 
 // newProxy returns the handler for admitted requests.
@@ -94,6 +98,7 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 			}
 			protectUpload(response)
 			closeOnCancel(response)
+			s.reportLostAPI(response)
 			s.endOnStop(response)
 			return nil
 		},
@@ -196,6 +201,10 @@ func (a *api) rewrite(r *httputil.ProxyRequest) {
 	out.URL.RawQuery = r.In.URL.RawQuery // the gate does not read it, so it need not be cleaned
 	out.Trailer = nil
 	if out.Body != nil {
+		if a.To.Scheme == h2c && r.In.ProtoMajor == 2 {
+			// The proxy's wrapper ignores Close, so the end of a stream would wait for the caller's next message.
+			out.Body = r.In.Body
+		}
 		out.Body = &stickyEOF{ReadCloser: out.Body}
 	}
 

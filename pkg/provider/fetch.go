@@ -206,6 +206,7 @@ func (f *fetcher[T]) download(address string) (value T, lifetime time.Duration, 
 		return value, 0, err
 	}
 	r.Header.Set("Accept", "application/json, application/jwk-set+json")
+	r.Close = true // http.DefaultTransport would keep using an HTTP/2 connection that has died silently
 	res, err := f.client.Do(r)
 	if errors.Is(err, errNotPublic) {
 		return value, 0, err

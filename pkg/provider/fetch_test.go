@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"strings"
@@ -264,4 +265,17 @@ func FuzzParseDocument(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestFetcherReusesNoConnection(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.RemoteAddr) }))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	f := newFetcher(server.Client().Transport, 1<<10, func(_ string, body []byte) (string, error) { return string(body), nil })
+	first, _, firstErr := f.download(server.URL)
+	second, _, secondErr := f.download(server.URL)
+	if err := errors.Join(firstErr, secondErr); err != nil || first == second {
+		t.Errorf("the requests came from %s and %s: %v", first, second, err)
+	}
 }

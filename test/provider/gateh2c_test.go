@@ -4,11 +4,13 @@ package provider
 
 import (
 	"crypto/rand"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -61,4 +63,58 @@ func TestGateForwardsH2C(t *testing.T) {
 	bystander.Close()
 	api.Close()
 	g.send("POST", "/", ben, grpc...).want(http.StatusBadGateway, "Grpc-Status: 14\r")
+}
+
+func TestGateEndsAGRPCStreamAsItsAPIDoes(t *testing.T) {
+	t.Parallel()
+	w := newGateWorld(t)
+	var h2c http.Protocols
+	h2c.SetUnencryptedHTTP2(true)
+	var api *httptest.Server
+	api = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/die-at-once" {
+			api.CloseClientConnections()
+		}
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		http.NewResponseController(w).Flush()
+		r.Body.Read(make([]byte, 1))
+		switch r.URL.Path {
+		case "/die":
+			api.CloseClientConnections()
+		case "/reset":
+			panic(http.ErrAbortHandler)
+		}
+		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
+	}))
+	api.Config.Protocols = &h2c
+	api.Start()
+	t.Cleanup(api.Close)
+	g := w.startGate("gate", w.gateToken, "-t", "acme", "--resource", ledger, "--to", "h2c://"+api.Listener.Addr().String())
+	client, token := &http.Client{Transport: &http.Transport{Protocols: &h2c}}, w.serviceToken()
+
+	for _, tt := range []struct{ path, contentType, want string }{
+		{"/finish", "application/grpc", "0"},
+		{"/die", "application/grpc", "14"},
+		{"/die-at-once", "application/grpc", "14"},
+		{"/reset", "application/grpc", "INTERNAL_ERROR"},
+		{"/die", "text/plain", "INTERNAL_ERROR"}, // it must not look complete
+	} {
+		// The caller keeps its side of the stream open.
+		body, upload := io.Pipe()
+		defer time.AfterFunc(live.Patience, func() { upload.CloseWithError(errors.New("the stream hangs")) }).Stop()
+		r := g.request("POST", tt.path, token, "Content-Type", tt.contentType)
+		r.Body = body
+		response, err := client.Do(r)
+		must(t, err)
+		upload.Write([]byte{0})
+		_, err = io.ReadAll(response.Body)
+		got := response.Header.Get("Grpc-Status") + response.Trailer.Get("Grpc-Status")
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%s with %s ends with %q, want %s", tt.path, tt.contentType, got, tt.want)
+		}
+		response.Body.Close()
+	}
 }

@@ -181,3 +181,14 @@ func TestPeerGRPC(t *testing.T) {
 		})
 	}
 }
+
+func TestPeerGRPCIsUnavailableWhenTheAPIDies(t *testing.T) {
+	long.Peer(t)
+	t.Parallel()
+	w, api := newGateWorld(t), startGRPCPeer(t, "server")
+	g := w.startGate("gate", w.gateToken, "-t", "acme", "--resource", ledger, "--to", "h2c://"+api.Next("ready"))
+	client, token := startGRPCPeer(t, "client", strings.TrimPrefix(g.url, "http://")), w.serviceToken()
+	client.want("open", token, "echoed")
+	api.Kill()
+	client.want("receive", token, "UNAVAILABLE")
+}

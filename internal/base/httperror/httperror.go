@@ -14,19 +14,25 @@ const grpcType = "application/grpc"
 // gRPC servers send their errors with the HTTP status 200. Write does not, because a proxy would take that response
 // to a subrequest for an approval.
 func Write(w http.ResponseWriter, r *http.Request, text string, status int) {
-	if !isGRPC(r) {
+	if !IsGRPC(r.Header) {
 		http.Error(w, text, status)
 		return
 	}
 	h := w.Header()
 	h.Set("Content-Type", grpcType)
-	h.Set("Grpc-Status", grpcCode(status))
-	h.Set("Grpc-Message", text)
+	SetGRPCStatus(h, text, status)
 	w.WriteHeader(status)
 }
 
-func isGRPC(r *http.Request) bool {
-	mediaType, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
+// SetGRPCStatus sets the gRPC equivalent of an HTTP error in a header or trailer.
+func SetGRPCStatus(h http.Header, text string, status int) {
+	h.Set("Grpc-Status", grpcCode(status))
+	h.Set("Grpc-Message", text)
+}
+
+// IsGRPC reports whether h is the header of a gRPC request or response.
+func IsGRPC(h http.Header) bool {
+	mediaType, _, _ := strings.Cut(h.Get("Content-Type"), ";")
 	return mediaType == grpcType || strings.HasPrefix(mediaType, grpcType+"+")
 }
 

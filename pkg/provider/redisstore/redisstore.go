@@ -17,14 +17,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -87,8 +84,8 @@ func openServer(serverURL string, password func() string) (*Store, error) {
 	options.ContextTimeoutEnabled = true
 	options.DialTimeout = cmp.Or(options.DialTimeout, defaultTimeout)
 	options.DialerRetries = 1 // the number of attempts
+	options.Dialer = checkable(redis.NewDialer(options))
 	if options.TLSConfig != nil {
-		options.Dialer = checkableTLS(redis.NewDialer(options))
 		options.Protocol = 2 // with RESP3, the pool would block on unread data to see if it is a notification
 	}
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
@@ -118,10 +115,9 @@ func openSentinel(serverURL string, password func() string) (*Store, error) {
 	}
 	options.MaxRetries, options.DialerRetries, options.ContextTimeoutEnabled, options.Protocol = -1, 1, true, 2 // as in openServer
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
-	options.Dialer = redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: options.TLSConfig})
+	options.Dialer = checkable(redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: options.TLSConfig}))
 	if options.TLSConfig != nil {
 		options.TLSConfig.ServerName = "" // verify each server by its own address, instead of the first sentinel's
-		options.Dialer = checkableTLS(options.Dialer)
 	}
 	// DialTimeout includes the search for the master, which continues after an operation has timed out. go-redis
 	// abandons a silent sentinel only after two requests to it have failed within that time.
@@ -150,28 +146,6 @@ func followMaster(ctx context.Context, options *redis.Options) {
 		}
 		cancel()
 	}
-}
-
-type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
-
-// checkableTLS exposes the sockets of TLS connections. The pool then discards a connection that the
-// server has closed before it sends a command, as it does without TLS. Retrying the command instead
-// would not be safe; see [New].
-func checkableTLS(dial dialer) dialer {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return tlsConn{conn.(*tls.Conn)}, nil
-	}
-}
-
-type tlsConn struct{ *tls.Conn }
-
-// SyscallConn implements [syscall.Conn].
-func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
-	return c.NetConn().(syscall.Conn).SyscallConn()
 }
 
 // New returns a store that uses an existing client, such as one with a private CA.

@@ -227,6 +227,37 @@ func TestClosedTLSConnectionIsNotUsed(t *testing.T) {
 	}
 }
 
+func TestDeadConnectionsCostOnlyOneRequest(t *testing.T) {
+	t.Parallel()
+	const count = 5
+	proxy := startTLSProxy(t, "127.0.0.1", redistest.Start(t))
+	s := open(t, "rediss://"+proxy.address+"?skip_verify=true", "")
+	var held []*redis.Conn
+	for range count {
+		conn := s.client.(*redis.Client).Conn()
+		if err := conn.Ping(t.Context()).Err(); err != nil {
+			t.Fatal(err)
+		}
+		held = append(held, conn)
+	}
+	for _, conn := range held {
+		conn.Close() // returns it to the pool
+		accepted := <-proxy.accepted
+		defer accepted.Close()
+		accepted.SetDeadline(time.Now()) // the proxy stops forwarding, but closes nothing
+	}
+
+	if err := s.Ping(t.Context()); err == nil {
+		t.Fatal("a dead connection works")
+	}
+	for range count {
+		put(t, s, "key", []byte("value"), inAnHour())
+	}
+	if len(proxy.accepted) != 1 {
+		t.Errorf("the later commands used %d connections", len(proxy.accepted))
+	}
+}
+
 func TestRequestToAHangingServerTimesOut(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // this listener never accepts a connection

@@ -65,6 +65,10 @@ class Client:
         requests.put(b"echoed")
         return next(responses).decode()
 
+    def receive(self, token: str) -> str:
+        """Waits for a message on the token's latest stream."""
+        return next(self.streams[token][1]).decode()
+
     def run(self) -> None:
         for line in sys.stdin:
             name, token = line.split()

@@ -1,0 +1,56 @@
+package redisstore
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"sync/atomic"
+	"syscall"
+)
+
+type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// checkable lets the pool discard broken connections before it sends a command on them. Retrying the
+// command instead would not be safe; see [New].
+//
+// The pool checks a connection through its socket, which TLS would hide. Connections can also die silently, and
+// usually all together, as when a firewall restarts. After a timeout, the others therefore fail the check too.
+// Otherwise each of them would cost another request.
+func checkable(dial dialer) dialer {
+	current := new(atomic.Uint64)
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &checkableConn{Conn: conn, generation: current.Load(), current: current}, nil
+	}
+}
+
+type checkableConn struct {
+	net.Conn
+	generation uint64         // in which the connection was opened
+	current    *atomic.Uint64 // the store's generation, which ends when one of its connections times out
+}
+
+func (c *checkableConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.current.CompareAndSwap(c.generation, c.generation+1)
+	}
+	return n, err
+}
+
+// SyscallConn implements [syscall.Conn].
+func (c *checkableConn) SyscallConn() (syscall.RawConn, error) {
+	if c.generation != c.current.Load() {
+		return nil, errors.New("another connection to Redis has timed out")
+	}
+	socket := c.Conn
+	if secure, ok := socket.(*tls.Conn); ok {
+		socket = secure.NetConn()
+	}
+	return socket.(syscall.Conn).SyscallConn()
+}

@@ -91,8 +91,7 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		productionCommands(t, "Log in from your machine"),
 		"scp cpctl_*_amd64.deb root@10.0.0.10:/tmp/ && ssh root@10.0.0.10 'apt install /tmp/cpctl_*_amd64.deb'",
 		productionCommands(t, "Move the provider"),
-		"ssh root@10.0.0.1 systemctl disable --now cpctl-provider cpctl-mirror",
-		"cpctl client create probe -t acme --grant-type client_credentials --secret-out probe.secret --wait\n",
+		"cpctl client create probe -t acme --grant-type client_credentials --secret-out probe.secret --wait-all\n",
 	}
 	dir := filepath.Join(t.TempDir(), "dist")
 	run(t, "../..", "packaging/build", "package", dir)

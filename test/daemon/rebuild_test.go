@@ -35,8 +35,9 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=g
 {start the nodes}
 {log in}
 {create the tenant}
-ssh root@10.0.0.1 'echo CPCTL_SERVER=10.0.0.1:7700 >>/etc/cpctl/mirror.env'
+{start the services}
 {move the provider}
+cpctl tenant update acme --display-name Acme --wait-all | grep '1 of 1 mirror and 1 of 1 gate'
 cpctl client create probe -t acme --grant-type client_credentials --add audience=https://ledger.acme.example/mcp --secret-out probe.secret
 cpctl token create --role gate --name ledger -t acme --quiet | ssh root@10.0.0.20 install -m 600 -o cpctl-gate /dev/stdin /etc/cpctl/gate.token
 ssh root@10.0.0.20 'cat >>/etc/cpctl/gate.env && systemctl enable --now cpctl-gate' <<END
@@ -117,6 +118,7 @@ func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
 		"{start the nodes}", firstNode+productionCommands(t, "Grow to three nodes"),
 		"{log in}", productionCommands(t, "Log in from your machine"),
 		"{create the tenant}", onHost(manualBlock(t, productionGuide, "One host", "tenant create")),
+		"{start the services}", onHost(manualBlock(t, productionGuide, "One host", "CPCTL_PERMANENT")+"\n"+manualBlock(t, productionGuide, "One host", "--role gate")),
 		"{move the provider}", productionCommands(t, "Move the provider"),
 		"{export the key}", manualBlock(t, "guide/6-back-up-and-upgrade.md", "Save a backup", "export-key"),
 		"{restore}", rebuild("--offline"),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -57,7 +58,8 @@ type Options struct {
 // anything was proposed to Raft. It is safe for concurrent use, and concurrent calls share one
 // connection.
 type Client struct {
-	opts Options
+	opts        Options
+	credentials atomic.Pointer[pki.Credentials] // opts.Credentials, until they are replaced
 
 	mu           sync.Mutex
 	conn         *wire.Conn
@@ -109,6 +111,7 @@ func NewClient(o Options) *Client {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	c := &Client{opts: o, round: -1}
+	c.credentials.Store(o.Credentials)
 	for _, name := range o.Servers {
 		c.servers = append(c.servers, endpoint{name: name, address: name})
 	}
@@ -117,7 +120,11 @@ func NewClient(o Options) *Client {
 	return c
 }
 
-// Close closes the client's connection.
+// SetCredentials replaces the credentials for new connections, typically after [Client.Renew]. They
+// must not be nil.
+func (c *Client) SetCredentials(own *pki.Credentials) { c.credentials.Store(own) }
+
+// Close closes the client's connection. A later call opens a new one.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -35,7 +35,7 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 	if err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be unix:PATH or HOST:PORT", to.name)
 	}
-	if c.opts.Credentials == nil {
+	if c.credentials.Load() == nil {
 		return nil, store.Errorf(store.CodeDenied, "server %s requires a client certificate, but none is configured", to.name).
 			WithHint("log in with a token: cpctl login %s --token-file FILE --name CONTEXT", store.ShellWord(to.name))
 	}
@@ -67,7 +67,7 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 
 // isSelf reports whether a node has connected to itself.
 func (c *Client) isSelf(conn *tls.Conn) bool {
-	own, err := c.opts.Credentials.Identity()
+	own, err := c.credentials.Load().Identity()
 	if err != nil || own.Role != access.Node {
 		return false
 	}
@@ -90,7 +90,7 @@ func presentCertificate(ctx context.Context, server string, cfg *tls.Config) {
 // clientTLS returns a TLS configuration with the client's certificate. Invalid credentials yield
 // CodeDenied, because retrying cannot help.
 func (c *Client) clientTLS(protocol string) (*tls.Config, error) {
-	own := *c.opts.Credentials
+	own := *c.credentials.Load()
 	if err := c.checkCertificate(own, time.Now()); err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca --data-dir DIR on a node,\nthen %s", c.loginHint())
+			WithHint("check this machine's clock; if it is correct, replace the CA as a node's log describes,\nthen %s", c.loginHint())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		at := invalid.Cert
 		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",
@@ -99,8 +99,8 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 // explainAlert returns the error for a TLS alert from a server, or nil if a retry may succeed.
 func (c *Client) explainAlert(server, alert string) *store.Error {
 	who := "the client certificate"
-	if c.opts.Credentials != nil {
-		if id, err := c.opts.Credentials.Identity(); err == nil {
+	if own := c.credentials.Load(); own != nil {
+		if id, err := own.Identity(); err == nil {
 			who = "the certificate of " + id.String()
 		}
 	}
@@ -170,10 +170,11 @@ func OfClocks(err error) bool {
 
 // hasTrust reports whether the client's certificate comes from a trust.
 func (c *Client) hasTrust() bool {
-	if c.opts.Credentials == nil {
+	own := c.credentials.Load()
+	if own == nil {
 		return false
 	}
-	id, err := c.opts.Credentials.Identity()
+	id, err := own.Identity()
 	return err == nil && id.Trust != ""
 }
 
@@ -196,8 +197,8 @@ func (c *Client) loginCommand() string {
 	if c.opts.Login != "" {
 		return c.opts.Login
 	}
-	if c.opts.Credentials != nil {
-		if id, err := c.opts.Credentials.Identity(); err == nil && id.Role == access.Node {
+	if own := c.credentials.Load(); own != nil {
+		if id, err := own.Identity(); err == nil && id.Role == access.Node {
 			return "cpctl node --join HOST:PORT --token-file FILE, after you move the contents of its data directory aside"
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -106,6 +107,46 @@ func TestNodeCertificatesRenewUnderLoad(t *testing.T) {
 	r := c.Cpctl(c.Servers(0), nil, "cluster", "check")
 	if r.Exit != 0 {
 		t.Errorf("cluster check: exit %d\n%s%s", r.Exit, r.Stdout, r.Stderr)
+	}
+}
+
+// The commands share a context, so one of them renews it, and the other picks up the result.
+func TestAuditFollowAndWatchOutliveTheirCertificate(t *testing.T) {
+	t.Parallel()
+	const ttl = 21 * time.Second
+	c := live.Found(t, 1, "--cert-ttl", ttl.String())
+	n := c.Nodes[0]
+	token := c.Must(n.Server(), "token", "create", "--role", "admin", "--name", "ana").Stdout
+	if r, err := live.Run(c.Dir, token, "login", c.Address(n), "--token-file", "-", "--name", "prod"); err != nil || r.Exit != 0 {
+		t.Fatalf("login: %v, %+v", err, r)
+	}
+	expiry := time.Now().Add(ttl)
+
+	var outputs []string
+	for _, args := range []string{"audit --follow", "watch"} {
+		out, err := os.Create(filepath.Join(c.Dir, args))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer out.Close()
+		command := exec.CommandContext(t.Context(), live.Self(), strings.Fields(args)...)
+		command.Env, command.Stdout, command.Stderr = live.Environ(c.Dir), out, t.Output()
+		if err := command.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { command.Wait() })
+		outputs = append(outputs, out.Name())
+	}
+
+	poll.Until(t, 2*ttl, "the first certificate has expired", func() bool { return time.Now().After(expiry) })
+	n.Stop()
+	n.Start()
+	c.Must(n.Server(), "tenant", "create", "acme")
+	for _, path := range outputs {
+		poll.Until(t, live.Patience, filepath.Base(path)+" prints the change", func() bool {
+			printed, _ := os.ReadFile(path)
+			return strings.Contains(string(printed), "acme")
+		})
 	}
 }
 

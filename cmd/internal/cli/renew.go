@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,6 +22,8 @@ const (
 	// If the renewal takes longer, the next command tries again. There is time for that, because
 	// renewal starts when a third of the validity period is left.
 	renewalWait = time.Second
+	// renewalPoll is the longest delay between two checks of the certificate while a command runs.
+	renewalPoll = time.Minute
 )
 
 // needsRenewal reports whether the certificate is in the last third of its validity.
@@ -28,51 +31,118 @@ func (h *Holder) needsRenewal(now time.Time) bool {
 	return now.After(h.issued.Add(h.NotAfter.Sub(h.issued) / 3 * 2))
 }
 
-// startRenewal renews the context's certificate in the background if renewal is due. The caller must
-// call end after the command. If a server turned out to have been through a disaster recovery since
-// the certificate was issued, end renews the certificate too. With the new certificate, the client
-// rejects nodes that were left out of that recovery. A failed renewal does not fail the command.
-// Certificates from a trust cannot be renewed.
-func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
+// sameIdentity reports whether two certificates have the same holder in the same cluster.
+func (h *Holder) sameIdentity(other *Holder) bool {
+	return other != nil && h.Identity.String() == other.Identity.String() && h.ClusterID == other.ClusterID && h.Trust == other.Trust
+}
+
+// startRenewal renews the context's certificate in the background whenever that is due, and gives the
+// new one to client. The caller must call end after the command. A failed renewal does not fail the
+// command. Certificates from a trust cannot be renewed.
+func (e *Env) startRenewal(ctx context.Context, client Cluster, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
 	c, err := e.CurrentContext()
-	if o.Credentials == nil || err != nil || c == nil || string(o.Credentials.CertPEM) != c.Certificate {
+	if o.Credentials == nil || err != nil || c == nil || e.Flags.Cert != "" {
 		return func() {} // certificates in files are not renewed
 	}
 
 	h := ContextHolder(c)
-	if h == nil || h.Trust != "" || h.NotAfter.Before(e.CurrentTime()) {
+	if h == nil || h.Trust != "" {
 		return func() {}
 	}
 
-	done := make(chan error, 1)
-	begin := func() (cancel func()) {
-		ctx, cancel := context.WithTimeout(ctx, RenewLimit)
-		go func() { done <- e.renew(ctx, o, *c) }()
-		return cancel
-	}
-	cancel := func() {}
-	due := h.needsRenewal(e.CurrentTime())
-	if due {
-		cancel = begin()
-	}
+	r := &renewer{env: e, client: client, options: o, serverGeneration: serverGeneration, saved: *c, holder: h}
+	ctx, cancel := context.WithCancel(ctx)
+	finished, result := make(chan struct{}), make(chan error)
+	go func() { result <- r.run(ctx, finished) }()
 	return func() {
-		if !due {
-			if serverGeneration.Load() <= h.Identity.Generation {
-				return
-			}
-			cancel = begin()
-		}
 		defer cancel()
-		var err error
-		select {
-		case err = <-done:
-		case <-time.After(renewalWait):
-			cancel()
-			err = <-done
-		}
-		if err != nil && e.Flags.verbose {
+		defer time.AfterFunc(renewalWait, cancel).Stop()
+		close(finished)
+		if err := <-result; err != nil && e.Flags.verbose {
 			e.Note("could not renew the certificate of context %q: %v", c.Name, err)
 		}
+		if r.holder != h { // the command may create another client
+			c.CA, c.Certificate, c.Key = r.saved.CA, r.saved.Certificate, r.saved.Key
+		}
+	}
+}
+
+// A renewer keeps the certificate of one client valid.
+type renewer struct {
+	env              *Env
+	client           Cluster
+	options          rpc.Options
+	serverGeneration *atomic.Uint64
+
+	saved       config.Context // has the client's current certificate
+	holder      *Holder        // describes that certificate
+	nextAttempt time.Time
+	reconnect   bool // the client's connection may still use an earlier certificate
+}
+
+// run checks the certificate at the start, periodically, and when the command has finished. It returns
+// the error that it has not printed yet. Most commands finish before the first periodic check, so they
+// print no warning and keep their connection.
+func (r *renewer) run(ctx context.Context, finished <-chan struct{}) error {
+	err := r.renewIfDue(ctx)
+	for {
+		lifetime := max(r.holder.NotAfter.Sub(r.holder.issued), time.Second)
+		select {
+		case <-finished:
+			return cmp.Or(err, r.renewIfDue(ctx))
+		case <-time.After(min(lifetime/30, renewalPoll)):
+		}
+
+		r.reload()
+		if err = cmp.Or(err, r.renewIfDue(ctx)); err != nil && ctx.Err() == nil {
+			r.env.Note("warning: could not renew the certificate of context %q (%s): %v", r.saved.Name, r.env.Validity(r.holder), err)
+			err = nil
+		}
+		// Nodes refuse an open connection once they have forgotten its certificate or retired its CA.
+		if r.reconnect {
+			r.client.Close() // calls in progress are retried on a new connection
+			r.reconnect = false
+		}
+	}
+}
+
+// renewIfDue renews the certificate if it is old, or if the cluster has been through a disaster
+// recovery since it was issued. With the new one, the client rejects nodes that the recovery left out.
+func (r *renewer) renewIfDue(ctx context.Context) error {
+	now := r.env.CurrentTime().Round(0) // the monotonic clock stops while a laptop sleeps
+	left := r.holder.NotAfter.Sub(now)
+	due := r.holder.needsRenewal(now) || r.serverGeneration.Load() > r.holder.Identity.Generation
+	if !due || left < 0 || now.Before(r.nextAttempt) {
+		return nil
+	}
+
+	r.nextAttempt = now.Add(left / 20) // the cluster limits renewals, including those that could not be saved
+	ctx, cancel := context.WithTimeout(ctx, RenewLimit)
+	defer cancel()
+	defer r.reload()
+	return r.env.renew(ctx, r.options, r.saved)
+}
+
+// reload gives the client the certificate that this or another process has saved in the context, unless
+// the context is gone or now belongs to another identity.
+func (r *renewer) reload() {
+	f, err := config.Read(r.env.ContextsPath())
+	if err != nil {
+		return // the next renewal reports it
+	}
+	c := f.Find(r.saved.Name)
+	if c == nil || c.Certificate == r.saved.Certificate || !r.holder.sameIdentity(ContextHolder(c)) {
+		return
+	}
+
+	own := &pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
+	if r.env.Flags.ca != "" {
+		own.CAPEM = r.options.Credentials.CAPEM
+	}
+	r.saved, r.holder, r.options.Credentials = *c, ContextHolder(c), own
+	if client, ok := r.client.(interface{ SetCredentials(*pki.Credentials) }); ok {
+		client.SetCredentials(own)
+		r.reconnect = true
 	}
 }
 
@@ -85,7 +155,10 @@ func (e *Env) renew(ctx context.Context, o rpc.Options, c config.Context) error 
 		if err != nil {
 			return err
 		}
-		if now := f.Find(c.Name); now == nil || now.Certificate != c.Certificate {
+		switch now := f.Find(c.Name); {
+		case now == nil || !ContextHolder(&c).sameIdentity(ContextHolder(now)):
+			return errors.New("the context was deleted, or replaced by another login")
+		case now.Certificate != c.Certificate:
 			return nil // another process has renewed it
 		}
 
@@ -130,12 +203,11 @@ func (e *Env) requestRenewal(ctx context.Context, o rpc.Options, c config.Contex
 		return nil, fmt.Errorf("the renewed certificate does not match the key: %w", err)
 	}
 
-	before := ContextHolder(&c)
 	after, err := HolderOf(answer.CertPEM)
 	if err != nil {
 		return nil, fmt.Errorf("invalid renewed certificate: %w", err)
 	}
-	if before.Identity.String() != after.Identity.String() || before.ClusterID != after.ClusterID {
+	if !ContextHolder(&c).sameIdentity(after) {
 		return nil, fmt.Errorf("the renewed certificate has the wrong identity: %s in cluster %s", after.Identity, after.ClusterID)
 	}
 

@@ -164,3 +164,55 @@ func TestCertificateIsNotRenewedAgainAfterAnotherProcess(t *testing.T) {
 		t.Errorf("exit %d, renewed %d times, %s", r.Code, w.Renewals, r.Err)
 	}
 }
+
+// slowList is a cluster whose List calls wait first. It records the certificates that it is given.
+type slowList struct {
+	*clitest.Fake
+	wait  func()
+	given []string
+}
+
+func (s *slowList) List(ctx context.Context, req cluster.ListRequest) (*cluster.ListAnswer, error) {
+	s.wait()
+	return s.Fake.List(ctx, req)
+}
+
+func (s *slowList) SetCredentials(own *pki.Credentials) {
+	s.given = append(s.given, string(own.CertPEM))
+}
+
+func (s *slowList) run(w *clitest.World) clitest.Result {
+	return w.With(func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return s } }, "tenant", "list", "-o", "name", "--timeout", "1h")
+}
+
+func TestRenewalByAnotherProcessIsUsedOnlyForTheSameIdentity(t *testing.T) {
+	for name, want := range map[string]int{"ana": 1, "bob": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := clitest.DueWorld(t, time.Hour)
+			id := clitest.Ana()
+			id.Name = name
+			saved := clitest.NewIssuer(t).Issue("prod", id, clitest.Noon, clitest.Quarter)
+			c := &slowList{Fake: w.Fake, wait: func() {
+				if err := config.Update(t.Context(), w.Config(), func(f *config.File) error { f.Put(saved); return nil }); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(10 * time.Minute)
+			}}
+			c.run(w).Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+			if reconnections := w.Closed - 1; len(c.given) != want || reconnections != want {
+				t.Errorf("%s: %d new certificates and %d reconnections, want %d", name, len(c.given), reconnections, want)
+			}
+		})
+	}
+}
+
+func TestRenewalFailureWarnsInALongCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := clitest.DueWorld(t, clitest.Quarter*3/4)
+		w.OnRenew = func([]byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") }
+		c := &slowList{Fake: w.Fake, wait: func() { time.Sleep(10 * time.Minute) }}
+		if r := c.run(w); r.Code != 0 || w.Renewals != 1 || strings.Count(r.Err, "22d left): no leader") != 1 {
+			t.Errorf("exit %d after %d attempts, want one attempt and one warning\n%s", r.Code, w.Renewals, r.Err)
+		}
+	})
+}

@@ -94,7 +94,7 @@ func TestClusterReportsAnExpiredCAUntilItIsRotated(t *testing.T) {
 		}
 		_, err = c.leader().CreateToken(c.soon(), cluster.TokenRequest{ID: made.ID, Hash: made.Hash(), Role: "node", Name: "n3", TTL: store.Duration(time.Hour)}, access.Local("0"))
 		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeRefused || !strings.Contains(e.Hint, "cpctl cluster rotate-ca") {
+		if !errors.As(err, &e) || e.Code != store.CodeRefused || !strings.Contains(e.Hint, "cpctl cluster rotate-ca") || !strings.Contains(e.Hint, "--offline") {
 			t.Errorf("creating a token with an expired CA: %v", err)
 		}
 

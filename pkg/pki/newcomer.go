@@ -120,8 +120,7 @@ func notValidNow(cert *x509.Certificate) error {
 	subject, advice := "the server's certificate", "check the node's log to see why the certificate was not renewed"
 	if cert.IsCA {
 		subject = "the cluster's CA certificate"
-		advice = "a clock was wrong when the cluster was created:\n" +
-			"ask an admin to run cpctl cluster rotate-ca --data-dir DIR on a node and then create a new token: cpctl token create"
+		advice = "ask an admin to replace the CA as a node's log describes, and then to create a new token: cpctl token create"
 	}
 
 	now := time.Now()

@@ -128,6 +128,12 @@ func TestCARolloverOnASingleNode(t *testing.T) {
 
 func TestSingleNodeReplacesAnExpiredCA(t *testing.T) {
 	l := newLeader(t)
+	l.ClockOffset.Store(int64(pki.AuthorityLife - day))
+	for range renewalsAtOnce { // as a running node does while its certificates get shorter
+		if err := l.holder.Renew(l.issuer.RenewOwn); err != nil {
+			t.Fatal(err)
+		}
+	}
 	l.ClockOffset.Store(int64(pki.AuthorityLife + day))
 	if got := l.holder.Standing(); got != "authority_expired" {
 		t.Errorf("standing %q, want authority_expired", got)

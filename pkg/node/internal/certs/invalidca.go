@@ -14,8 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A CA that was created while the clock was wrong becomes invalid once the clock is corrected, and
-// so do all its certificates, which blocks logins and joins. A single-node cluster replaces the CA
+// A CA becomes invalid when it expires, or when the wrong clock that it was created with is corrected.
+// So do all its certificates, which blocks logins and joins. A single-node cluster replaces the CA
 // automatically. In a larger cluster an operator decides, because users and offline nodes may have
 // to log in or join again.
 
@@ -27,7 +27,7 @@ type invalidCA struct {
 }
 
 func (f *invalidCA) Error() string {
-	return fmt.Sprintf("the cluster's CA is only valid from %s to %s: either the clock was wrong when it was created, or this node's clock is wrong now",
+	return fmt.Sprintf("the cluster's CA is only valid from %s to %s: it was not replaced in time, or it was created with a wrong clock, or this node's clock is wrong now",
 		f.from.UTC().Format(time.RFC3339), f.until.UTC().Format(time.RFC3339))
 }
 
@@ -50,8 +50,12 @@ func checkCAAt(certPEM string, now time.Time) *invalidCA {
 	return nil
 }
 
-// authorityAdvice is the hint for a CA that is outside its validity period.
-const authorityAdvice = "check this node's clock; if it is correct, replace the CA: cpctl cluster rotate-ca; if the cluster has no leader, see: cpctl recover plan --help"
+// authorityAdvice is the hint for a CA that is outside its validity period. A rotation can use only the
+// connections that are still open, and "cpctl recover" would keep the CA.
+const authorityAdvice = "check this node's clock; if it is correct and all members are still connected, restart none of them, and run: cpctl cluster rotate-ca --wait; " +
+	"otherwise rebuild the cluster: cpctl snapshot save --stale last.tgz; cpctl cluster export-key --out last.key; " +
+	"then stop all nodes, and run: cpctl restore last.tgz --offline --cluster-key-file last.key --data-dir NEW_DIR; " +
+	"see docs/reference/recovery.md#after-the-ca-has-expired"
 
 // invalidCA returns the reason why the active CA is invalid, or nil.
 func (h *Holder) invalidCA() *invalidCA {
@@ -91,7 +95,7 @@ func (i *Issuer) CheckSigning() error {
 	}
 
 	if i.holder.replacesAuthority(fault) {
-		return store.Errorf(store.CodeUnavailable, "the cluster's CA is being replaced because the clock was wrong when it was created")
+		return store.Errorf(store.CodeUnavailable, "the cluster's CA is being replaced because it has expired or is not valid yet")
 	}
 	return store.Errorf(store.CodeRefused, "logins and joins are unavailable: %v", fault).WithHint(authorityAdvice)
 }

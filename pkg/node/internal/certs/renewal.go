@@ -132,15 +132,17 @@ func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 	return old, nil
 }
 
-// checkRenewals enforces the rate limit on the renewal chain of old.
+// checkRenewals enforces the rate limit on the renewal chain of old. Only certificates from the active
+// CA count. None outlasts its CA, so the renewals before a CA expires come ever faster and reach the limit.
 func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	span := i.TTL / renewalsSpan
 	since := store.TimeOf(i.Clock().Add(-span))
 	img := i.Node.Image()
+	active := pki.AuthorityID([]byte(records.Found(img).CA))
 	count := 0
 	for doc := range img.Scan(applier.CertsPrefix) {
 		var c mutation.Certificate
-		if img.System(doc.Path, &c) && c.LineOf() == old.LineOf() && c.IssuedAt > since {
+		if img.System(doc.Path, &c) && c.LineOf() == old.LineOf() && c.IssuedAt > since && c.Authority == active {
 			count++
 		}
 	}

@@ -58,3 +58,26 @@ tests:
             exp_annotations:
               summary: The cluster will lose its quorum if one more voter fails.
               description: "To see which voters are down, run: cpctl cluster status"
+
+  # The CA is retired after three hours. The alert for a gate's token outlasts the token.
+  - interval: 10m
+    input_series:
+      - {series: 'cpctl_ca_ending_timestamp_seconds{instance="n1"}', values: "864000x18"}
+      - {series: 'cpctl_token_ending_timestamp_seconds{instance="n1",role="gate"}', values: "3600x18"}
+      - {series: 'cpctl_token_ending_timestamp_seconds{instance="n2",role="gate"}', values: "3600x18"}
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: CpctlCAExpires
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The cluster's CA expires at 1970-01-11 00:00:00 +0000 UTC.
+              description: "Run cpctl cluster rotate-ca now, because a rotation takes up to 60 days. The alert ends with its second step, --retire; see docs/reference/keys.md#rotate-the-ca."
+      - eval_time: 2h
+        alertname: CpctlTokenExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, role: gate}
+            exp_annotations:
+              summary: A gate token expires at 1970-01-01 01:00:00 +0000 UTC.
+              description: "Run cpctl cluster status as an admin, which names the token and the cpctl token create command that replaces it. If the token is unused, run: cpctl token revoke"
+      - {eval_time: 4h, alertname: CpctlCAExpires, exp_alerts: []}

@@ -65,6 +65,20 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.role }}/{{ $labels.name }} expires in {{ humanizeDuration $value }} and has not been renewed."
           description: "For a node, check its log. For a user or CI job, log in again with a new token; see cpctl token create --help. If the certificate is unused, run: cpctl cert revoke"
+      - alert: CpctlCAExpires
+        expr: min by (job) (cpctl_ca_ending_timestamp_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster's CA expires at {{ humanizeTimestamp $value }}."
+          description: "Run cpctl cluster rotate-ca now, because a rotation takes up to 60 days. The alert ends with its second step, --retire; see docs/reference/keys.md#rotate-the-ca."
+      - alert: CpctlTokenExpires
+        expr: min by (job, role) (cpctl_token_ending_timestamp_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A {{ $labels.role }} token expires at {{ humanizeTimestamp $value }}."
+          description: "Run cpctl cluster status as an admin, which names the token and the cpctl token create command that replaces it. If the token is unused, run: cpctl token revoke"
       - alert: CpctlKeysDue
         expr: max by (job) (cpctl_keys_due) > 0
         for: 1h

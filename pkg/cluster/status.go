@@ -23,6 +23,17 @@ type Status struct {
 	// EndingOmitted counts the certificates that do not fit into Ending. They expire later than those in it.
 	EndingOmitted int `json:"ending_certificates_omitted,omitempty"`
 
+	// ExpiringCA is the expiry time of the oldest trusted CA, and CAPhase is as in [Authorities.Phase].
+	// Both are set only if that CA expires soon or has expired.
+	ExpiringCA store.Time `json:"ca_expires_at,omitempty"`
+	CAPhase    string     `json:"ca_phase,omitempty"`
+
+	// ExpiringTokens has the tokens of registrars, mirrors and gates that expire soon, the earliest
+	// first. One that has expired or has a longer-lived successor is listed only while a mirror or gate
+	// uses it. There are at most 100 of each role, and a list of more than ten tenants is omitted.
+	// Callers who may not list tokens get only Role, State and ExpiresAt.
+	ExpiringTokens []Token `json:"expiring_tokens,omitempty"`
+
 	// RevocationsEvicted is as in [SideEffects].
 	RevocationsEvicted int `json:"revocations_evicted,omitempty"`
 

@@ -71,7 +71,7 @@ func showNodes(e *cli.Env, st *cluster.Status) error {
 	if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
 		return err
 	}
-	if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 {
+	if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 && !needsRebuild(e, st) {
 		e.Note("%s", recoverHint)
 	}
 	return nil
@@ -128,6 +128,7 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 	if len(st.Ending) > 0 {
 		lines = append(lines, output.Pair{"certificate", expiringCertsText(e, st)})
 	}
+	lines = append(lines, expiryLines(e, st)...)
 	if st.RevocationsEvicted > 0 {
 		lines = append(lines, output.Pair{"revocations", fmt.Sprintf("%d dropped from the full list; a restore may make them valid again", st.RevocationsEvicted)})
 	}
@@ -305,7 +306,7 @@ var reasonHelp = map[string]string{
 	"certificate_revoked":    "the other nodes reject it; it must join again",
 	"certificate_expired":    "the other nodes reject it; check its clock and its log",
 	"authority_replaced":     "it was down while the CA was replaced; remove it, move the contents of its data directory aside, and join it again",
-	"authority_expired":      "the CA has expired; run: cpctl cluster rotate-ca",
+	"authority_expired":      "the CA has expired; the node's log has the steps",
 	"authority_not_good_yet": "the CA is not valid yet; check the clocks, then run: cpctl cluster rotate-ca",
 	"drift":                  "its state differs from that of most other nodes; see: cpctl cluster check",
 	"audit_log":              "it cannot write its audit log; check its disk",

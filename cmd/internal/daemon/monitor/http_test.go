@@ -49,6 +49,8 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 			{Name: "n1", State: "alive", AppliedIndex: 7, ClockSkewMS: 1500}, {Name: "n3", State: "degraded", Reason: "disk_full", Lag: 9},
 		}},
 	}
+	n.status.ExpiringCA = 8e6
+	n.status.ExpiringTokens = []cluster.Token{{Role: "gate", Name: "ledger", ExpiresAt: 5e6}, {Role: "gate", ExpiresAt: 6e6}, {Role: "registrar", ExpiresAt: 7e6}}
 	backup := time.Unix(1_767_607_200, 0)
 	s := Serve(Options{Address: "127.0.0.1:0", Version: `1.2 "x"`, Log: slog.New(slog.DiscardHandler)})
 	defer s.Close()
@@ -68,6 +70,7 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 	code, body := get(t, s, "/metrics")
 	for _, line := range []string{
 		`cpctl_build_info{version="1.2 \"x\""} 1`, "cpctl_up 1", "cpctl_is_leader 0", "cpctl_failure_tolerance 1", "cpctl_ready 1", `cpctl_certificate_ending_timestamp_seconds{role="operator",name="ci"} 9`, "cpctl_applied_index 7", "cpctl_clock_skew_seconds 1.5",
+		"cpctl_ca_ending_timestamp_seconds 8", `cpctl_token_ending_timestamp_seconds{role="gate"} 5` + "\n" + `cpctl_token_ending_timestamp_seconds{role="registrar"} 7`,
 		`cpctl_objects{kind="client"} 5`, `cpctl_member_state{member="n3",state="degraded",reason="disk_full"} 1`, `cpctl_member_lag_entries{member="n3"} 9`,
 		"cpctl_backup_last_success_timestamp_seconds 1.7676072e+09", "cpctl_backup_failing 1", "cpctl_backup_interval_seconds 3600", "cpctl_keys_due 3", "cpctl_revocations_evicted_total 10000", "go_goroutines ",
 	} {

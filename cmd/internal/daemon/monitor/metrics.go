@@ -122,6 +122,7 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 	for _, c := range s.Ending {
 		ending(float64(c.NotAfter.Std().Unix()), "role", c.Role, "name", c.Name)
 	}
+	g.expiry(s)
 
 	// 3. Write the metrics of this node itself.
 	for _, own := range s.Nodes {
@@ -133,6 +134,23 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 				(time.Duration(own.ClockSkewMS) * time.Millisecond).Seconds())
 			g.mirrors("mirror", own.Mirrors)
 			g.mirrors("gate", own.Gates)
+		}
+	}
+}
+
+// expiry writes the metrics of an expiring CA and expiring tokens. They do not name the tokens, because
+// the endpoint is unauthenticated.
+func (g families) expiry(s *cluster.Status) {
+	ca := g.gauge("ca_ending_timestamp_seconds", "Expiry time of a trusted CA that must be replaced or retired soon. Normally there is no sample.")
+	if s.ExpiringCA != 0 {
+		ca(float64(s.ExpiringCA.Std().Unix()))
+	}
+	token := g.gauge("token_ending_timestamp_seconds", "Earliest expiry time of the tokens that must be replaced soon, by role. Normally there are no samples.")
+	written := map[string]bool{}
+	for _, t := range s.ExpiringTokens {
+		if !written[t.Role] {
+			written[t.Role] = true
+			token(float64(t.ExpiresAt.Std().Unix()), "role", t.Role)
 		}
 	}
 }

@@ -29,11 +29,15 @@ func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.St
 	st, now := s.memberStatus(ctx), store.TimeOf(time.Now())
 	calls.Wait()
 
+	var reports []mirrorReport
 	if mirrors != nil {
+		reports = mirrors.mirrors
 		mirrors.addTo(st, everHadGates(s.node.Image()))
 	}
 	st.RevocationsEvicted = revocation.Evicted(s.node.Image())
 	addWarnings(st, CertsOf(s.node.Image(), now), by.Actor, now)
+	st.ExpiringCA, st.CAPhase = expiringCA(s.node.Image(), now)
+	st.ExpiringTokens = expiringTokens(reusableTokens(s.node.Image(), now), reports, by.Actor, now)
 	return st, nil
 }
 

@@ -75,6 +75,7 @@ func withoutScopes(token Token, lost []lostScope, dependsOn func(string) []strin
 		token.Email = ""
 	}
 	token.Scope = strings.Join(slices.DeleteFunc(scopes, isLost), " ")
+	token.lostRole = slices.ContainsFunc(lost, func(l lostScope) bool { return l.name == "" })
 	return &token
 }
 

@@ -84,6 +84,9 @@ type Token struct {
 	Email string
 
 	Expiry time.Time
+
+	// lostRole is set if the token is admitted although its service has lost one of its roles.
+	lostRole bool
 }
 
 // A Gate protects one API. It is safe for concurrent use.

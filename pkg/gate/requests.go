@@ -78,6 +78,9 @@ func (g *Gate) recheck(r *request) (*verdict, error) {
 			return v, invalid("it has lost the scope %s", scope)
 		}
 	}
+	if v.granted.lostRole && !r.granted.lostRole {
+		return v, invalid("its service has lost a role")
+	}
 	r.verdict = v
 	return v, nil
 }

@@ -34,6 +34,21 @@ func TestServiceSettingsApplyToEarlierTokens(t *testing.T) {
 	}
 }
 
+func TestServiceStreamEndsWhenItLosesARole(t *testing.T) {
+	w := newWorld(t)
+	w.moreClaims = adminRoles
+	w.app.Settings = loginrules.Settings{loginrules.KeycloakSetting: []byte(`{"realm_roles": ["admin"], "client_roles": {"api": ["call"]}}`)}
+	w.publish()
+	g, token := w.gate(Options{Scopes: []string{"read"}, DropLostScopes: true}), w.token("app", "read")
+	earlier := w.openStream(g, token)
+	w.app.Settings = nil
+	w.publish()
+	reopened := w.openStream(g, token)
+	if w.must(g.Sweep(t.Context())); earlier.Err() == nil || reopened.Err() != nil {
+		t.Errorf("the streams have the errors %v and %v", earlier.Err(), reopened.Err())
+	}
+}
+
 func TestServiceRolesAreNotCheckedWithAnEarlierNode(t *testing.T) {
 	w := newWorld(t)
 	w.moreClaims = adminRoles

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -179,7 +180,7 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 			failures[server] = wire.Reason(err)
 		}
 		c.opts.Log.Debug("attempt failed", "server", server, "error", err)
-		if !deadlinePassed(ctx) {
+		if !deadlinePassed(ctx) && !errors.Is(err, net.ErrClosed) { // a deliberate reconnection is no outage
 			c.reportWait(began, server, failures[server], conn != nil)
 		}
 		if !waitRetry(ctx, &pause, time.Since(attempted)) {

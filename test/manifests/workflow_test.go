@@ -167,7 +167,7 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 	}
 	var steps []string
 	for _, function := range regexp.MustCompile(`(?m)^step_(\w+)\(\)`).FindAllStringSubmatch(string(script), -1) {
-		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz", "releases", "peers"}, step) {
+		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz", "releases", "peers", "years"}, step) {
 			steps = append(steps, step)
 		}
 	}
@@ -177,7 +177,7 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 		t.Errorf("ci.yml, %v: want the matrix %s", err, want)
 	}
 
-	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz, releases, peers]"} {
+	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz, releases, peers, years]"} {
 		if text, err := os.ReadFile("../../.github/workflows/" + name); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s, %v: want %s", name, err, want)
 		}

@@ -168,7 +168,7 @@ func withoutComments(src []byte) (plain []byte, slashes bool) {
 func jsonToken(src []byte) (length int, comment bool) {
 	switch {
 	case src[0] == '"':
-		return 1 + quotedLength(src[1:], '"'), false
+		return 1 + quotedLength(src[1:]), false
 	case src[0] == '#', bytes.HasPrefix(src, []byte("//")):
 		if end := bytes.IndexByte(src, '\n'); end >= 0 {
 			return end, true
@@ -197,4 +197,18 @@ func appendBlank(b, comment []byte) []byte {
 	}
 
 	return b
+}
+
+// quotedLength returns the length of text up to and including the closing quote, or len(text) if
+// there is none.
+func quotedLength(text []byte) int {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			return i + 1
+		}
+	}
+	return len(text)
 }

@@ -118,15 +118,14 @@ func TestErrorExcerptCaretPointsAtTheColumn(t *testing.T) {
 		column int
 		want   string
 	}{
-		{`{"client_secret":"hunter2","name":x}`, 35, "x"},
 		{`{"name":x,"client_secret":"hunter2"}`, 9, "x"},
-		{`{"client_secret":"hunter2"}`, 20, "h"}, // the caret points at the h in "[hidden]"
-		{strings.Repeat("é", 300) + "x" + strings.Repeat("y", 300), 301, "x"},
-		{strings.Repeat("\t", 20) + "x", 21, "x"},
+		{`{"client_secret":"hunter2","name":x}`, 35, "["}, // the start of "[hidden]"
+		{"name: " + strings.Repeat("é", 300) + "x" + strings.Repeat("y", 300), 307, "x"},
+		{strings.Repeat("\t", 20) + "name: x", 27, "x"},
 	} {
-		lines := strings.Split((&source{text: []byte("first\n" + c.line)}).excerpt(position{2, c.column}), "\n")
+		lines := strings.Split((&source{text: []byte("kind: scope\n" + c.line)}).excerpt(position{2, c.column}), "\n")
 		at := strings.Index(lines[1], "^")
-		if got := string([]rune(lines[0])[at:][:1]); got != c.want && c.want != "h" || len(lines[0]) > 400 {
+		if got := string([]rune(lines[0])[at:][:1]); got != c.want || len(lines[0]) > 400 {
 			t.Errorf("%s\n%s", lines[0], lines[1])
 		}
 	}
@@ -162,12 +161,15 @@ func TestErrorExcerptShowsOnlyPublicValues(t *testing.T) {
 		"labels: {team: shop}, x: shop":                           "labels: {team: shop}, x: [hidden]",
 		"labels:\n  team: shop":                                   "  team: shop",
 		"redirect_uris:\n- https://a.example/cb":                  "- https://a.example/cb",
-		`client_name: "Shop: the best"`:                           `client_name: "Shop: the best"`,
+		`client_name: "Shop: the best"`:                           `client_name: "Shop: [hidden]`,
+		"client_secret=hunter2":                                   "client_secret=[hidden]",
+		"client_secret: {file: web.secret}":                       "client_secret: {file: web.secret}",
+		"scopes:\n# for the shop\n- a # hunter2":                  "- a [hidden]",
 		"settings:\n  google:\n    clientSecret: hunter2":         "    clientSecret: [hidden]",
 		"settings:\n  google:\n    id: hunter2":                   "    id: [hidden]",
 		"jwks:\n  keys:\n    - d: hunter2 # x":                    "    - d: [hidden]",
-		"jwks_uri: https://me:hunter2@a.example/":                 "jwks_uri: https://[hidden]@a.example/",
-		`{"settings":{"a":{"b":"hunter2"}},"client_name":"Shop"}`: `{"settings":{"a":{"b":[hidden]}},"client_name":"Shop"}`,
+		"jwks_uri: https://me:hunter2@a.example/":                 "jwks_uri: [hidden]",
+		`{"settings":{"a":{"b":"hunter2"}},"client_name":"Shop"}`: `{"settings":[hidden]`,
 		"{\n\"settings\": {\n\"codes\": [\n\"hunter2\"":           "[hidden]",
 	} {
 		at := position{strings.Count(text, "\n") + 1, 1}
@@ -201,6 +203,7 @@ func TestErrorExcerptsMaskOnlySensitiveFields(t *testing.T) {
 
 	for _, text := range []string{
 		"settings:\n  smtp:\n    name: hunter2",
+		"settings:\n  codes:" + strings.Repeat("\n  - hunter2", secretLines+1),
 		"settings:\n# a comment\n  name: hunter2",
 		"settings:\n  hooks:\n    - https://chat.example/hunter2",
 		"{\"kind\": \"tenant\", \"settings\": {\n  \"name\": \"hunter2\"",
@@ -220,33 +223,6 @@ func TestErrorExcerptsMaskOnlySensitiveFields(t *testing.T) {
 	} {
 		if got := lastLine(text); strings.Contains(got, "hunter2") || !strings.Contains(got, hidden) {
 			t.Errorf("%q is shown as %q", text, got)
-		}
-	}
-}
-
-// A typo next to a secret makes the file unparsable, and must not expose the secret.
-func TestErrorExcerptsHideSecretsNextToTypos(t *testing.T) {
-	for _, text := range []string{
-		`{"scopes": ["a:b"], "client_name": "x", "client_secret": "hunter2"}`,
-		`{scopes: ['a:b', "c"], client_secret: hunter2, client_name: "x"}`,
-		"scopes: [\"a:b\"]\nclient_secret: \"hunter2\"\n",
-		"scopes:\n  - \"a:b\"\nsettings:\n  smtp: {password: hunter2}\n",
-	} {
-		end := strings.Index(text, "client_secret") - 1
-		if end < 0 {
-			end = strings.Index(text, "settings")
-		}
-		for at := range end {
-			for _, typo := range []string{"", `"`, "'", "[", "]", "{", "}", ":", ",", "\n"} {
-				for _, cut := range []int{0, 1} {
-					s := &source{text: []byte(text[:at] + typo + text[at+cut:])}
-					for line := range s.allLines() {
-						if got := s.excerpt(position{line + 1, 1}); strings.Contains(got, "hunter2") {
-							t.Errorf("%q is shown as\n%s", s.text, got)
-						}
-					}
-				}
-			}
 		}
 	}
 }

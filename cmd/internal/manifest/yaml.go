@@ -84,13 +84,13 @@ func parseFrom(r io.Reader) (*yaml.Node, error) {
 		}
 		return nil, err
 	}
-	if len(doc.Content) == 0 || isEmptyDocument(doc.Content[0]) {
+	if len(doc.Content) == 0 || isEmptyNode(doc.Content[0]) {
 		return nil, nil
 	}
 	return doc.Content[0], nil
 }
 
-// isEmptyDocument reports whether a document consists only of "---".
-func isEmptyDocument(n *yaml.Node) bool {
+// isEmptyNode reports whether n has no text, like an omitted value or a document that is only "---".
+func isEmptyNode(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.Value == "" && n.Style == 0
 }

@@ -26,6 +26,8 @@ func fromYAML(p *part, room *budget) (json.RawMessage, []parseError) {
 		return nil, nil
 	}
 
+	hideStrayKeys(root, true)
+	hideStrayLines(root, p.text)
 	c := &converter{start: p.start, budget: room}
 	c.value(root, false)
 	if len(c.parseErrs) > 0 || c.stopped {

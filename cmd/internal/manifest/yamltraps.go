@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"sort"
 	"strconv"
@@ -94,6 +95,9 @@ func repaired(text []byte) []byte {
 	return text
 }
 
+// missingColon is the parser's error for a key without a colon.
+const missingColon = "could not find expected ':'"
+
 // parserMessages maps parser errors to more helpful messages.
 var parserMessages = []struct{ parser, message string }{
 	{"found a tab character", "YAML cannot be indented with tabs; use spaces"},
@@ -103,7 +107,8 @@ var parserMessages = []struct{ parser, message string }{
 	{"mapping values are not allowed", "unexpected colon; quote strings that contain a colon, and check the indentation"},
 	{"did not find expected key", "expected a key; check the quotes and the indentation"},
 	{"did not find expected '-' indicator", "expected \"-\"; check the indentation"},
-	{"could not find expected ':'", "missing colon after this key"},
+	{missingColon, "missing colon after this key"},
+	{"unknown anchor", `could not find alias; a string that starts with "*" must be quoted`}, // its name may be a secret
 }
 
 // noBreakSpace matches a no-break space after a key, which is common in text copied from a web
@@ -120,9 +125,15 @@ func yamlSyntaxError(text []byte, err error, limit int) parseError {
 		return parseError{position{1, 1}.after(text[:found[0]]), "found a no-break space (U+00A0) after the colon; use a regular space"}
 	}
 
-	length := failingPrefix(text, err, limit)
+	length := failingPrefix(text, limit)
 	at := position{1, 1}.after([]byte(string(text[:max(0, length-1)])))
 	message := parserMessage(err)
+	if message == missingColon { // the key may be a string that was left open on an earlier line
+		above := text[:bytes.LastIndexByte(text[:max(0, length-1)], '\n')+1]
+		if _, err := parseFrom(bytes.NewReader(above)); err != nil && parserMessage(err) != missingColon {
+			return yamlSyntaxError(above, err, limit)
+		}
+	}
 	found := string(text[max(0, length-1):])
 	switch {
 	case isSlashComment(found):
@@ -137,9 +148,6 @@ func yamlSyntaxError(text []byte, err error, limit int) parseError {
 		if strings.HasPrefix(message, known.parser) {
 			message = known.message
 		}
-	}
-	if name, unknown := strings.CutPrefix(message, "unknown anchor '"); unknown {
-		message = "could not find alias " + strconv.Quote(strings.TrimSuffix(name, "' referenced"))
 	}
 	return parseError{at, message}
 }
@@ -157,12 +165,20 @@ const (
 	maxInlineSearch = 4 << 20
 )
 
-// failingPrefix returns the length of the shortest prefix of text that fails with err. The end of
-// that prefix is the error position, which the parser does not report accurately.
-func failingPrefix(text []byte, err error, limit int) int {
+// failingPrefix returns the length of the shortest prefix of text that fails like the whole text. The
+// end of that prefix is the error position, which the parser does not report accurately.
+func failingPrefix(text []byte, limit int) int {
+	// Errors are compared with their line numbers, because a prefix that ends inside an earlier key also
+	// lacks a colon. The parser names the line on which the faulty key, string or list starts, unless that
+	// is the first line, so an empty line is added.
+	errorOf := func(r io.Reader) string {
+		_, err := parseFrom(io.MultiReader(strings.NewReader("\n"), r))
+		return fmt.Sprint(err)
+	}
+
 	// 1. Find where the parser stops reading, which is shortly after the error.
 	r := bytes.NewReader(text)
-	_, _ = parseFrom(cli.SingleByteReader{In: r}) // only the amount read matters; the error is already known
+	want := errorOf(cli.SingleByteReader{In: r})
 	length := len(text) - r.Len()
 	searched := length
 
@@ -171,8 +187,7 @@ func failingPrefix(text []byte, err error, limit int) int {
 			return false
 		}
 		searched += length
-		_, again := parseFrom(bytes.NewReader(text[:length]))
-		return again != nil && parserMessage(again) == parserMessage(err)
+		return errorOf(bytes.NewReader(text[:length])) == want
 	}
 
 	// 2. Search backward. The prefixes that fail with the same error have consecutive lengths.

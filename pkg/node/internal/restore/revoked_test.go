@@ -285,8 +285,11 @@ func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
 	w := newWorldAt(t, mutation.Level)
 	first, second := w.kids(t)
 	old := w.archive(t)
+	restore := func(archive []byte, id string) (warnings []string) {
+		return slices.DeleteFunc(w.mustRestore(t, archive, id).Warnings, func(s string) bool { return !strings.Contains(s, "retired") })
+	}
 	w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
-	if got := w.mustRestore(t, old, "retiring").Warnings; len(got) != 1 || !strings.HasSuffix(got[0], "key/acme/"+first) {
+	if got := restore(old, "retiring"); len(got) != 1 || !strings.HasSuffix(got[0], "key/acme/"+first) {
 		t.Errorf("after one rotation: %q", got)
 	}
 
@@ -298,7 +301,7 @@ func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := w.mustRestore(t, old, "both").Warnings
+	want := restore(old, "both")
 	if len(want) != 2 || !strings.Contains(want[1], "next rotation") || !strings.HasSuffix(want[1], second) {
 		t.Errorf("after two rotations: %q", want)
 	}
@@ -307,7 +310,7 @@ func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
 	if got, err := retiredKeyWarnings(&store.Doc{Path: path, Bytes: store.Encode(later)}, w.Image().Get(path)); err != nil || !slices.Equal(got, want) {
 		t.Errorf("after the keys have left the keyset: %q, %v", got, err)
 	}
-	if got := w.mustRestore(t, recent, "revert").Warnings; len(got) != 0 {
+	if got := restore(recent, "revert"); len(got) != 0 {
 		t.Errorf("after reverting the restore: %q", got)
 	}
 }

@@ -62,9 +62,13 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	}
 
 	if len(kept) > maxValidSecrets {
-		oldest := kept[maxValidSecrets]
+		newer, oldest := kept[1], kept[maxValidSecrets]
+		revoke := func(s Secret) string {
+			return fmt.Sprintf("cpctl client secret revoke %s %s -t %s", ShellWord(c.ClientID), ShellWord(s.ID), ShellWord(c.Tenant))
+		}
 		return Errorf(CodeRefused, "client %q already has %d valid secrets; the older one, %s, expires at %s", c.ClientID, maxValidSecrets, oldest.ID, oldest.ExpiresAt).
-			WithHint("revoke it first: cpctl client secret revoke %s %s -t %s", ShellWord(c.ClientID), ShellWord(oldest.ID), ShellWord(c.Tenant))
+			WithHint("if the application already uses %s, revoke the older secret first: %s\nif %s was lost or never deployed, revoke it instead: %s",
+				newer.ID, revoke(oldest), newer.ID, revoke(newer))
 	}
 	c.Secrets = slices.Clip(kept)
 	return nil

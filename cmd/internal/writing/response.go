@@ -37,7 +37,7 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 		return err
 	}
 	return e.ShowUnless(ans.DryRun, doc, ans.Name, func() error {
-		if err := e.Line(what + " " + outcomeText(ans)); err != nil {
+		if err := e.Line(what + " " + OutcomeText(ans)); err != nil {
 			return err
 		}
 		if err := difference.WriteFields(e.Wrapped(), e.Painter(), ans.Difference); err != nil || ans.Secret == "" {
@@ -73,8 +73,8 @@ func ManagedNote(ans *mutation.Answer) string {
 		doc.Applied.Owner, strings.Join(paths, ", "), ans.Name)
 }
 
-// outcomeText describes the outcome of a write or a dry run.
-func outcomeText(ans *mutation.Answer) string {
+// OutcomeText describes the outcome of a write or a dry run.
+func OutcomeText(ans *mutation.Answer) string {
 	if ans.DryRun {
 		return "would be " + string(ans.Outcome) + " (dry run)"
 	}

@@ -32,7 +32,8 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 			"you time to deploy the new one. With --overlap 0s, the old secret is revoked immediately.\n" +
 			"A secret that is still retiring from an earlier rotation stays valid until it expires.\n\n" +
 			"The new secret is shown only once: on stdout, as client_secret with -o json, or in the\n" +
-			"--secret-out file.",
+			"--secret-out file. A client has at most two valid secrets, so if the new one is lost, revoke\n" +
+			"it before you rotate again.",
 		Example: "  cpctl client secret rotate web -t acme --overlap 24h --secret-out web.secret",
 		Args:    cli.ExactArgs("ID"), ValidArgsFunction: cli.CompleteNames(env, kinds.Client, 1),
 	}
@@ -69,8 +70,10 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 				return reading.Suggest(ctx, c, ref, err)
 			}
 
-			noteOldSecrets(env, ans, ref)
-			return showSecretAnswer(env, ans, out)
+			if !withholdsSecret(req, ans) { // do not suggest revoking what may be the only known secret
+				noteOldSecrets(env, ans, ref)
+			}
+			return out.deliver(ctx, env, c, ans)
 		})
 	}
 	return cmd

@@ -53,8 +53,8 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 		}
 	})
 	t.Run("not as a name", func(t *testing.T) {
-		withSecret().Run(append(create, "-o", "name")...).Want(t, 0, "client/acme/web\n",
-			"client/acme/web: the secret was not shown; to generate another: cpctl client secret rotate client/acme/web\n")
+		withSecret().Run(append(create, "-o", "name", "-q")...).Want(t, 0, "client/acme/web\n",
+			"warning: client/acme/web: the secret was not shown; to replace it:\ncpctl client secret rotate client/acme/web\n")
 	})
 	t.Run("alone on stdout", func(t *testing.T) {
 		withSecret().Run(append(create, "--secret-out", "-")...).Want(t, 0, "cps_SECRET\n", "client/acme/web created\n")
@@ -76,6 +76,19 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 			"client/acme/web: no secret was generated\n")
 		clitest.WantEmpty(t, dir)
 	})
+}
+
+// A command's own retry gets no secret if the client has changed in between. No earlier run can have shown it.
+func TestSecretLostWithinOneCommandIsAnError(t *testing.T) {
+	w := clitest.NewWorld()
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Rotated, Name: "client/acme/batch", Revision: 2, Replayed: true, Changed: true}, nil
+	}
+	r := w.Run("client", "secret", "rotate", "acme/batch", "--secret-out", "-")
+	// This cluster has no history, so the advice must not guess which secret to revoke.
+	if r.Code != 1 || r.Out != "" || !strings.HasSuffix(r.Err, "replace it:\n  cpctl client secret rotate client/acme/batch --secret-out -\n") {
+		t.Errorf("%+v", r)
+	}
 }
 
 func TestImportedSecret(t *testing.T) {

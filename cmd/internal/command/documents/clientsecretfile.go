@@ -2,8 +2,6 @@ package documents
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -12,7 +10,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // secretFlags holds the paths given by --secret-file and --secret-out. A secret is never passed
@@ -40,16 +37,18 @@ func (s *secretFlags) check(names int) error {
 	return nil
 }
 
-// secretOut is the destination of a generated secret. A nil *secretOut means that the secret is
-// printed with the result.
+// secretOut is the destination of the secret that a request may generate. It is nil if the request
+// generates none.
 type secretOut struct {
-	file   *cli.PendingFile
-	stdout bool
+	flags *secretFlags
+	req   *mutation.Request
+	file  *cli.PendingFile // nil for stdout
 }
 
 // prepare reads the secret to import, or opens the file for the generated secret. It runs before
 // the request is sent, because a generated secret that cannot be written is lost.
 func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*secretOut, error) {
+	out := &secretOut{flags: s, req: req}
 	switch {
 	case s == nil:
 		return nil, nil
@@ -63,19 +62,16 @@ func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, re
 		req.Secret = &secret
 		return nil, nil
 	case s.out == "-":
-		return &secretOut{stdout: true}, e.CheckStdout()
+		return out, e.CheckStdout()
 	case cli.IsEmptyFlag(s.cmd, "secret-out") && !req.DryRun && e.Flags.Output != cli.FormatName:
-		return nil, refusePrintedSecret(ctx, c, *req)
+		return out, refusePrintedSecret(ctx, c, *req)
 	case s.out == "" || req.DryRun:
-		return nil, nil
+		return out, nil
 	}
 
-	f, err := cli.BeginFile(s.out)
-	if err != nil {
-		return nil, err
-	}
-
-	return &secretOut{file: f}, nil
+	var err error
+	out.file, err = cli.BeginFile(s.out)
+	return out, err
 }
 
 // refusePrintedSecret returns the error for an empty --secret-out, unless req generates no secret. Only the
@@ -87,9 +83,7 @@ func refusePrintedSecret(ctx context.Context, c cli.Cluster, req mutation.Reques
 		if err != nil {
 			return err
 		}
-		var client clientSecrets
-		_ = json.Unmarshal(trial.Document, &client) // there is no document if the request is a retry
-		generates := trial.Outcome == mutation.Created && len(client.Secrets) > 0
+		generates := trial.Outcome == mutation.Created && len(secretsOf(trial.Document)) > 0
 		if !generates && trial.Secret == "" {
 			return nil
 		}
@@ -113,53 +107,56 @@ func readSecret(e *cli.Env, path string) (string, error) {
 	return manifest.OneSecret(text, "--secret-file")
 }
 
-// showSecretAnswer prints the response to a write that may have generated a secret, and
-// writes the secret to its file.
-func showSecretAnswer(e *cli.Env, ans *mutation.Answer, out *secretOut) error {
-	if out == nil {
-		if ans.Secret != "" && e.Flags.Output == cli.FormatName {
-			e.Note("%s: the secret was not shown; to generate another: cpctl client secret rotate %s", ans.Name, store.ShellWord(ans.Name))
-			return writing.ShowAnswer(e, ans)
+// hidesSecret reports whether the flags leave no place for the secret.
+func (o *secretOut) hidesSecret(e *cli.Env) bool {
+	return o.flags.out == "" && e.Flags.Output == cli.FormatName
+}
+
+// deliver prints the response to a write, and writes any generated secret to its destination.
+func (o *secretOut) deliver(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
+	switch {
+	case o == nil:
+		return writing.ShowAnswer(e, ans)
+	case withholdsSecret(o.req, ans):
+		if err := o.checkReplay(ctx, e, c, ans); err != nil {
+			return err
 		}
-		return lostSecret(ans, writing.ShowAnswer(e, ans))
+	case ans.Secret == "":
+		if o.flags.out != "" && !ans.DryRun {
+			e.Note("%s: no secret was generated", ans.Name)
+		}
+	case o.hidesSecret(e):
+		warnLines(e, "warning: "+ans.Name+": the secret was not shown; to replace it:\n"+o.replacementOfNew(ans))
+	case o.file != nil:
+		return o.save(e, ans)
+	default:
+		return o.unwritten(ans, o.print(e, ans))
 	}
-	if ans.Secret == "" {
-		e.Note("%s: no secret was generated", ans.Name)
+	return o.print(e, ans)
+}
+
+// print prints a response. With "--secret-out -", stdout gets the secret or nothing, except in JSON and YAML.
+func (o *secretOut) print(e *cli.Env, ans *mutation.Answer) error {
+	if o.flags.out != "-" || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		return writing.ShowAnswer(e, ans)
 	}
+	e.Note("%s %s", ans.Name, writing.OutcomeText(ans))
+	if ans.Secret == "" {
+		return nil
+	}
+	return e.Line(ans.Secret)
+}
 
+// save writes the secret to its file, and prints the rest of the response.
+func (o *secretOut) save(e *cli.Env, ans *mutation.Answer) error {
+	_, err := fmt.Fprintln(o.file, ans.Secret)
+	if err == nil {
+		err = o.file.Commit()
+	}
 	without := *ans
 	without.Secret = ""
-	if out.stdout {
-		if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
-			return lostSecret(ans, writing.ShowAnswer(e, ans)) // the response includes the secret
-		}
-		e.Note("%s %s", ans.Name, ans.Outcome)
-		return lostSecret(ans, e.Line(ans.Secret))
-	}
-
-	_, err := fmt.Fprintln(out.file, ans.Secret)
-	if err == nil {
-		err = out.file.Commit()
-	}
 	if shown := writing.ShowAnswer(e, &without); err == nil {
 		return shown
 	}
-
-	return lostSecret(ans, err)
-}
-
-// lostSecret returns the error for a generated secret that could not be written, or nil
-// if err is nil.
-func lostSecret(ans *mutation.Answer, err error) error {
-	if err == nil || ans.Secret == "" {
-		return err
-	}
-
-	var unprinted *cli.UnprintedError
-	if errors.As(err, &unprinted) {
-		err = unprinted.Err
-	}
-	return store.Errorf(store.CodeInternal, "%s %s, but its secret could not be written and is lost: %v", ans.Name, ans.Outcome, err).
-		WithHint("to generate another: cpctl client secret rotate %s", store.ShellWord(ans.Name))
+	return o.unwritten(ans, err)
 }

@@ -130,7 +130,7 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 		return s.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
 	}
 	defer writing.WarnRejectedClient(ctx, e, c, ans)
-	return showSecretAnswer(e, ans, out)
+	return out.deliver(ctx, e, c, ans)
 }
 
 // subjectRef returns the object to create or update. The name comes from the command line or

@@ -1,0 +1,157 @@
+package documents
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/changes"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// This file handles generated secrets that may not have reached the user. A secret derives from a random
+// seed that only the first process knew, so a replay cannot show it. It must not derive from the request ID,
+// which the audit log reveals.
+
+// withholdsSecret reports whether ans is a replay that lacks any secret that its request has generated.
+func withholdsSecret(req *mutation.Request, ans *mutation.Answer) bool {
+	return ans.Replayed && ans.Secret == "" && req.Secret == nil && ans.Outcome != mutation.Unchanged
+}
+
+// checkReplay returns an error if the secret of a replayed request was not delivered, and warns if it may
+// not have been.
+func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
+	generated, current, err := replayedSecrets(ctx, c, ans)
+	if err != nil || generated.Hint == "" { // the client got no secret, or has been deleted
+		return err
+	}
+
+	// Hints identify the secret in the file, so its content is not sent anywhere.
+	stored := o.storedHint(e)
+	isNewer := func(s secretItem) bool { return s.Hint == stored && s.CreatedAt > generated.CreatedAt }
+	if stored != "" && (stored == generated.Hint || slices.ContainsFunc(current, isNewer)) {
+		return nil
+	}
+
+	commands := o.replacement(ans.Name, generated.ID, current)
+	lost := func(why string) error {
+		return store.Errorf(store.CodeInternal, "%s %s, but its new secret cannot be shown again, and %s", ans.Name, ans.Outcome, why).
+			WithHint("if nobody has the new secret, replace it:\n%s", commands)
+	}
+	switch {
+	case stored != "":
+		return lost(o.flags.out + " still has an older one")
+	case !o.flags.cmd.Flags().Changed("request-id") && !o.hidesSecret(e): // no other process has sent this request
+		return lost("the response that had it was lost")
+	}
+	warnLines(e, "warning: "+ans.Name+": a repeated request cannot show its secret again; if it never arrived, replace it:\n"+commands)
+	return nil
+}
+
+// replayedSecrets returns the secret that a replayed request has generated, and the client's current secrets.
+func replayedSecrets(ctx context.Context, c cli.Cluster, ans *mutation.Answer) (generated secretItem, current []secretItem, err error) {
+	if !ans.Changed {
+		return newestSecret(ans.Document), secretsOf(ans.Document), nil
+	}
+	ref, err := store.ParseRef(ans.Name)
+	if err != nil {
+		return generated, nil, err
+	}
+	now, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name})
+	if errors.Is(err, store.ErrNotFound) {
+		return generated, nil, nil
+	}
+	if err != nil {
+		return generated, nil, fmt.Errorf("%s %s, but the delivery of its secret could not be checked: %w", ans.Name, ans.Outcome, err)
+	}
+	then, err := changes.At(ctx, c, ref, ans.Revision, cluster.ReadOptions{})
+	if err != nil {
+		// Without the history, assume that it is the newest secret, but do not advise revoking that one.
+		generated = newestSecret(now.Document)
+		generated.ID = ""
+		return generated, secretsOf(now.Document), nil
+	}
+	return newestSecret(then.Document), secretsOf(now.Document), nil
+}
+
+// newestSecret returns the active secret in a client's document, or the zero value.
+func newestSecret(doc json.RawMessage) secretItem {
+	if secrets := secretsOf(doc); len(secrets) > 0 {
+		return secrets[0]
+	}
+	return secretItem{}
+}
+
+// secretsOf returns the secrets in a client's document, newest first.
+func secretsOf(doc json.RawMessage) []secretItem {
+	var client clientSecrets
+	_ = json.Unmarshal(doc, &client) // a missing document has none
+	return client.Secrets
+}
+
+// storedHint returns the hint of the secret that the destination already holds, or "" unless the destination
+// is a readable regular file with a secret.
+func (o *secretOut) storedHint(e *cli.Env) string {
+	if o.file == nil || o.file.Direct {
+		return ""
+	}
+	text, _ := readSecretText(e, o.file.Path)
+	secret, err := manifest.OneSecret(text, "")
+	if err != nil {
+		return ""
+	}
+	return pki.SecretHint(secret)
+}
+
+// replacement returns the commands that replace a secret that nobody has, one per line. They keep the
+// deployed secret valid.
+func (o *secretOut) replacement(name, lostID string, current []secretItem) string {
+	rotate := "cpctl client secret rotate " + store.ShellWord(name)
+	if o.flags.out != "" {
+		rotate += " --secret-out " + store.ShellWord(o.flags.out)
+	}
+	at := slices.IndexFunc(current, func(s secretItem) bool { return s.ID == lostID })
+	immediate := o.req.Overlap != nil && *o.req.Overlap == 0
+	if at == 0 && (len(current) == 1 || immediate) { // no deployed secret needs a new overlap
+		return rotate + " --overlap 0s"
+	}
+	if o.req.Overlap != nil && !immediate {
+		rotate += " --overlap " + store.ShellWord(o.flags.cmd.Flag("overlap").Value.String())
+	}
+	if at < 0 {
+		return rotate
+	}
+	return fmt.Sprintf("cpctl client secret revoke %s %s\n%s", store.ShellWord(name), store.ShellWord(lostID), rotate)
+}
+
+// replacementOfNew is [secretOut.replacement] for the secret in ans.
+func (o *secretOut) replacementOfNew(ans *mutation.Answer) string {
+	return o.replacement(ans.Name, newestSecret(ans.Document).ID, secretsOf(ans.Document))
+}
+
+// unwritten returns the error for a generated secret that could not be written, or nil if err is nil.
+func (o *secretOut) unwritten(ans *mutation.Answer, err error) error {
+	if err == nil {
+		return nil
+	}
+	if unprinted, ok := errors.AsType[*cli.UnprintedError](err); ok {
+		err = unprinted.Err
+	}
+	return store.Errorf(store.CodeInternal, "%s %s, but its secret could not be written and is lost: %v", ans.Name, ans.Outcome, err).
+		WithHint("to replace it:\n%s", o.replacementOfNew(ans))
+}
+
+// warnLines prints a warning of several lines, even with --quiet.
+func warnLines(e *cli.Env, text string) {
+	for line := range strings.SplitSeq(text, "\n") {
+		cli.Warn(e, line)
+	}
+}

@@ -49,7 +49,7 @@ var clientTexts = []text{
 	{"refresh_token_idle_ttl", "how long a refresh token of the client may stay unused", "It counts from the last use. Defaults to the tenant's value.", "RFC 9700 section 4.14.2", []string{"idle_token_lifetime"}},
 	{"identity_providers", "identity providers that users of the client may log in with", "An empty list allows all of the authorization server's providers.", "", []string{"connections", "idps"}},
 
-	{"secrets", "secrets of the client", "The server generates them; see cpctl client secret rotate. Output never includes a stored secret or its hash.", "RFC 6749 section 2.3.1", []string{"client_secret", "secret", "password"}},
+	{"secrets", "secrets of the client", "The server generates them, and at most two are valid at a time; see cpctl client secret rotate. Output never includes a stored secret or its hash.", "RFC 6749 section 2.3.1", []string{"client_secret", "secret", "password"}},
 	{"secrets.id", "ID of the secret, such as s1", "", "", nil},
 	{"secrets.state", "whether the secret is the current one or is being retired", "In both states, the secret is valid until expires_at.", "", nil},
 	{"secrets.hint", "last characters of the secret", "", "", nil},

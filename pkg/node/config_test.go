@@ -42,7 +42,7 @@ func TestInvalidConfigHasNoSideEffects(t *testing.T) {
 		says string
 	}{
 		{"an election timeout below the heartbeat timeout", func(c *Config) { c.HeartbeatTimeout, c.ElectionTimeout = 2*time.Second, time.Second }, "--election-timeout 1s"},
-		{"a heartbeat timeout that leaves no lease", func(c *Config) { c.HeartbeatTimeout = 9 * time.Millisecond }, "--heartbeat-timeout 9ms"},
+		{"a heartbeat timeout that is too short", func(c *Config) { c.HeartbeatTimeout = 9 * time.Millisecond }, "--heartbeat-timeout 9ms"},
 		{"a snapshot interval below raft's", func(c *Config) { c.SnapshotInterval = time.Millisecond }, "SnapshotInterval"},
 		{"an invalid listen port", func(c *Config) { c.Listen = "127.0.0.1:77000" }, "--listen"},
 		{"an invalid advertised port", func(c *Config) { c.Advertise = "10.0.0.1:seven" }, "--advertise"},

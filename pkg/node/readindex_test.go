@@ -16,7 +16,7 @@ func TestReadIndexIsNotBlockedByARemoval(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := trioIn(t, "")
-		c.timeout = 4 * time.Second // the leader's lease lasts two seconds without the other voter
+		c.timeout = 4 * time.Second // the leader's lease lasts four seconds without the other voter
 		c.found("n1", "n2")
 		leader, gone := c.leader(), c.others()[0]
 		read := make(chan error, 1)
@@ -63,7 +63,7 @@ func TestReadIndexFailsOnAPartitionedLeader(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := trioIn(t, "")
-		c.timeout = 4 * time.Second // the leader's lease lasts two seconds
+		c.timeout = 4 * time.Second // the leader's lease lasts four seconds
 		c.found("n1", "n2", "n3")
 		leader := c.leader()
 		for _, n := range c.others() {

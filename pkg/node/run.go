@@ -147,9 +147,11 @@ func (n *Node) startRaft() error {
 		return nil
 	}}
 	stable := raftlog.NewStableStore(log)
+	cache := raftlog.NewCache(log)
+	cache.Stored = calls.Stored
 	config := n.raftConfig()
 	config.Logger = logger
-	r, err := raft.NewRaft(config, machine, raftlog.NewCache(log), stable, kept, n.handover.Observe(calls))
+	r, err := raft.NewRaft(config, machine, cache, stable, kept, n.handover.Observe(calls))
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), calls.Close())
 	}

@@ -181,9 +181,9 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	n.done.Go(n.proposer.Run)
 	n.done.Go(func() { n.trackLeadership(birth) })
 	n.done.Go(n.watch)
-	n.done.Go(func() {
-		transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, func() *transport.Transport { return n.running.Load().transport }, n.cfg.Log)
-	})
+	currentTransport := func() *transport.Transport { return n.running.Load().transport }
+	n.done.Go(func() { transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
+	n.done.Go(func() { transport.WatchDistance(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
 	host{n}.Go(n.watchDisk)
 	host{n}.Go(n.keepFresh)
 	host{n}.Go(n.replaceDeletedSnapshots)

@@ -20,6 +20,8 @@
 // -run Mirrors, and the rounds without mirrors with -run Faults. TestSimulatedWaitAll cuts mirrors
 // off for hours, and checks that --wait-all never succeeds while one of them lacks the change.
 //
+// -run Regions selects the tests of three voters that are up to 230 ms apart.
+//
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //
 //   - a follower installed a snapshot,

@@ -61,7 +61,7 @@ func isolateLeader(m *Mixture, _ plan) (string, func()) {
 	if n == nil {
 		return "", nil
 	}
-	return n.Name + ", the leader", m.isolate(n)
+	return n.Name + ", the leader", m.Isolate(n)
 }
 
 // halves partitions the cluster in two. The leader may end up in the minority.

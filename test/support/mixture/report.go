@@ -132,6 +132,9 @@ func (m *Mixture) failureDir() string {
 // reportFailure logs the faults of a failed run and the command that repeats
 // it, and saves the history of the last part.
 func (m *Mixture) reportFailure() {
+	if m.current == nil {
+		return
+	}
 	m.current.end()
 	if !m.t.Failed() {
 		return

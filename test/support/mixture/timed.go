@@ -28,8 +28,8 @@ func (m *Mixture) waitBetween(p plan, least, most time.Duration) {
 	m.wait(m.now() + least + time.Duration(p.pick.Int64N(int64(most-least))))
 }
 
-// isolate cuts all links of a node.
-func (m *Mixture) isolate(n *live.Node) (end func()) {
+// Isolate cuts all links of a node.
+func (m *Mixture) Isolate(n *live.Node) (end func()) {
 	return m.addLinkFault(&linkFault{cut: func(from, to *live.Node) bool { return from == n || to == n }})
 }
 
@@ -101,7 +101,7 @@ func interruptTransfer(m *Mixture, p plan) (string, func()) {
 	if p.pick.IntN(2) == 0 {
 		victim = to
 	}
-	end := m.isolate(victim)
+	end := m.Isolate(victim)
 	m.waitBetween(p, delay, 2*delay)
 	c := newCaller(m.current, fmt.Sprintf("prober at %.3fs", m.now().Seconds()), 1<<18|p.pick.Uint64N(1<<16))
 	m.current.busy.Go(func() { c.writeAndReadBack(to, from) })
@@ -126,7 +126,7 @@ func interruptRestore(m *Mixture, p plan) (string, func()) {
 	if p.pick.IntN(2) == 0 {
 		return m.killed(leader)
 	}
-	return "by isolating " + leader.Name, m.isolate(leader)
+	return "by isolating " + leader.Name, m.Isolate(leader)
 }
 
 // deposeWithBacklog isolates the leader and sends it writes that it cannot commit, while the
@@ -137,7 +137,7 @@ func deposeWithBacklog(m *Mixture, p plan) (string, func()) {
 	if leader == nil {
 		return "", nil
 	}
-	end := m.isolate(leader)
+	end := m.Isolate(leader)
 
 	// With few writes at the new leader, its next snapshot ends within the old leader's backlog.
 	if p.pick.IntN(4) > 0 {

@@ -156,7 +156,7 @@ func (r *waitAllRun) breakNode() {
 		_, r.repairNode = r.m.killed(n)
 	} else {
 		r.note("node isolated", n.Name)
-		r.repairNode = r.m.isolate(n)
+		r.repairNode = r.m.Isolate(n)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // process is the network as the node with one data directory sees it.
@@ -126,6 +127,7 @@ func (l *listener) connect(dialer process, r route) *conn {
 
 	client := newConn(dialer, r, clientAddr)
 	server := newConn(l.owner, route{r.to, r.from}, l.addr)
+	client.established = time.Now().Add(dialer.net.link(client.route).delay + dialer.net.link(server.route).delay)
 	client.peer, server.peer = server, client
 	l.backlog = append(l.backlog, server)
 	l.ready.Signal()

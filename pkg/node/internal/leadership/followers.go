@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
 // followers tracks the replication progress of the other members while this node is the leader.
@@ -116,11 +117,11 @@ func (h *Handover) unwilling(m cluster.Member) string {
 var ErrNoEntries = errors.New("the voter is not accepting log entries")
 
 // awaitFollower waits until a voter has acknowledged a new AppendEntries call and has the leader's
-// whole log. Raft makes such a call every few milliseconds.
+// whole log. Raft makes such a call at most [transport.MaxIdle] after the previous one has returned.
 func (h *Handover) awaitFollower(m cluster.Member) error {
 	began := time.Now()
 	last := h.Raft.LastIndex()
-	end := time.NewTimer(h.ElectionTimeout)
+	end := time.NewTimer(h.ElectionTimeout + transport.MaxIdle)
 	defer end.Stop()
 	tick := time.NewTicker(followerTick)
 	defer tick.Stop()

@@ -18,6 +18,10 @@ const (
 // large as an entry with a single command.
 type Cache struct {
 	raft.LogStore
+
+	// Stored, if not nil, is called with each batch of entries once it is on disk.
+	Stored func([]*raft.Log)
+
 	mu     sync.RWMutex
 	newest [cachedEntries]*raft.Log // ring buffer, indexed by log index modulo cachedEntries
 	oldest uint64                   // lower bound of the cached indexes
@@ -49,6 +53,9 @@ func (c *Cache) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{l
 func (c *Cache) StoreLogs(logs []*raft.Log) error {
 	if err := c.LogStore.StoreLogs(logs); err != nil {
 		return err
+	}
+	if c.Stored != nil {
+		c.Stored(logs)
 	}
 
 	c.mu.Lock()

@@ -34,6 +34,7 @@ func (t *Transport) forwardCalls() {
 		select {
 		case call := <-t.NetworkTransport.Consumer():
 			if !t.rejectIfFull(call) {
+				t.noteRival(call)
 				t.pass(t.watchSnapshot(call))
 			}
 		case <-t.alive.Done():

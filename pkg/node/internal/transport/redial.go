@@ -30,9 +30,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args 
 	}
 
 	send := func() error {
-		t.sizes.limit(id, args)
 		began := time.Now()
-		err := t.appendEntries(id, at, args, resp)
+		err := t.replicate(id, at, args, resp)
 		t.sizes.adjust(id, args, time.Since(began), err)
 		return err
 	}

@@ -21,6 +21,9 @@ const (
 	// commitTimeout is the longest delay before a follower learns the commit index. The transport
 	// usually notifies it much sooner.
 	commitTimeout = 50 * time.Millisecond
+
+	// MaxIdle is the longest pause between two replication requests to a follower. Raft randomizes it.
+	MaxIdle = 2 * commitTimeout
 )
 
 // Timings holds a node's Raft timeouts and snapshot settings.
@@ -32,8 +35,7 @@ type Timings struct {
 	TrailingLogs      uint64 // number of log entries that are kept after a snapshot covers them
 }
 
-// minHeartbeat is the shortest heartbeat timeout. The leader lease is half of it, and Raft
-// requires a lease of at least 5 ms.
+// minHeartbeat is the shortest heartbeat timeout.
 const minHeartbeat = 10 * time.Millisecond
 
 // Raft returns Raft's default configuration with the timings applied.
@@ -41,7 +43,9 @@ func (t Timings) Raft() *raft.Config {
 	cfg := raft.DefaultConfig()
 	cfg.HeartbeatTimeout = t.Heartbeat
 	cfg.ElectionTimeout = t.Election
-	cfg.LeaderLeaseTimeout = t.Heartbeat / 2
+	// This is the longest lease that Raft allows. It only decides when a leader without a majority
+	// steps down. Reads do not rely on it.
+	cfg.LeaderLeaseTimeout = t.Heartbeat
 	cfg.CommitTimeout = commitTimeout
 	cfg.MaxAppendEntries = Batch
 	cfg.SnapshotInterval = t.SnapshotInterval

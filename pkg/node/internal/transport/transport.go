@@ -22,7 +22,9 @@ const (
 	// CallTimeout is how long a call to another node may take.
 	CallTimeout = 10 * time.Second
 
-	maxPool = 3 // idle connections per peer
+	// maxPool is the number of idle connections per peer. A leader needs one each for a heartbeat,
+	// entries, an empty request, a commit notice and the confirmation of a read.
+	maxPool = 5
 
 	// callsInFlight is 1, which disables Raft's pipelining. In v1.7.3 the pipeline's sender blocks
 	// forever if the response reader exits while another request is in flight. The reader exits
@@ -37,6 +39,9 @@ const (
 //   - Replication requests are retried until the follower responds (redial.go), and their size
 //     adapts to the speed of the link (callsize.go).
 //   - Followers are notified of commits without waiting for Raft's timeout (commits.go).
+//   - New entries do not wait for the response to an empty request (emptyrequest.go).
+//   - Followers keep connections to distant voters open (distance.go).
+//   - Of two simultaneous candidates, one yields (splitvote.go).
 //   - A stalled snapshot transfer does not block Raft's main loop (snapshotbody.go).
 //   - Entries are rejected when the node is low on disk space (diskfull.go).
 //   - A leader with a stalled disk lets the other nodes hold an election (stalleddisk.go).
@@ -54,6 +59,10 @@ type Transport struct {
 	transfers atomic.Int64              // number of leadership transfers started
 	sizes     callSizes
 	commits   commitNotices
+	next      atomic.Pointer[nextEntries]
+
+	rival   atomic.Pointer[rival] // latest pre-vote request of another node, or nil
+	yielded atomic.Uint64         // latest term in which this node yielded to a rival
 
 	standsBack atomic.Pointer[time.Time] // end of the last StandBack period, or nil
 	successor  atomic.Pointer[successor] // last leader seen with a later term, or nil
@@ -114,6 +123,7 @@ func New(config Config) *Transport {
 	t := &Transport{config: config, mainLoop: make(chan raft.RPC, 1)}
 	t.alive, t.end = context.WithCancel(context.Background())
 	t.commits.released = t.notifyCommit
+	t.next.Store(&nextEntries{stored: make(chan struct{})})
 	t.layer = newStreamLayer(t.alive, config)
 	t.self = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(config.Self), Addr: []byte(config.Address)}
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -175,7 +185,12 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args
 	if !t.hasRoom(nil) {
 		return errNoRoom
 	}
-	return retryOnDisconnect(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	sent := time.Now()
+	err := retryOnDisconnect(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	if err == nil && resp.Granted && t.yields(args, sent) {
+		resp.Granted = false
+	}
+	return err
 }
 
 // retryOnDisconnect retries a call that failed because the peer closed the connection. Raft pools

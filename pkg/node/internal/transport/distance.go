@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+)
+
+// Raft sends nothing from one follower to another, so an election would begin with TCP and TLS
+// handshakes. Between regions, they use up the election timeout, and then the new leader's lease.
+// Followers therefore ping the other voters, which keeps connections open and measures the delay.
+
+const (
+	pingInterval = 10 * time.Second
+
+	// nearby is the round trip below which handshakes are too short to matter.
+	nearby = 20 * time.Millisecond
+)
+
+// WatchDistance keeps connections to distant voters open, and warns once if a voter is too far away
+// for the heartbeat timeout. It runs until stop is closed. current returns the transport in use.
+func WatchDistance(stop <-chan struct{}, heartbeatTimeout time.Duration, current func() *Transport, log *slog.Logger) {
+	var warning sync.Once
+	for {
+		select {
+		case <-time.After(pingInterval):
+		case <-stop:
+			return
+		}
+
+		t := current()
+		for _, voter := range t.pingTargets() {
+			go func() {
+				roundTrip, err := t.measure(voter)
+				if err != nil || roundTrip < nearby {
+					return
+				}
+				for range maxPool { // concurrent calls each need a connection
+					go t.ping(voter)
+				}
+				if 2*roundTrip > heartbeatTimeout {
+					warning.Do(func() { warnOfDistance(log, voter, roundTrip) })
+				}
+			}()
+		}
+	}
+}
+
+func warnOfDistance(log *slog.Logger, voter raft.Server, roundTrip time.Duration) {
+	_, address, _ := records.SplitAddress(voter.Address) // it has just been dialed, so it is valid
+	log.Warn("the round trip to a voter is too long for the heartbeat timeout, which can cause repeated elections",
+		"voter", address, "round_trip", roundTrip.Round(time.Millisecond),
+		"hint", fmt.Sprintf("restart each voter with --heartbeat-timeout %s", (4*roundTrip).Truncate(time.Second)+time.Second))
+}
+
+// pingTargets returns the other voters. It returns none on a non-voter, and none on the leader,
+// which needs its connections for replication.
+func (t *Transport) pingTargets() (others []raft.Server) {
+	r := t.serves.Load()
+	members := r.GetConfiguration()
+	if r.State() == raft.Leader || members.Error() != nil {
+		return nil
+	}
+	for _, s := range members.Configuration().Servers {
+		switch self, votes := s.ID == t.config.Self, s.Suffrage == raft.Voter; {
+		case self && !votes:
+			return nil
+		case !self && votes:
+			others = append(others, s)
+		}
+	}
+	return others
+}
+
+// measure returns the shortest of several round trips, because one may include a handshake or a
+// wait for the voter's disk.
+func (t *Transport) measure(voter raft.Server) (time.Duration, error) {
+	shortest := t.config.CallTimeout
+	for i := 0; i < 3 && shortest >= nearby; i++ {
+		began := time.Now()
+		if err := t.ping(voter); err != nil {
+			return 0, err
+		}
+		shortest = min(shortest, time.Since(began))
+	}
+	return shortest, nil
+}
+
+// ping sends a request of term 0, which a voter rejects as outdated without changing any state.
+func (t *Transport) ping(voter raft.Server) error {
+	return retryOnDisconnect(func() error {
+		return t.NetworkTransport.AppendEntries(voter.ID, voter.Address, &raft.AppendEntriesRequest{RPCHeader: t.self}, new(raft.AppendEntriesResponse))
+	})
+}

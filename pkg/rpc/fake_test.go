@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -58,10 +59,11 @@ type fake struct {
 	enrolPort   net.Listener // for enrollment
 	enrol       func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error)
 	admits      []cluster.AdmitRequest
-	exports     []string // calls of RecordExport
-	waited      uint64   // last index passed to WaitApplied
-	notified    []string // node IDs passed to NotifyCommit
-	private     []byte   // returned by PrivateJWK; if empty, it fails
+	exports     []string      // calls of RecordExport
+	waited      uint64        // last index passed to WaitApplied
+	contact     time.Duration // result of SinceContact; 1.5 s if zero
+	notified    []string      // node IDs passed to NotifyCommit
+	private     []byte        // returned by PrivateJWK; if empty, it fails
 	rekey       func(roll string) (*cluster.Rekeyed, error)
 	rolls       []string        // IDs passed to Rekey
 	cluster     []byte          // returned by ClusterKey
@@ -86,7 +88,7 @@ func (f *fake) Image() *store.Image                         { return f.img }
 func (f *fake) Readable() error                             { return f.readableErr }
 func (f *fake) WaitPublished(context.Context, uint64) error { return f.files }
 func (f *fake) Stopping() bool                              { return f.stopping }
-func (f *fake) SinceContact() time.Duration                 { return 1500 * time.Millisecond }
+func (f *fake) SinceContact() time.Duration                 { return cmp.Or(f.contact, 1500*time.Millisecond) }
 
 func (f *fake) Progress() cluster.Progress {
 	f.mu.Lock()

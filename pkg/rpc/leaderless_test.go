@@ -91,3 +91,23 @@ func TestNoLeaderErrorNamesFullDisks(t *testing.T) {
 		}
 	})
 }
+
+// A restarted member may have lost its majority, but a node that has never joined has nothing to recover.
+func TestNoLeaderErrorSuggestsNoRecoveryBeforeTheJoin(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		for _, members := range [][]cluster.Member{{}, {{ID: "id-1", Name: "n1", Voter: true}}} {
+			c, _ := serveFake(t, &fake{members: members, contact: -1})
+			began := time.Now()
+			_, err := c.Get(within(t, time.Second), cluster.GetRequest{Kind: "tenant", Name: "acme"})
+			e, ok := errors.AsType[*store.Error](err)
+			if !ok || e.Code != store.CodeUnavailable || time.Since(began) < time.Second {
+				t.Fatalf("%d members: got %v after %s, want a timeout", len(members), err, time.Since(began))
+			}
+			joined := len(members) > 0
+			if strings.Contains(e.Hint, "cpctl recover") != joined || strings.Contains(e.Hint, "--listen") == joined {
+				t.Errorf("%d members: hint %q", len(members), e.Hint)
+			}
+		}
+	})
+}

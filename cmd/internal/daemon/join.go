@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -8,9 +9,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -95,6 +98,17 @@ func (j *joiner) addresses() []string {
 		return nil
 	}
 	return j.servers
+}
+
+// warnIfUnreachable warns if the node advertises a loopback address to members on other hosts. That is
+// not an error, because an address in --join may belong to this host.
+func (j *joiner) warnIfUnreachable(config node.Config) {
+	own := cmp.Or(config.Advertise, config.Listen)
+	remote := slices.ContainsFunc(j.addresses(), func(address string) bool { return !network.IsLoopback(address) })
+	if remote && network.IsLoopback(own) {
+		j.log.Warn("this node advertises a loopback address, so members on other hosts cannot reach it", "address", own,
+			"hint", "restart it with an address of this host in --listen HOST:PORT, and in --advertise if that is set")
+	}
 }
 
 // client returns an RPC client for the cluster. It authenticates with the user ID on a socket, and

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/node"
 )
 
 func TestJoinFlagValidation(t *testing.T) {
@@ -54,5 +55,31 @@ func TestTokenFileIsIgnoredOnAnExistingMember(t *testing.T) {
 	env.Flags.DataDir = dir
 	if j, err := f.joiner(env, slog.New(slog.NewTextHandler(&logged, nil))); j != nil || err != nil || !strings.Contains(logged.String(), "ignoring --token-file") {
 		t.Errorf("in the directory of a member: %v, %v, logged %q", j, err, &logged)
+	}
+}
+
+func TestJoinWarnsAboutALoopbackAddress(t *testing.T) {
+	for _, tt := range []struct {
+		join, listen, advertise string
+		warns                   bool
+	}{
+		{"10.0.0.1:7700", "127.0.0.1:7700", "", true},
+		{"n1.example:7700", "[::1]:7700", "", true},
+		{"10.0.0.1:7700", "0.0.0.0:7700", "localhost:7700", true},
+		{"10.0.0.1:7700", "10.0.0.2:7700", "", false},
+		{"10.0.0.1:7700", "127.0.0.1:7700", "n2.example:7700", false},
+		{"localhost:7700,127.0.0.2:7700", "127.0.0.1:7702", "", false},
+		{"unix:/srv/n1/cpctl.sock", "127.0.0.1:7702", "", false},
+	} {
+		var logged strings.Builder
+		f := Options{Join: tt.join}
+		j, err := f.joiner(&cli.Env{}, slog.New(slog.NewTextHandler(&logged, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		j.warnIfUnreachable(node.Config{Listen: tt.listen, Advertise: tt.advertise})
+		if strings.Contains(logged.String(), "--listen") != tt.warns {
+			t.Errorf("%+v: logged %q", tt, &logged)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -230,7 +231,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		if created.ExpiresAt != 0 {
 			until = created.ExpiresAt.Std().Format(time.RFC3339)
 		}
-		e.Note("any number of %ss can use the token, until %s; next, %s", args.Role, until, nextStep(ctx, c, args, out))
+		noteNextStep(ctx, e, c, args, out, fmt.Sprintf("any number of %ss can use the token, until %s", args.Role, until))
 		if args.Mirror.SigningKeys {
 			writing.NoteKeylessTenants(ctx, e, c, args.Mirror.Tenants)
 		}
@@ -239,7 +240,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		}
 		return err
 	}
-	e.Note("the token can be used once, until %s; next, %s", created.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
+	noteNextStep(ctx, e, c, args, out, "the token can be used once, until "+created.ExpiresAt.Std().Format(time.RFC3339))
 	return err
 }
 
@@ -270,9 +271,17 @@ func serverAddresses(ctx context.Context, c cli.Cluster) string {
 	return strings.Join(all, ",")
 }
 
-// nextStep returns the command that the token's holder should run.
-func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, file string) string {
+// noteNextStep prints a token's validity and how to use it.
+func noteNextStep(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.TokenRequest, file, validity string) {
 	servers := serverAddresses(ctx, c)
+	e.Note("%s; next, %s", validity, nextStep(args, servers, file))
+	if slices.ContainsFunc(cli.SplitServers(servers), network.IsLoopback) {
+		e.Note("a loopback address works only on this host; for other hosts, restart the node with --listen HOST:PORT")
+	}
+}
+
+// nextStep returns the command that the token's holder should run.
+func nextStep(args cluster.TokenRequest, servers, file string) string {
 	if args.Role == string(access.Node) {
 		return fmt.Sprintf("on the new node: cpctl node --name %s --listen HOST:PORT --join %s --token-file %s", store.ShellWord(args.Name), store.ShellWord(servers), store.ShellWord(file))
 	}

@@ -39,6 +39,17 @@ func tokenWorld(t *testing.T) (*clitest.World, [32]byte) {
 	return w, print
 }
 
+func TestTokenCreateNotesALoopbackAddress(t *testing.T) {
+	for address, want := range map[string]bool{"127.0.0.1:7700": true, "[::1]:7700": true, "10.0.0.1:7700": false} {
+		w, _ := tokenWorld(t)
+		w.StatusAnswer.Nodes[0].Address = address
+		r := w.Run("token", "create", "--role", "node", "--name", "n2")
+		if r.Code != 0 || strings.Contains(r.Err, "only on this host") != want {
+			t.Errorf("%s: exit %d, %q", address, r.Code, r.Err)
+		}
+	}
+}
+
 func TestTokenCreatePrintsOnlyTheTokenOnStdout(t *testing.T) {
 	w, print := tokenWorld(t)
 	w.Env["CPCTL_TENANT"] = "acme" // only -t restricts a token to a tenant

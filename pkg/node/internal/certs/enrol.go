@@ -247,7 +247,7 @@ func checkTokenPurpose(t *mutation.TokenRecord, req cluster.EnrolRequest) error 
 			WithHint("create a login token: cpctl token create --role operator --name NAME")
 	case forNode && req.NodeID == "":
 		return store.Errorf(store.CodeDenied, "token %s is a join token for node %q and cannot be used to log in", t.ID, t.Name).
-			WithHint("on the new node: cpctl node --name %s --join HOST:PORT --token-file FILE", store.ShellWord(t.Name))
+			WithHint("on the new node: cpctl node --name %s --listen HOST:PORT --join HOST:PORT --token-file FILE", store.ShellWord(t.Name))
 	case !forNode && req.NodeID != "":
 		return store.Errorf(store.CodeDenied, "token %s is a login token for %s %q and cannot be used to join", t.ID, t.Role, t.Name).
 			WithHint("create a join token: cpctl token create --role node --name %s", store.ShellWord(req.Name))

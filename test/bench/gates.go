@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -19,10 +18,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-
-	"github.com/cpctl/cpctl/internal/base/claims"
-	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -30,18 +25,8 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
-const (
-	gateResource = "https://ledger.acme.example/mcp"
-
-	// gateBatch is the number of gates that start at the same time.
-	gateBatch = 50
-
-	gateManifests = `{"kind":"tenant","slug":"acme","issuer":"https://id.acme.example","gated":true,"key_policy":{"alg":"ES256"},` +
-		`"login":{"upstream":"corp","allow":[{"groups":"eng"}]}}
-{"kind":"client","tenant":"acme","client_id":"web","token_endpoint_auth_method":"none","grant_types":["authorization_code"],` +
-		`"redirect_uris":["https://app.acme.example/callback"],"scopes":["openid"],"audience":["` + gateResource + `"]}
-`
-)
+// gateBatch is the number of gates that start at the same time.
+const gateBatch = 50
 
 // gateFleet is a set of gates in this process. Each has its own connection, files, mirror and [gate.Gate].
 type gateFleet struct {
@@ -74,7 +59,7 @@ func (b *bench) gates(flags *flag.FlagSet) func() error {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer f.running.Wait()
 		defer cancel()
-		if err := f.setUp(); err != nil {
+		if err := f.CreateGatedTenant(); err != nil {
 			return err
 		}
 		if err := f.start(ctx, dir, *count); err != nil {
@@ -93,24 +78,6 @@ func (b *bench) gates(flags *flag.FlagSet) func() error {
 		}
 		return f.measure(ctx, *rounds)
 	}
-}
-
-func (f *gateFleet) setUp() error {
-	manifests := filepath.Join(f.Base, "acme.jsonl")
-	if err := os.WriteFile(manifests, []byte(gateManifests), 0o600); err != nil {
-		return err
-	}
-	for _, args := range [][]string{
-		{"apply", "-f", manifests},
-		{"key", "rotate", "-t", "acme", "--wait"},
-		{"key", "export", "-t", "acme", "--out", filepath.Join(f.Base, "acme.jwk")},
-		{"token", "create", "--role", "gate", "--name", "ledger", "-t", "acme", "--out", filepath.Join(f.Base, "gate.token"), "--wait"},
-	} {
-		if _, err := nodes.Timed(f.command(args...)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // start returns when all gates are ready. They run until ctx is done.
@@ -139,7 +106,7 @@ func (f *gateFleet) start(ctx context.Context, dir string, count int) error {
 		}
 		files, err := reader.Open(filepath.Join(dir, name))
 		if err == nil {
-			g, err = gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: gateResource})
+			g, err = gate.New(reader.NewCache(files), gate.Options{Tenant: "acme", Resource: nodes.GateResource})
 		}
 		if err != nil {
 			return errors.Join(err, m.Close())
@@ -164,45 +131,9 @@ func (f *gateFleet) start(ctx context.Context, dir string, count int) error {
 	return nil
 }
 
-// accessToken returns a token as the provider would issue it to a person.
-func (f *gateFleet) accessToken(person string) (string, error) {
-	files, err := reader.Open(f.Nodes[0].Files)
-	if err != nil {
-		return "", err
-	}
-	tenant, tenantErr := files.Tenant("acme")
-	client, clientErr := files.Client("acme", "web")
-	jwk, keyErr := os.ReadFile(filepath.Join(f.Base, "acme.jwk"))
-	var key jose.JSONWebKey
-	if err := errors.Join(tenantErr, clientErr, keyErr, key.UnmarshalJSON(jwk)); err != nil {
-		return "", err
-	}
-
-	stamp := &loginrules.Stamp{ClientUID: client.UID, Revision: tenant.Revision}
-	user := loginrules.User{Claims: claims.Set{"sub": person, "groups": []any{"eng", "staff", "emea", "on-call", "ledger"}}}
-	stamp.SetPerson(tenant, person, user, loginrules.Request{Scopes: []string{"openid"}})
-	payload, err := json.Marshal(map[string]any{
-		"iss": tenant.Issuer, "sub": tenant.Login.Subject(person), "aud": []string{gateResource}, "exp": time.Now().Add(time.Hour).Unix(),
-		"client_id": "web", "jti": person, "scope": "openid", "cpctl": stamp,
-	})
-	if err != nil {
-		return "", err
-	}
-	options := new(jose.SignerOptions).WithType("at+jwt").WithHeader("cpctl", loginrules.StampVersion)
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, options)
-	if err != nil {
-		return "", err
-	}
-	signed, err := signer.Sign(payload)
-	if err != nil {
-		return "", err
-	}
-	return signed.CompactSerialize()
-}
-
 // openStreams starts a request of a person at every gate, and returns the number of those that are still open.
 func (f *gateFleet) openStreams(ctx context.Context, person string) (*atomic.Int64, error) {
-	token, err := f.accessToken(person)
+	token, err := f.AccessToken(person)
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +142,7 @@ func (f *gateFleet) openStreams(ctx context.Context, person string) (*atomic.Int
 		if _, err := g.Check(token); err != nil {
 			return nil, fmt.Errorf("a gate refuses %s: %w", person, err)
 		}
-		request := httptest.NewRequestWithContext(ctx, http.MethodGet, gateResource, nil)
+		request := httptest.NewRequestWithContext(ctx, http.MethodGet, nodes.GateResource, nil)
 		request.Header.Set("Authorization", "Bearer "+token)
 		admitted := make(chan bool, 2)
 		f.running.Go(func() {

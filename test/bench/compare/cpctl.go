@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
@@ -18,7 +20,8 @@ import (
 type cpctl struct {
 	*nodes.Cluster
 	called string
-	stored []byte // a document as it is stored; nil if none is published
+	stored []byte          // a document as it is stored; nil if none is published
+	admin  pki.Credentials // for the callers
 }
 
 // foundCpctl builds it, with files replaced as for nodes.Build; called is its name in the table, and files is where it
@@ -72,7 +75,7 @@ func found(cluster *nodes.Cluster, called string) (*cpctl, error) {
 }
 
 func (c *cpctl) begin() error {
-	if err := c.Found(3); err != nil {
+	if err := c.Found(3 - len(c.Nodes)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), nodes.Patience)
@@ -80,6 +83,9 @@ func (c *cpctl) begin() error {
 	all := nodes.Client(c.Nodes...)
 	defer all.Close()
 	if err := nodes.MakeTenants(ctx, all); err != nil {
+		return err
+	}
+	if err := c.logIn(ctx); err != nil {
 		return err
 	}
 	sample := oneOfCpctl{all}
@@ -91,6 +97,34 @@ func (c *cpctl) begin() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // foundCpctl knows whether it has to be there
 	}
+	return err
+}
+
+// logIn obtains the callers' certificate.
+func (c *cpctl) logIn(ctx context.Context) error {
+	text, err := c.cli(c.Nodes[0], "token", "create", "--role", "admin", "--name", "compare", "--quiet")
+	if err != nil {
+		return err
+	}
+	token, tokenErr := pki.ParseToken([]byte(text))
+	csr, key, csrErr := pki.NewCSR("compare")
+	if err := errors.Join(tokenErr, csrErr); err != nil {
+		return err
+	}
+	issued, err := rpc.Enrol(ctx, []string{c.Nodes[0].Address}, token, cluster.EnrolRequest{CSR: csr})
+	if err != nil {
+		return err
+	}
+	c.admin = pki.Credentials{CertPEM: issued.CertPEM, CAPEM: issued.CAPEM}
+	c.admin.KeyPEM, err = pki.EncodeKeyPEM(key)
+	return err
+}
+
+func (c *cpctl) leadFromMiddle(ctx context.Context) error {
+	if err := c.Whole(ctx); err != nil {
+		return err
+	}
+	_, err := c.cli(c.Nodes[0], "cluster", "transfer", c.Nodes[0].Name)
 	return err
 }
 
@@ -110,7 +144,11 @@ func (c *cpctl) callers(ctx context.Context, count int, kind string) ([]caller, 
 		if kind == "spread" {
 			at = c.Nodes[i%len(c.Nodes)]
 		}
-		all = append(all, oneOfCpctl{nodes.Client(at)})
+		options := rpc.Options{Servers: []string{at.Address}, Credentials: &c.admin}
+		if kind == "clear" {
+			options = rpc.Options{Servers: []string{at.Server()}}
+		}
+		all = append(all, oneOfCpctl{rpc.NewClient(options)})
 	}
 	return all, nil
 }

@@ -30,7 +30,8 @@ type etcd struct {
 	value     []byte
 }
 
-func foundEtcd(base, binary string, value []byte) (*etcd, error) {
+// foundEtcd starts a cluster. If l is not nil, the nodes reach each other through its relays.
+func foundEtcd(base, binary string, value []byte, l *links) (*etcd, error) {
 	if err := os.Mkdir(base, 0o700); err != nil {
 		return nil, err
 	}
@@ -43,15 +44,15 @@ func foundEtcd(base, binary string, value []byte) (*etcd, error) {
 	if e.tls, err = certificate(base); err != nil {
 		return nil, err
 	}
-	if err := e.begin(base, binary); err != nil {
+	if err := e.begin(base, binary, l); err != nil {
 		e.end()
 		return nil, err
 	}
 	return e, nil
 }
 
-func (e *etcd) begin(base, binary string) error {
-	var peers []string
+func (e *etcd) begin(base, binary string, l *links) error {
+	var listen, peers []string
 	for i := range 3 {
 		ports, err := free(3)
 		if err != nil {
@@ -59,13 +60,20 @@ func (e *etcd) begin(base, binary string) error {
 		}
 		e.endpoints = append(e.endpoints, "https://127.0.0.1:"+ports[0])
 		e.clear = append(e.clear, "http://127.0.0.1:"+ports[2])
-		peers = append(peers, fmt.Sprintf("e%d=https://127.0.0.1:%s", i+1, ports[1]))
+		peer := "127.0.0.1:" + ports[1]
+		listen = append(listen, "https://"+peer)
+		if l != nil {
+			if peer, err = l.relay(peer, i); err != nil {
+				return err
+			}
+		}
+		peers = append(peers, fmt.Sprintf("e%d=https://%s", i+1, peer))
 	}
 	file := func(name string) string { return filepath.Join(base, name) }
 	for i, at := range e.endpoints {
 		name, peer, _ := strings.Cut(peers[i], "=")
 		p, _, err := nodes.Launch(name, file(name+".log"), nil, binary, "--name", name, "--data-dir", file(name),
-			"--listen-client-urls", at+","+e.clear[i], "--advertise-client-urls", at, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--listen-client-urls", at+","+e.clear[i], "--advertise-client-urls", at, "--listen-peer-urls", listen[i], "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", "new", "--quota-backend-bytes", "8589934592",
 			"--cert-file", file("cert.pem"), "--key-file", file("key.pem"), "--trusted-ca-file", file("ca.pem"), "--client-cert-auth",
 			"--peer-cert-file", file("cert.pem"), "--peer-key-file", file("key.pem"), "--peer-trusted-ca-file", file("ca.pem"), "--peer-client-cert-auth",
@@ -112,7 +120,7 @@ func free(count int) (ports []string, err error) {
 func (e *etcd) name() string { return "etcd" }
 
 func (e *etcd) twin(number int) (system, error) {
-	return foundEtcd(fmt.Sprint(e.base, "-", number), e.binary, e.value)
+	return foundEtcd(fmt.Sprint(e.base, "-", number), e.binary, e.value, nil)
 }
 
 func (e *etcd) end() {
@@ -149,6 +157,23 @@ func (e *etcd) leader(ctx context.Context) (int, error) {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+}
+
+func (e *etcd) leadFromMiddle(ctx context.Context) error {
+	leader, err := e.leader(ctx)
+	if err != nil || leader == 0 {
+		return err
+	}
+	one, err := e.dial(e.endpoints[leader])
+	if err != nil {
+		return err
+	}
+	defer one.close()
+	middle, err := one.Status(ctx, e.endpoints[0])
+	if err == nil {
+		_, err = one.MoveLeader(ctx, middle.Header.MemberId)
+	}
+	return err
 }
 
 // callers are count callers of the leader, or of all nodes in turn.

@@ -4,13 +4,14 @@
 // turns, what processor time the servers took, and which goals are missed. Two
 // more kinds of work: the commands cpctl and etcdctl as whole processes, at least
 // 20 runs of each, and writes of cpctl alone, with its files published and by a
-// build that publishes none. It also compares mirror streams with etcd watchers.
+// build that publishes none. It also compares mirror streams with etcd watchers,
+// and both systems across three regions.
 //
 //	go -C test/bench/compare run .
 //
-// Both sync their logs, speak TLS between nodes, and run as they come. Callers of
-// cpctl use its local socket, as its operators do, callers of etcd TLS; each has a
-// connection of its own and one call at a time. A value of etcd is the document
+// Both sync their logs, speak TLS between nodes, and run as they come. Each caller
+// has its own TLS connection with a client certificate, and makes one call at a
+// time. A value of etcd is the document
 // that cpctl stores for the same request. etcd and etcdctl are built from the
 // version in etcd/go.mod unless -etcd and -etcdctl name binaries.
 package main
@@ -36,10 +37,11 @@ func main() {
 	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
 	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same while etcd's callers do without TLS, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
+	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader's region is lost")
 	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
@@ -70,6 +72,7 @@ type plan struct {
 	kinds  []string
 
 	streams, changes, processes int // for the kind "mirrors"
+	losses                      int // for the kind "regions"
 
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
@@ -79,16 +82,18 @@ type plan struct {
 func (p plan) longTurn() time.Duration { return 5 * p.turn }
 
 // kinds is all that can be measured.
-var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors"}
+var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors", "regions"}
 
 // calls are those that callers of both systems make.
 func (p plan) calls() []string {
-	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool { return slices.Contains([]string{"idle", "cli", "files", "mirrors"}, kind) })
+	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool {
+		return slices.Contains([]string{"idle", "cli", "files", "mirrors", "regions"}, kind)
+	})
 }
 
 func (p *plan) read(clients, only string) error {
-	if p.changes < 1 || p.pairs < 1 {
-		return errors.New("-changes and -pairs must be at least 1")
+	if p.changes < 1 || p.losses < 1 || p.pairs < 1 {
+		return errors.New("-changes, -losses and -pairs must be at least 1")
 	}
 	for word := range strings.SplitSeq(clients, ",") {
 		n, err := strconv.Atoi(word)
@@ -145,6 +150,11 @@ func run(p plan, dir, profiles string) error {
 	}
 	if slices.Contains(p.kinds, "mirrors") {
 		if err := p.mirrors(r, base); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(p.kinds, "regions") {
+		if err := p.regions(r, base); err != nil {
 			return err
 		}
 	}

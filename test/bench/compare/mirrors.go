@@ -43,7 +43,7 @@ func (p plan) mirrors(r *report, base string) error {
 		return fmt.Errorf("cpctl: %w", err)
 	}
 	defer ours.end()
-	theirs, err := foundEtcd(filepath.Join(base, "me"), binary, ours.stored)
+	theirs, err := foundEtcd(filepath.Join(base, "me"), binary, ours.stored, nil)
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}

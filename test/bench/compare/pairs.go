@@ -45,7 +45,7 @@ func (p plan) againstEtcd(r *report, base string) error {
 		return fmt.Errorf("cpctl: %w", err)
 	}
 	defer ours.end()
-	theirs, err := foundEtcd(filepath.Join(base, "e"), binary, ours.stored)
+	theirs, err := foundEtcd(filepath.Join(base, "e"), binary, ours.stored, nil)
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}

@@ -28,7 +28,7 @@ type caller interface {
 }
 
 // words are what can be measured, in words.
-var words = map[string]string{"write": "writes", "clear": "writes, etcd without TLS", "read": "reads at the leader", "spread": "reads over all nodes",
+var words = map[string]string{"write": "writes", "clear": "writes without TLS", "read": "reads at the leader", "spread": "reads over all nodes",
 	"idle": "nothing", "files": "writes with files", "cli": "get, a process", "mirrors": "mirrors"}
 
 // turn is one run of one system.

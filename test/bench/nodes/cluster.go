@@ -33,6 +33,7 @@ type Cluster struct {
 type Node struct {
 	*Process
 	Name, Dir string
+	Address   string // HOST:PORT for callers
 	Files     string // parent of the published data/ directory
 	args      []string
 	profiles  string // directory of the pprof sockets
@@ -147,7 +148,8 @@ func (c *Cluster) Start(n *Node) error {
 		return err
 	}
 	n.Process = p
-	return p.readied(out)
+	n.Address, err = p.readied(out)
+	return err
 }
 
 // End kills all nodes.

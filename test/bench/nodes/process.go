@@ -109,6 +109,18 @@ func (p *Process) Written() (int64, error) {
 	return written, err
 }
 
+// OpenFiles returns the targets of the links in /proc/PID/fd.
+func (p *Process) OpenFiles() (names []string) {
+	dir := fmt.Sprintf("/proc/%d/fd/", p.cmd.Process.Pid)
+	entries, _ := os.ReadDir(dir) // a process that has exited has none
+	for _, entry := range entries {
+		if name, err := os.Readlink(dir + entry.Name()); err == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Memory is a process's resident memory in bytes. Now is the current size, Most is the
 // peak, and Mapped is the file-backed part, which the kernel can reclaim.
 type Memory struct{ Now, Most, Mapped int64 }
@@ -148,11 +160,13 @@ func (p *Process) ResidentWithChildren() (sum int64, err error) {
 	return sum, err
 }
 
-// readied waits for the "ready:" line that a node prints once it serves its socket.
-func (p *Process) readied(out io.Reader) error {
+// readied waits for the "ready:" line that a node prints once it serves its socket. It returns
+// the last word, which is the address of a node or a gate.
+func (p *Process) readied(out io.Reader) (string, error) {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil || !strings.HasPrefix(line, "ready: ") {
-		return fmt.Errorf("node %s did not start: %q, %v", p.Name, line, err)
+		return "", fmt.Errorf("%s did not start: %q, %v", p.Name, line, err)
 	}
-	return nil
+	words := strings.Fields(line)
+	return words[len(words)-1], nil
 }

@@ -23,7 +23,7 @@ const pipeWidth = 80
 
 // helpText returns the output of --help, which has the same sections as cobra's. It wraps lines at
 // width. In a pipe, width is 0: each example and flag then stays on one line, where grep finds it.
-// Global flags are omitted; "cpctl help flags" lists them.
+// Global flags are omitted unless a flag group names them; "cpctl help flags" lists them.
 func helpText(cmd *cobra.Command, width int) string {
 	proseWidth := cmp.Or(width, pipeWidth)
 	var b strings.Builder
@@ -44,9 +44,7 @@ func helpText(cmd *cobra.Command, width int) string {
 		}
 	}
 	writeCommands(&b, cmd, proseWidth)
-	if flags := ownFlags(cmd); flags.HasAvailableFlags() {
-		writeFlagGroups(&b, flags, cli.FlagGroups(cmd), width)
-	}
+	writeFlagGroups(&b, cmd, width)
 
 	if !cmd.HasParent() {
 		writeLearnMore(&b, proseWidth)

@@ -17,15 +17,17 @@ func NewNode(env *cli.Env, version func() string) *cobra.Command {
 		Long: `Run a member of the cluster.
 
 In an empty data directory, "cpctl node" creates a new cluster, and "cpctl node --join" joins
-an existing one. Later starts in the same directory resume as the same member. They ignore
---token-file and use --join only to find members whose address has changed, so both flags can
-stay in a unit file. If a node is its cluster's only member and either flag belongs to another
-cluster, the node warns, and is not ready unless it has tenants.
+an existing one. If the members are on different hosts, each needs --listen with an address that
+the others can reach.
 
-Joining through the socket of a member on the same machine (--join unix:PATH) needs no token.
 To join over the network, create a join token on a member ("cpctl token create --role node
---name NAME"). The token works once. Its file must have mode 0600, or be a secret that
-Kubernetes, Docker or systemd supplies.
+--name NAME --out FILE"), and pass it with --token-file. The token works once. Its file must have
+mode 0600, or be a secret that Kubernetes, Docker or systemd supplies. Joining through the socket
+of a member on the same machine (--join unix:PATH) needs no token.
+
+Later starts in the same directory resume as the same member. They ignore --token-file and use
+--join only to find members whose address has changed, so both flags can stay in a unit file.
+The flags can also be set with environment variables, such as CPCTL_LISTEN for --listen.
 
 With --unlock-file FILE, the cluster key and the node's TLS key are encrypted on disk. FILE has
 32 random bytes, raw or in hex or base64, and must be outside the data directory. An existing
@@ -37,8 +39,9 @@ wait for a leader, use "cpctl cluster health --wait".
 Ctrl-C or SIGTERM stops the node gracefully, and a second signal stops it immediately. Closing
 the terminal does not stop it: SIGHUP only reopens the audit log.`,
 		Example: `  cpctl node
-  cpctl node --data-dir /srv/n2 --name n2 --listen 127.0.0.1:7702 --join unix:/srv/n1/cpctl.sock
-  cpctl node --name n3 --listen 10.0.0.3:7700 --join 10.0.0.1:7700,10.0.0.2:7700 --token-file n3.token`,
+  cpctl node --name n1 --listen 10.0.0.1:7700
+  cpctl node --name n2 --listen 10.0.0.2:7700 --join 10.0.0.1:7700 --token-file n2.token
+  cpctl node --data-dir /srv/n2 --name n2 --listen 127.0.0.1:7702 --join unix:/srv/n1/cpctl.sock`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := env.FillFlags(cmd.Flags(), NodeFlagNames...); err != nil {
 				return err
@@ -83,7 +86,7 @@ the terminal does not stop it: SIGHUP only reopens the audit log.`,
 		fs.Lookup(name).DefValue = "" // the help text has the actual default
 	}
 
-	cli.AddFlagGroup(c, "Cluster Flags", "listen", "join", "token-file", "name", "advertise", "non-voter", "max-level")
+	cli.AddFlagGroup(c, "Cluster Flags", "listen", "join", "token-file", "name", "data-dir", "advertise", "non-voter", "max-level")
 	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group")
 	cli.AddFlagGroup(c, "Public HTTP Flags", "public", "public-proxy")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")

@@ -11,12 +11,14 @@ import (
 
 func TestNodeFlagsAreEachInOneHelpGroup(t *testing.T) {
 	cmd := NewNode(new(cli.Env), func() string { return "test" })
+	global := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(cli.GlobalFlags).Add(global)
 
 	var listed []string
 	count := map[string]int{}
 	for _, group := range cli.FlagGroups(cmd) {
 		for _, name := range group.Flags {
-			if cmd.Flags().Lookup(name) == nil {
+			if cmd.Flags().Lookup(name) == nil && global.Lookup(name) == nil {
 				t.Errorf("group %q lists the unknown flag --%s", group.Title, name)
 			}
 			listed = append(listed, name)

@@ -111,7 +111,7 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, backup, auditor, registrar, mirror or gate")
 	case args.Name == "":
 		return cli.Usagef("--name is required").WithHint("pass --name with the name of the node or person")
-	case out == "" && env.Flags.Output == cli.FormatName:
+	case (out == "" || out == "-") && env.Flags.Output == cli.FormatName:
 		return cli.Usagef("-o name does not print the token").WithHint("pass --out FILE")
 	}
 

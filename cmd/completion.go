@@ -16,7 +16,8 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 func newCompletion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "completion SHELL", Short: "Generate a shell completion script",
-		Long: "Generate the script that completes commands, flags and names for " + strings.Join(shells, ", ") + ".",
+		Long: "Generate the script that completes commands, flags and names for " + strings.Join(shells, ", ") + ".\n\n" +
+			"Bash also needs the package bash-completion.",
 		Example: `  source <(cpctl completion bash)
   cpctl completion zsh > "${fpath[1]}/_cpctl"
   cpctl completion fish > ~/.config/fish/completions/cpctl.fish

@@ -14,10 +14,11 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
+	"github.com/cpctl/cpctl/cmd/internal/manpage"
 )
 
 // newDocs returns the hidden command that generates completions/, man/ and the reference pages in docs/.
-func newDocs() *cobra.Command {
+func newDocs(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "docs DIR", Short: "Generate completions, manual pages and reference docs in a directory", Hidden: true, Args: cli.ExactArgs("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -39,6 +40,8 @@ func newDocs() *cobra.Command {
 				}
 			}
 
+			env.Note("generated %d files in %s: completions, manual pages and reference docs", len(files), args[0])
+			env.Note("to find the guide, see: cpctl --help")
 			return nil
 		},
 	}
@@ -95,7 +98,7 @@ func commandsPage(root *cobra.Command) []byte {
 
 	var writeRows func(*cobra.Command)
 	writeRows = func(cmd *cobra.Command) {
-		fmt.Fprintf(&b, "| `%s` | %s |\n", cmd.CommandPath(), escapeMarkdown(cmd.Short))
+		fmt.Fprintf(&b, "| `%s` | %s |\n", cmd.CommandPath(), manpage.Escape(cmd.Short))
 		for _, sub := range cmd.Commands() {
 			writeRows(sub)
 		}

@@ -4,30 +4,24 @@ import (
 	"bytes"
 	"cmp"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
+	"github.com/cpctl/cpctl/cmd/internal/manpage"
 )
-
-// manDate is the date on every page. It is fixed so that the pages are reproducible.
-var manDate = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // manPages returns the manual pages of cmd and its subcommands. It rewrites their help texts as
 // Markdown, so the commands must not be used afterward.
 func manPages(cmd *cobra.Command) ([]generatedFile, error) {
 	convertHelpToMarkdown(cmd)
-	var page bytes.Buffer
-	header := &doc.GenManHeader{Date: &manDate, Source: "cpctl", Manual: "User Commands"}
-	if err := doc.GenMan(cmd, header, &page); err != nil {
+	text, err := manpage.Generate(cmd)
+	if err != nil {
 		return nil, err
 	}
 
-	text := page.String()
 	if !cmd.HasParent() {
 		text = strings.Replace(text, ".SH SEE ALSO", manual()+".SH SEE ALSO", 1)
 	}
@@ -46,9 +40,6 @@ func manPages(cmd *cobra.Command) ([]generatedFile, error) {
 	return files, nil
 }
 
-// escapeMarkdown escapes the characters of plain text that Markdown would interpret.
-var escapeMarkdown = strings.NewReplacer(`\`, `\\`, "*", `\*`, "_", `\_`, "`", "\\`", "<", `\<`, "[", `\[`, "#", `\#`, "|", `\|`, "~", `\~`).Replace
-
 // convertHelpToMarkdown prepares the plain-text help of cmd and of its own flags for cobra/doc,
 // which reads it as Markdown.
 func convertHelpToMarkdown(cmd *cobra.Command) {
@@ -57,19 +48,19 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 		if strings.HasPrefix(p, "  ") {
 			paragraphs[i] = "```\n" + p + "\n```" // keep the line breaks
 		} else {
-			paragraphs[i] = escapeMarkdown(p)
+			paragraphs[i] = manpage.Escape(p)
 		}
 	}
 	cmd.Long = strings.Join(paragraphs, "\n\n")
-	cmd.Short = escapeMarkdown(cmd.Short)
+	cmd.Short = manpage.Escape(cmd.Short)
 
 	// cobra/doc prints each flag as --flag=DEFAULT. Replace DEFAULT with the flag's placeholder, and
 	// mention the default in the description instead.
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		placeholder, usage := pflag.UnquoteUsage(f)
-		f.Usage = escapeMarkdown(usage + shownDefault(f))
+		f.Usage = manpage.Escape(usage + shownDefault(f))
 		if placeholder != "" {
-			f.DefValue = escapeMarkdown(placeholder)
+			f.DefValue = manpage.Escape(placeholder)
 		}
 	})
 }

@@ -30,8 +30,8 @@ func TestManPagesKeepAllHelpText(t *testing.T) {
 		texts := []string{cmd.Short, cmd.Long, cmd.Example, strings.TrimSuffix(cmd.UseLine(), " [flags]")}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden && f.Deprecated == "" {
-				_, usage := pflag.UnquoteUsage(f)
-				texts = append(texts, "--"+f.Name, usage+shownDefault(f))
+				placeholder, usage := pflag.UnquoteUsage(f)
+				texts = append(texts, "--"+f.Name+" "+placeholder+" "+usage+shownDefault(f))
 			}
 		})
 

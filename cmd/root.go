@@ -154,5 +154,5 @@ func commandsFor(args []string) []topCommand {
 	}
 	return append(all, // these need the whole command tree
 		topCommand{"completion", groupOther, newCompletion},
-		topCommand{"docs", groupOther, func(*cli.Env) *cobra.Command { return newDocs() }})
+		topCommand{"docs", groupOther, newDocs})
 }

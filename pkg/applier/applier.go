@@ -1,8 +1,11 @@
 // Package applier applies mutations to the store, with one function for each kind of mutation.
 //
-// Each function validates its input before it writes, so a rejected command changes no document.
+// [Apply] is the entry point, and the place to start reading. The other exported functions let a node
+// check a command before proposing it, and share the applier's paths and errors.
+//
+// Each mutation's function validates its input before it writes, so a rejected command changes no document.
 // The result depends only on the state and the command, which makes it the same on every node and
-// on every replay. Start reading at [Apply].
+// on every replay.
 //
 // The leader prepares each command before proposing it, filling in defaults, IDs and timestamps
 // from its current state. A command is stale if that state changes before the command is applied.

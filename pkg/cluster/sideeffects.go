@@ -85,7 +85,7 @@ func (s SideEffects) LevelNotes(dryRun bool) []string {
 		if dryRun {
 			verb = "would raise"
 		}
-		notes = append(notes, fmt.Sprintf("this %s the cluster level to %d; after that, nodes cannot be downgraded to a version of cpctl that supports only level %d", verb, s.RaisedLevel, s.RaisedLevel-1))
+		notes = append(notes, fmt.Sprintf("this %s the cluster level to %d, which limits downgrades", verb, s.RaisedLevel))
 	}
 	if s.RevocationUnrecorded {
 		notes = append(notes, "not every node is ready for cluster level 4 (cpctl 0.4.0), so revocations cannot be recorded permanently and a restore may revert them; see: cpctl cluster status")

@@ -2,6 +2,16 @@
 // its encoding. It also defines the [Request] that a caller sends, which the leader turns into a
 // [Command] with one or more mutations.
 //
+// Nine kinds of mutation change tenants, clients, scopes and keys:
+//
+//   - [TenantCreate], [TenantUpdate] and [TenantDelete]
+//   - [ClientCreate], [ClientUpdate] and [ClientDelete]
+//   - [ScopeCreate], which also updates a scope, and [ScopeDelete]
+//   - [KeyRotate], which replaces a keyset, also to revoke or import a key
+//
+// The other kinds start with Sys. They maintain the cluster's own state, such as its certificates, or
+// change many documents at once.
+//
 // The package does no I/O. Package applier applies mutations to the store.
 package mutation
 

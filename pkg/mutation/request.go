@@ -21,7 +21,7 @@ const (
 	OpScopeCreate        Op = "scope.create"
 	OpScopeUpdate        Op = "scope.update"
 	OpScopeDelete        Op = "scope.delete"
-	OpKeyRotate          Op = "key.rotate"
+	OpKeyRotate          Op = "key.rotate" // an emergency rotation, unless Request.Safe is set
 	OpKeyRevoke          Op = "key.revoke"
 	OpKeyImport          Op = "key.import"
 	OpSessionRevoke      Op = "session.revoke"
@@ -67,7 +67,10 @@ type Request struct {
 	KID      string          `json:"kid,omitempty"`       // key.revoke: the key to revoke
 	Reason   string          `json:"reason,omitempty"`    // why a key, secret or session is revoked
 	Key      *ImportedKey    `json:"key,omitempty"`       // key.import: the key to import
-	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties have had time to fetch the new key
+
+	// Safe makes key.rotate wait until relying parties have had time to fetch the new key. Without it, the
+	// request is an emergency rotation: the key signs at once, and its tokens may be rejected for a while.
+	Safe bool `json:"safe,omitempty"`
 
 	Claims map[string]string `json:"claims,omitempty"` // session.revoke: the claims that a session must have
 	All    bool              `json:"all,omitempty"`    // session.revoke: revoke all of the tenant's sessions

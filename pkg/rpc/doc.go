@@ -2,7 +2,13 @@
 // errors. Local operators use the node's Unix socket, and all other callers use TLS. Archives and
 // manifests are streamed over the same socket or port.
 //
-// Start with [NewClient]. calls.go has a method for each call, and retry.go decides when to retry.
+// Start with [NewClient]. A client needs only three of this package's types: [Client], its [Options], and
+// [TrustLogin] to log in with a JWT. Packages cluster and mutation define the requests and responses.
+//
+// Most other types, such as [GetArgs], are aliases for types of package cluster, and exist only for
+// compatibility. The rest, such as [Server] and [Call], are for the node and the wire format.
+//
+// calls.go has a method for each call, and retry.go decides when to retry.
 // The other parts are under internal/:
 //
 //	server        handles calls; created by NewServer
@@ -11,6 +17,4 @@
 //	wire          defines the wire format
 //	quota         limits the resources of each caller
 //	restorereport builds the response to a restore
-//
-// Package cluster defines the request and response types.
 package rpc

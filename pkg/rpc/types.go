@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// Aliases for types of package cluster, kept for compatibility.
+// Aliases for types of package cluster, kept for compatibility. New code should use that package.
 //
 //go:fix inline
 type (
@@ -123,7 +123,8 @@ type (
 	Goodbye      = wire.Goodbye
 )
 
-// Types of the server side.
+// Types of the server side, which a client does not need. A Server handles calls for a Node, and reports them to
+// a Recorder for the audit log. Its method Serve(path) starts it on a Unix socket, and Close stops it.
 type (
 	Server   = server.Server
 	Node     = server.Node

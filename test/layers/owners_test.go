@@ -18,7 +18,7 @@ var owners = []struct {
 	{"github.com/muesli/termenv", []string{"cmd/internal/output/ui.go"}},
 	{"github.com/olekukonko/tablewriter", []string{"cmd/internal/output/table.go"}},
 	{"github.com/spf13/cobra", []string{"cmd"}},
-	{"github.com/spf13/cobra/doc", []string{"cmd/man.go"}},
+	{"github.com/spf13/cobra/doc", []string{"cmd/internal/manpage"}},
 	{"go.yaml.in/yaml", []string{"cmd/internal/manifest", "cmd/internal/output", "pkg/config", "internal/gateserver", "internal/ssoprovider"}},
 	{"golang.org/x/term", []string{"cmd/internal/cli"}},
 	{"github.com/hashicorp/raft-boltdb", []string{"pkg/node/internal/raftlog"}},

@@ -6,10 +6,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/cmd/internal/manpage"
 )
 
 var updateManPage = flag.Bool("update", false, "rewrite "+manPageFile)
@@ -53,11 +53,9 @@ the reference
 // generateManPage formats the help as cmd/man.go does for cpctl, and adds each flag's variable. It is in a
 // test so that the program does not link a Markdown parser.
 func generateManPage(t *testing.T) string {
-	// cobra/doc reads the help as Markdown.
-	escape := strings.NewReplacer(`\`, `\\`, "*", `\*`, "_", `\_`, "`", "\\`", "<", `\<`, "[", `\[`, "#", `\#`, "|", `\|`, "~", `\~`).Replace
 	command := newCommand("")
 	command.InitDefaultVersionFlag()
-	command.Long = escape(command.Long)
+	command.Long = manpage.Escape(command.Long)
 	command.Flags().VisitAll(func(f *pflag.Flag) {
 		placeholder, usage := pflag.UnquoteUsage(f)
 		if f.Value.Type() != "bool" {
@@ -67,13 +65,12 @@ func generateManPage(t *testing.T) string {
 			usage += fmt.Sprintf(" [$CPCTL_PROVIDER_%s]", strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
 			f.DefValue = placeholder // cobra/doc prints --flag=DEFAULT
 		}
-		f.Usage = escape(usage)
+		f.Usage = manpage.Escape(usage)
 	})
 
-	var page strings.Builder
-	date := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
-	if err := doc.GenMan(command, &doc.GenManHeader{Date: &date, Source: "cpctl", Manual: "User Commands"}, &page); err != nil {
+	page, err := manpage.Generate(command)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return page.String() + manPageEnd
+	return page + manPageEnd
 }

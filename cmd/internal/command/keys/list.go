@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
@@ -19,7 +20,8 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Long: "List signing keys, without their private parts.\n\n" +
 			"The active key signs tokens, and the next key replaces it at the next rotation. If a rotation is\n" +
 			"scheduled, SIGNS shows when the next key starts signing. VERIFIES shows the time left until a\n" +
-			"retiring key expires and its tokens can no longer be verified.\n\n" +
+			"retiring key expires and its tokens can no longer be verified. In both columns, \"-\" means that\n" +
+			"no time is set.\n\n" +
 			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
 			"can no longer be verified; an active key does not expire.",
 		Example: "  cpctl key list -t acme",
@@ -98,11 +100,13 @@ var signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: tr
 func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 	reading.NoteAge(l.env, l.read, info)
 	scheduled := slices.ContainsFunc(keys, func(k Item) bool { return k.SignsFrom != 0 })
-	if scheduled && l.arrange.Columns == "" && l.env.Flags.Output == cli.FormatTable {
+	isDefaultTable := l.arrange.Columns == "" && l.env.Flags.Output == cli.FormatTable
+	if scheduled && isDefaultTable {
 		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
 	}
 
 	var all []reading.Listed
+	var listsActive bool
 	for _, k := range keys {
 		if (l.arrange.Within != 0 && k.RevokedAt != 0) || !l.arrange.Keeps(l.env, k.VerifyUntil) {
 			continue
@@ -113,7 +117,12 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 			return err
 		}
 		all = append(all, reading.Listed{Name: "key/" + k.Tenant + "/" + k.KID, Document: item})
+		listsActive = listsActive || k.State == store.KeyActive
 	}
 
-	return l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
+	err := l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
+	if err == nil && listsActive && isDefaultTable && !l.env.Flags.NoHeaders {
+		l.env.Note(`an active key signs and verifies tokens; "-" means that no time is set`)
+	}
+	return err
 }

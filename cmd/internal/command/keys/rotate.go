@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -90,7 +91,23 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if ans.Outcome == mutation.Rotated && !ans.DryRun && !ans.Replayed { // the node names the key of a scheduled rotation
+		noteActiveKey(f.env, ans)
+	}
 	return writing.ShowAnswer(f.env, ans)
+}
+
+// noteActiveKey names the key that a rotation has activated, unless the output has the whole keyset.
+func noteActiveKey(e *cli.Env, ans *mutation.Answer) {
+	var keyset store.Keyset
+	if e.Flags.Output != cli.FormatTable || json.Unmarshal(ans.Document, &keyset) != nil {
+		return
+	}
+	for _, key := range keyset.Keys {
+		if key.State == store.KeyActive {
+			e.Note("key %s is now active", key.KID)
+		}
+	}
 }
 
 // awaitRotation waits until the contacted node has published the change in ans and no rotation is

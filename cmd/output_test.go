@@ -316,7 +316,7 @@ n3     follower   ● alive        0       0ms   -
 		{name: "a write", args: "tenant update acme --issuer https://a", out: "tenant/acme updated\n"},
 		{name: "a write as a name", args: "tenant update acme --issuer https://a -o name", out: "tenant/acme\n"},
 		{name: "a dry run", args: "tenant update acme --issuer https://a --dry-run", out: "tenant/acme would be updated (dry run)\n"},
-		{name: "a rotation", args: "key rotate -t acme", out: "keyset/acme rotated\n"},
+		{name: "a rotation", args: "key rotate -t acme", out: "keyset/acme rotated\n", err: "key k1 is now active\n"},
 		{name: "a delete", args: "client delete web -t acme --yes", out: "client/acme/web deleted\n"},
 		{name: "a delete as JSON", args: "client delete web -t acme --yes -o json", out: `{
   "format_version": "1.0",

@@ -31,7 +31,7 @@ func TestConfirmationPrompts(t *testing.T) {
 		{"--no-input", "client delete web -t acme --no-input", "y\n", 2, "",
 			"cpctl: refusing to delete client \"web\" of tenant \"acme\" without confirmation; pass --yes\n", 0},
 		{"a dry run destroys nothing", "tenant delete acme --dry-run", "", 0, "tenant/acme would be deleted (dry run)\n", "", 1},
-		{"a rotation is not asked about", "key rotate -t acme", "", 0, "keyset/acme rotated\n", "", 1},
+		{"a rotation is not asked about", "key rotate -t acme", "", 0, "keyset/acme rotated\n", "key k1 is now active\n", 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := clitest.NewWorld()

@@ -197,8 +197,8 @@ var protocolParameters = []string{
 	"code_challenge", "code_challenge_method", "max_age", "request", "request_uri",
 }
 
-// authorizationParameters merges the upstream's parameters with a login's. They take precedence over defaults, and
-// those in login take precedence over them. The values of prompt are combined.
+// authorizationParameters merges three sets of parameters, in rising order of precedence: defaults, the upstream's
+// own, and login. The values of prompt are combined.
 func (u *upstream) authorizationParameters(defaults, login map[string]string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, defaults)

@@ -121,7 +121,7 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 	}
 
 	err := l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
-	if err == nil && listsActive && isDefaultTable && !l.env.Flags.NoHeaders {
+	if err == nil && listsActive && isDefaultTable && l.env.ErrTerminal {
 		l.env.Note(`an active key signs and verifies tokens; "-" means that no time is set`)
 	}
 	return err

@@ -59,7 +59,7 @@ func TestDocsGeneratorIsDeterministic(t *testing.T) {
 
 func TestDocsGeneratorWritesBelowItsOutputDirectory(t *testing.T) {
 	dir := t.TempDir()
-	clitest.NewWorld().Run("docs", dir).Want(t, 0, "", "")
+	clitest.NewWorld().Run("docs", dir, "-q").Want(t, 0, "", "")
 	for _, name := range []string{"completions/cpctl.bash", "completions/_cpctl", "man/cpctl.1", "man/cpctl-client-secret-rotate.1"} {
 		if st, err := os.Stat(filepath.Join(dir, name)); err != nil || st.Size() == 0 {
 			t.Errorf("%s: %v", name, err)

@@ -60,7 +60,7 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 		placeholder, usage := pflag.UnquoteUsage(f)
 		f.Usage = manpage.Escape(usage + shownDefault(f))
 		if placeholder != "" {
-			f.DefValue = manpage.Escape(placeholder)
+			f.DefValue = placeholder // unescaped, because cobra/doc would double the backslashes
 		}
 	})
 }

@@ -97,7 +97,7 @@ func serveCookieTest(w http.ResponseWriter, t *reader.Tenant, path string) bool 
 // isRealmRequest reports whether a program requests the issuer's own URL. A logout also ends at "/", but with a cookie.
 func isRealmRequest(r *http.Request, t *reader.Tenant, path string) bool {
 	isIssuer := path == "" || (path == "/" && r.Header.Get("Cookie") == "")
-	return isIssuer && r.Method == http.MethodGet && loginrules.KeycloakMode(t) && !strings.Contains(r.Header.Get("Accept"), "text/html")
+	return isIssuer && r.Method == http.MethodGet && loginrules.KeycloakMode(t) && !acceptsHTML(r)
 }
 
 // realm serves Keycloak's description of a realm, with the key that currently signs access tokens.

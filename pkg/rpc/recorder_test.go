@@ -137,8 +137,8 @@ func TestWritesAreAuditedWithTheirResult(t *testing.T) {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", w.caseName, got, w.want)
 		}
 	}
-	if n.count() != 9 || len(n.asked) != 9 {
-		t.Errorf("%d lines and %d calls of Ask, want 9", n.count(), len(n.asked))
+	if n.count() != 10 || len(n.asked) != 10 {
+		t.Errorf("%d lines and %d calls of Ask, want 10", n.count(), len(n.asked))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"html"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path"
@@ -39,13 +40,13 @@ func TestPeerKeycloak(t *testing.T) {
 	front, keycloakAddress, springAddress := newFrontProxy(t), live.ReserveAddress(t), live.ReserveAddress(t)
 	keycloak := "http://" + keycloakAddress
 	front.backend.Store(keycloak)
-	c := &company{server: front.URL, endpoints: front.URL + "/realms/acme/protocol/openid-connect", spring: "http://" + springAddress, spa: spa.URL}
+	c := &company{server: front.URL, endpoints: front.URL + "/realms/acme/protocol/openid-connect", spring: "http://" + springAddress, spa: spa.URL, site: site}
 
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
-	key := jose.JSONWebKey{Key: private, KeyID: "signed", Use: "sig", Algorithm: "RS256"}
-	privateJWK, _ := json.Marshal(key)
-	publicJWKS, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{key.Public()}})
+	c.key = jose.JSONWebKey{Key: private, KeyID: "signed", Use: "sig", Algorithm: "RS256"}
+	privateJWK, _ := json.Marshal(c.key)
+	publicJWKS, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{c.key.Public()}})
 	localize := strings.NewReplacer("https://id.acme.example", front.URL, "https://sso.acme.example", keycloak, "https://web.acme.example", c.spring,
 		"https://spa.acme.example", spa.URL, "SECRET", realmSecret, `"JWKS"`, strconv.Quote(string(publicJWKS))).Replace
 	manual := func(heading, language string) string {
@@ -53,7 +54,8 @@ func TestPeerKeycloak(t *testing.T) {
 	}
 	writeFile(t, site, "index.html", localize(readFile(t, site+"/index.html")))
 	must(t, os.MkdirAll(home+"/data/import", 0o700))
-	writeFile(t, home, "data/import/acme-realm.json", localize(readFile(t, site+"/realm.json")))
+	realm := localize(readFile(t, site+"/realm.json"))
+	writeFile(t, home, "data/import/acme-realm.json", realm)
 
 	w := &world{Cluster: live.Found(t, 1), t: t}
 	must(t, os.Symlink(live.Self(), home+"/bin/cpctl"))
@@ -82,6 +84,7 @@ func TestPeerKeycloak(t *testing.T) {
 		start(t, springAddress, "ISSUER="+front.URL+"/realms/acme", "SECRET="+realmSecret, "CLIENT_KEY="+string(privateJWK))
 	c.earlierToken = c.logIn(t, "manager").field("access_token")
 	t.Run("before", c.check)
+	before := c.observe(t, realm)
 
 	stop()
 	report := page{t: t, status: http.StatusOK, text: shell(manual("Export the realm", "sh"))}
@@ -89,32 +92,45 @@ func TestPeerKeycloak(t *testing.T) {
 	decisions := report
 	decisions.text = report.find(`(?s)Decide before(.*)Fix before`)
 	decisions.want(http.StatusOK, "partner: fullScopeAllowed", "scope payroll: access tokens did not list", "access tokens now also have hr_name",
-		"the realm has 4 (1 disabled, 4 local, 3 with roles", "scope orders:admin: only users", "logout: ")
+		"the realm has 4 (1 disabled, 4 local, 3 with roles", "scope orders:admin: only users", "logout: ",
+		"claim groups: the scopes `microprofile-jwt teams`")
+	report.find(`sync: .*admin API`)
 
 	login := manual("Complete the manifests", "yaml")
 	report.want(http.StatusOK, regexp.MustCompile(`\{".*`).FindAllString(login, -1)...)
+	for _, restriction := range regexp.MustCompile(`\{"(scope|resource)":.*\]\}`).FindAllString(report.text, -1) {
+		if !strings.Contains(login, restriction) {
+			login += "    - " + restriction + "\n"
+		}
+	}
 	tenant := filepath.Join(dir, "config/tenants/acme")
 	edit := func(name, old, replacement string) {
 		writeFile(t, tenant, name, strings.Replace(readFile(t, filepath.Join(tenant, name)), old, replacement, 1))
 	}
 	edit("tenant.yaml", "settings:", login+"settings:")
 	edit("clients/spa.yaml", "enabled: false", "post_logout_redirect_uris: ['"+spa.URL+"/']")
-	edit("clients/py.yaml", "audience:", "audience:\n  - orders-api")
+	edit("clients/wiki.yaml", "audience:", "audience:\n  - wiki")
 	edit("clients/middle.yaml", "grant_types:", "audience: [orders-api]\ngrant_types:")
 	shell(manual("Apply them, with the realm's key", "sh"))
 
 	id := path.Base(administer(t, keycloak, http.MethodPost, "/clients", manual("Make the realm the SSO", "json")).want(http.StatusCreated).address)
+	teams := administer(t, keycloak, http.MethodGet, "/client-scopes", "").find(`"id":"([^"]+)","name":"teams"`)
+	administer(t, keycloak, http.MethodPut, "/clients/"+id+"/default-client-scopes/"+teams, "").want(http.StatusNoContent)
 	writeFile(t, dir, "keycloak.secret", administer(t, keycloak, http.MethodGet, "/clients/"+id+"/client-secret", "").field("value"))
 	w.upstreams = writeFile(t, dir, "upstreams.yaml", strings.Replace(manual("Make the realm the SSO", "yaml"), "recheck: 1m", "recheck: 1s", 1))
 	w.mirrorToken = w.MirrorToken("provider", "--all-tenants", "--signing-keys")
 	provider := startReplica(t, w.newMirror()...)
 	switchTo := func(backend, frontendURL string) {
-		administer(t, keycloak, http.MethodPut, "", fmt.Sprintf(`{"attributes": {"frontendUrl": %q}}`, frontendURL)).want(http.StatusNoContent)
+		levels := administer(t, keycloak, http.MethodGet, "", "").find(`("acr.loa.map":"\{.*?\}")`) // an update replaces all attributes
+		administer(t, keycloak, http.MethodPut, "", fmt.Sprintf(`{"attributes": {"frontendUrl": %q, %s}}`, frontendURL, levels)).want(http.StatusNoContent)
 		front.backend.Store(backend)
 	}
 
 	switchTo(provider.url, keycloak)
 	t.Run("moved", c.check)
+	t.Run("comparison", func(t *testing.T) {
+		compareFacts(t, before, c.observe(t, realm), report.find(`(?s)Decide before(.*)Not imported:`))
+	})
 	t.Run("a person who is disabled after the move", func(t *testing.T) {
 		tokens := c.logIn(t, "clerk")
 		user := "/users/" + tokens.tokenPart("access_token", 1).field("sub")
@@ -162,6 +178,11 @@ func (u *user) logInAtKeycloak(address, name string) page {
 type company struct {
 	server, endpoints, spring, spa string
 
+	// site is the directory with the JavaScript applications and their libraries.
+	site string
+	// key is the private key of the client "signed".
+	key jose.JSONWebKey
+
 	// earlierToken is the manager's access token from the previous stage.
 	earlierToken string
 }
@@ -176,7 +197,12 @@ func (c *company) authorize(t *testing.T, name string) page {
 
 func (c *company) logIn(t *testing.T, name string) page {
 	t.Helper()
-	code := c.authorize(t, name).want(http.StatusFound, "code=").parameter("code")
+	return c.redeem(t, c.authorize(t, name))
+}
+
+func (c *company) redeem(t *testing.T, redirect page) page {
+	t.Helper()
+	code := redirect.want(http.StatusFound, "code=").parameter("code")
 	return c.token(t, "py", "authorization_code", "code", code, "redirect_uri", appCallback).want(http.StatusOK)
 }
 
@@ -186,7 +212,7 @@ func (c *company) python(t *testing.T, script string, args ...string) *providert
 	return providertest.Start(t, cmd)
 }
 
-// check uses the 13 applications, and then tries what the realm does not allow.
+// check uses the applications, and then tries what the realm does not allow.
 func (c *company) check(t *testing.T) {
 	const ok = http.StatusOK
 	tokens := c.logIn(t, "manager")
@@ -237,9 +263,17 @@ func (c *company) check(t *testing.T) {
 	t.Run("python-keycloak", func(t *testing.T) {
 		p := c.python(t, "application.py", c.server, realmSecret, appCallback)
 		wantLine(t, p, "service", "True True")
+		wantLine(t, p, "verified with public_key", "service-account-py")
 		fmt.Fprintln(p.Input, newUserUntil(t, appCallback).logInAtKeycloak(p.Next("open"), "clerk").parameter("code"))
 		wantLine(t, p, "person", "clerk")
 		wantLine(t, p, "after the logout", "400")
+	})
+	t.Run("keycloak-connect", func(t *testing.T) {
+		guest := c.logIn(t, "guest").field("access_token")
+		p := providertest.Start(t, exec.Command("node", c.site+"/connect.cjs", c.server, realmSecret, appCallback, job, guest))
+		fmt.Fprintln(p.Input, newUserUntil(t, appCallback).logInAtKeycloak(p.Next("open"), "clerk").parameter("code"))
+		wantLine(t, p, "person", "clerk")
+		wantLine(t, p, "statuses", "200 403 200 403") // the clerk's access token and ID token, job and guest
 	})
 	t.Run("keycloak-js", func(t *testing.T) {
 		b := providertest.NewBrowser(t)
@@ -251,6 +285,34 @@ func (c *company) check(t *testing.T) {
 		b.Wait("manager@acme.example, admin: true, refreshed: true")
 		b.Click("button")
 		b.Wait("Password")
+	})
+
+	login := c.endpoints + "/auth?" + codeRequest("py")
+	t.Run("essential acr", func(t *testing.T) {
+		requiring := func(level string) string {
+			return login + "&claims=" + url.QueryEscape(`{"id_token":{"acr":{"essential":true,"values":["`+level+`"]}}}`)
+		}
+		u := newUserUntil(t, appCallback)
+		c.redeem(t, u.logInAtKeycloak(login, "clerk")).tokenPart("access_token", 1).want(ok, `"acr":"silver"`)
+		u.get(requiring("gold")+"&prompt=none").want(http.StatusFound, appCallback, "error=")
+		if refusal := u.get(requiring("unknown")); strings.HasPrefix(refusal.address, appCallback) {
+			refusal.want(http.StatusFound, "error=")
+		}
+		// The realm's second factor is another password form.
+		c.redeem(t, u.logInAtKeycloak(requiring("gold"), "clerk")).tokenPart("access_token", 1).want(ok, `"acr":"gold"`)
+	})
+	t.Run("login options", func(t *testing.T) {
+		u := newUserUntil(t, appCallback)
+		c.redeem(t, u.logInAtKeycloak(login, "clerk"))
+		u.get(login+"&kc_action=UPDATE_PASSWORD").want(ok, "password-new")
+	})
+	t.Run("logout by a server", func(t *testing.T) {
+		u := newUserUntil(t, appCallback)
+		ended, otherBrowser := c.redeem(t, u.logInAtKeycloak(login, "clerk")), c.logIn(t, "clerk")
+		newUserUntil(t, appCallback).get(c.endpoints + "/logout?id_token_hint=" + ended.field("id_token")).want(ok)
+		c.token(t, "py", "refresh_token", "refresh_token", ended.field("refresh_token")).want(http.StatusBadRequest, "invalid_grant")
+		c.token(t, "py", "refresh_token", "refresh_token", otherBrowser.field("refresh_token")).want(ok)
+		c.redeem(t, u.logInAtKeycloak(login, "clerk")) // it needs the password again
 	})
 
 	t.Run("restrictions", func(t *testing.T) {

@@ -71,19 +71,48 @@ func (o *Object) finishClient() {
 	o.finishRefreshLifetime("")
 
 	o.add("scopes", o.list("default_scopes")...)
-	o.dropReservedSetting()
+	o.dropReservedSettings()
 	o.finishKeycloakService()
+	o.finishKeycloakAudiences()
 	if len(o.list("scopes")) == 0 && o.logsInUsers() {
 		o.note("scopes", Changed, rules.Breaking, "the source lists no scopes, so the client can request none; add the ones that it needs")
 	}
 }
 
-// dropReservedSetting keeps free-form metadata, which granted nothing at the old server, from giving a client roles.
-func (o *Object) dropReservedSetting() {
-	if settings, _ := o.target["settings"].(map[string]any); settings[loginrules.KeycloakSetting] != nil {
-		delete(settings, loginrules.KeycloakSetting)
-		o.note(loginrules.KeycloakSetting, NotImported, rules.Notice, "this name is reserved in `settings`")
+// dropReservedSettings keeps free-form metadata, which granted nothing at the old server, from giving a client
+// roles, claims or audiences.
+func (o *Object) dropReservedSettings() {
+	settings, _ := o.target["settings"].(map[string]any)
+	for _, key := range sortedKeys(settings) {
+		if strings.HasPrefix(key, loginrules.SettingPrefix) {
+			delete(settings, key)
+			o.note(key, NotImported, rules.Notice, "this name is reserved in `settings`")
+		}
 	}
+}
+
+// addSetting adds or replaces one of a client's settings, unless that would make them invalid. Validation would
+// then drop them all, including the withheld scopes.
+func (o *Object) addSetting(key string, value any) {
+	existing, _ := o.target["settings"].(map[string]any)
+	settings := map[string]any{}
+	maps.Copy(settings, existing)
+	settings[key] = value
+	if err := checkSettings(settings); err != nil {
+		o.note("settings."+key, NotImported, rules.Decision, "it is incomplete, so write it by hand: %v", err)
+		return
+	}
+	o.target["settings"] = settings
+}
+
+// checkSettings returns the first reason why a client cannot have these settings.
+func checkSettings(settings map[string]any) error {
+	manifest := map[string]any{"grant_types": []string{store.GrantClientCredentials}, "settings": settings}
+	_, err := store.CompleteClient(nil, "sample", "sample", encode(manifest))
+	if invalid, ok := errors.AsType[*store.Error](err); ok && len(invalid.Fields) > 0 {
+		return fmt.Errorf("%s %s", invalid.Fields[0].Path, invalid.Fields[0].Message)
+	}
+	return err
 }
 
 // finishID names the object. A client without an ID gets one that is derived from its name.

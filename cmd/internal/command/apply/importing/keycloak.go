@@ -59,7 +59,7 @@ func convertKeycloakScopeMappers(o *Object, _ *Note, _ any) {
 		}
 
 		if audience := strings.Join(o.keycloakScopeAudience(scope), ", "); audience != "" {
-			o.note("scope "+name, NotImported, rules.Notice, "this scope added the audience %s; add it to `audience` if APIs check it", audience)
+			o.note("scope "+name, NotImported, rules.Breaking, "this optional scope added the audience %s; if APIs check it, add it to `audience`, which applies to all of the client's tokens", audience)
 		}
 	}
 }
@@ -77,6 +77,7 @@ func (o *Object) noteKeycloakScopes() {
 		return
 	}
 	o.noteKeycloakRoleAudiences()
+	o.noteKeycloakMappers()
 	hasOffline := o.hasGrant(store.GrantRefreshToken) && slices.Contains(o.list("scopes"), "offline_access")
 	if hasOffline {
 		o.noteKeycloakOfflineTokens()
@@ -143,31 +144,25 @@ func (o *Object) noteKeycloakOfflineTokens() {
 func convertKeycloakMappers(o *Object, n *Note, mappers any) {
 	isClient := o.Ref.Kind == kinds.Client
 	var lostClaims []string
-	for _, mapper := range objects(mappers) {
-		config, _ := mapper["config"].(map[string]any)
-		get := func(name string) string { return textOf(config[name]) }
-		claim := keycloakClaim(get("claim.name"), get("usermodel.clientRoleMapping.clientId"))
-		isPairwise := mapper["protocolMapper"] == "oidc-sha256-pairwise-sub-mapper"
-		changesSubject := claim == "sub" || isPairwise
-
+	for _, m := range listMappers(mappers) {
 		switch {
-		case mapper["protocolMapper"] == "oidc-audience-mapper":
-			if isClient && strings.EqualFold(get("access.token.claim"), "true") {
-				o.set("audience", n, cmp.Or(get("included.client.audience"), get("included.custom.audience")))
+		case m.kind == audienceMapper:
+			if isClient && strings.EqualFold(m.get("access.token.claim"), "true") {
+				o.set("audience", n, m.audience())
 			}
-		case isClient && changesSubject:
-			o.note(textOf(mapper["name"]), NotImported, rules.Decision,
+		case isClient && m.changesSubject():
+			o.note(m.name, NotImported, rules.Decision,
 				"the authorization server must generate the same `sub` as this mapper, or the application will not recognize its users")
-			if isPairwise {
+			if m.kind == pairwiseMapper {
 				o.target["subject_type"] = "pairwise"
-				o.set("sector_identifier_uri", n, config["sectorIdentifierUri"])
+				o.set("sector_identifier_uri", n, m.config["sectorIdentifierUri"])
 			}
-		case mapper["protocolMapper"] == "oidc-audience-resolve-mapper":
-			o.note(textOf(mapper["name"]), NotImported, rules.Notice, "`aud` had the clients whose roles a user has; add such APIs to each client's `audience`")
-		case !isClient && claim != "":
-			o.set("claims", n, []any{claim})
+		case isClient || m.kind == audienceResolveMapper:
+			continue // these depend on the client's grants; see noteKeycloakMappers and finishKeycloakAudiences
+		case m.claim() != "":
+			o.set("claims", n, []any{m.claim()})
 		default:
-			lostClaims = append(lostClaims, cmp.Or(claim, textOf(mapper["name"])))
+			lostClaims = append(lostClaims, m.name)
 		}
 	}
 	if len(lostClaims) > 0 && n.Decide {
@@ -175,16 +170,6 @@ func convertKeycloakMappers(o *Object, n *Note, mappers any) {
 	} else if len(lostClaims) > 0 {
 		n.set(NotImported, rules.Notice, "the SSO must send these claims, and a scope must list them: %s", strings.Join(lostClaims, ", "))
 	}
-}
-
-// keycloakClaim converts the claim of a mapper, in which a backslash escapes a dot. Unless the mapper is for
-// one client, ${client_id} stands for all of them, so the result is the object that contains them.
-func keycloakClaim(name, client string) string {
-	if client != "" {
-		name = strings.ReplaceAll(name, "${client_id}", client)
-	}
-	name, _, _ = strings.Cut(name, ".${client_id}")
-	return strings.ReplaceAll(name, `\.`, ".")
 }
 
 // convertKeycloakRoleScopes reports the scopes that Keycloak granted only to users with certain roles. Any of

@@ -1,7 +1,6 @@
 package importing
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -14,17 +13,23 @@ import (
 func (o *Object) noteKeycloakRealm() {
 	if !o.options.KeycloakMode {
 		o.note("Keycloak mode", Changed, rules.Breaking, "import with `--keycloak-mode` to keep the endpoints, default scopes and refresh tokens; "+
-			"without it, Spring APIs reject the token type at+jwt, keycloak-js cannot log in, and services lose their roles")
+			"without it, Spring APIs reject the token type at+jwt, keycloak-js cannot log in, and services lose their roles and claims")
 	}
-	o.note("access tokens", Changed, rules.Breaking, "they have `client_id` instead of `azp`; a service's have its client ID as `sub`, and no hard-coded claims")
+	o.note("access tokens", Changed, rules.Breaking, "they have `client_id` instead of `azp`; a service's have its client ID as `sub`, and lack the caller's address")
+	o.note("audience", Changed, rules.Decision, "a client without `audience` now has its own ID in `aud`, so an API with that ID accepts its tokens; "+
+		"every client with credentials can introspect its own tokens")
 	for _, scope := range objects(o.get("clientScopes")) {
 		if name := textOf(scope["name"]); !o.rejectedScopes[name] {
 			o.noteKeycloakOmissions(name, scope)
 		}
 	}
+	o.noteKeycloakSharedClaims()
 }
 
-const addedToIDTokens = "ID tokens now also have %s; an API that relies on these claims must check the audience, or it accepts ID tokens"
+const (
+	removedFromIDTokens = "ID tokens no longer have %s; applications must read the access token or userinfo"
+	addedToIDTokens     = "ID tokens now also have %s; an API that relies on these claims must check the audience, or it accepts ID tokens"
+)
 
 // noteKeycloakOmissions reports a scope or claims that Keycloak kept out of some tokens. The provider lists every
 // granted scope, and puts its claims in all tokens.
@@ -36,17 +41,16 @@ func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
 	}
 
 	var addedToAccess, addedToID, removedFromID []string
-	for _, mapper := range objects(scope["protocolMappers"]) {
-		config, _ := mapper["config"].(map[string]any)
-		claim := keycloakClaim(textOf(config["claim.name"]), textOf(config["usermodel.clientRoleMapping.clientId"]))
-		if claim = cmp.Or(claim, keycloakFixedClaims[textOf(mapper["protocolMapper"])]); claim == "" {
+	for _, m := range listMappers(scope["protocolMappers"]) {
+		claim := m.claim()
+		if claim == "" {
 			continue
 		}
-		if !isOn(config["access.token.claim"]) {
+		if !isOn(m.config["access.token.claim"]) {
 			addedToAccess = append(addedToAccess, claim)
 		}
 		isRole := name == "roles" || loginrules.IsKeycloakRoleClaim(claim)
-		switch was, is := isOn(config["id.token.claim"]), !(isRole && o.options.KeycloakMode); {
+		switch was, is := isOn(m.config["id.token.claim"]), !(isRole && o.options.KeycloakMode); {
 		case is && !was:
 			addedToID = append(addedToID, claim)
 		case was && !is:
@@ -60,12 +64,9 @@ func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
 		o.note(field, Changed, rules.Decision, addedToIDTokens, strings.Join(addedToID, ", "))
 	}
 	if len(removedFromID) > 0 {
-		o.note(field, Changed, rules.Breaking, "ID tokens no longer have %s; applications must read the access token or userinfo", strings.Join(removedFromID, ", "))
+		o.note(field, Changed, rules.Breaking, removedFromIDTokens, strings.Join(removedFromID, ", "))
 	}
 }
-
-// keycloakFixedClaims has the claims of the mappers that have no claim.name.
-var keycloakFixedClaims = map[string]string{"oidc-full-name-mapper": "name", "oidc-address-mapper": "address"}
 
 // noteKeycloakPeople counts the people whose access depends on the realm.
 func (o *Object) noteKeycloakPeople() {
@@ -73,6 +74,7 @@ func (o *Object) noteKeycloakPeople() {
 	if isEmpty(o.get("clientScopes")) && !o.options.KeycloakMode { // the scopes are those of a new realm
 		o.note("scope roles", Changed, rules.Decision, addedToIDTokens, "the roles")
 	}
+	o.note("claims", Changed, rules.Breaking, "people's tokens have only those that the SSO sends in its ID token or userinfo; give the provider's client there the scopes that applications need")
 	r := o.keycloakRealm()
 	if len(r.people) == 0 {
 		o.note("people", NotImported, rules.Decision, "%s; to count them, %s", anotherSSO, keycloakUsersHint)
@@ -100,16 +102,22 @@ func (o *Object) noteKeycloakPeople() {
 		len(r.people), disabled, local, withRoles, anotherSSO)
 }
 
-// noteKeycloakAudiences reports the APIs that were in a token's audience because the person had one of their roles.
-func (o *Object) noteKeycloakAudiences() {
-	allow := map[string][]map[string]string{}
-	eachByOwner(nil, valueAt(o.get("roles"), "client"), func(api string, definition map[string]any) {
-		if !slices.Contains(rules.KeycloakClients, api) {
-			allow[api] = append(allow[api], role{api, textOf(definition["name"])}.rule())
+// noteKeycloakSharedClaims reports the claims that several scopes filled from different sources. The provider has
+// one value of each claim for a person, whichever scope reveals it.
+func (o *Object) noteKeycloakSharedClaims() {
+	mappers := o.keycloakRealm().mappers
+	scopes, sources := map[string][]string{}, map[string][]string{}
+	for _, scope := range sortedKeys(mappers) {
+		for _, m := range mappers[scope] {
+			if claim := m.claim(); claim != "" && !m.listsRoles() {
+				scopes[claim], sources[claim] = append(scopes[claim], scope), append(sources[claim], m.source())
+			}
 		}
-	})
-	for _, api := range sortedKeys(allow) {
-		o.note("audience "+api, NotImported, rules.Breaking, "tokens had it if the person had one of its roles; if the API checks `aud`, add it to its callers' `audience`, and %s",
-			restrictAdvice("resource", api, allow[api]))
+	}
+	for _, claim := range sortedKeys(scopes) {
+		if names := slices.Compact(scopes[claim]); len(names) > 1 && len(slices.Compact(sources[claim])) > 1 {
+			o.note("claim "+claim, Changed, rules.Decision, "the scopes `%s` gave it different values, but now reveal the same one; "+
+				"give the provider's client at Keycloak only one of them, and remove the claim from the others' `claims`", strings.Join(names, " "))
+		}
 	}
 }

@@ -36,7 +36,7 @@ func listRoles(ofRealm, ofClients any) (roles []role) {
 	return roles
 }
 
-// realm is an index of the users and roles in an export.
+// realm is an index of the users, roles and mappers in an export.
 type realm struct {
 	people []map[string]any
 	// serviceAccounts has the other users, by client ID.
@@ -49,6 +49,10 @@ type realm struct {
 	scopeRoles map[string][]role
 	// clientRoles has the roles that a client's tokens can show without fullScopeAllowed.
 	clientRoles map[string][]role
+	// groupAttributes has the attributes of each group, by path.
+	groupAttributes map[string]any
+	// mappers has the mappers of each scope.
+	mappers map[string][]mapper
 }
 
 // keycloakRealm returns the index for a tenant.
@@ -59,6 +63,13 @@ func (o *Object) keycloakRealm() *realm {
 	r := &realm{
 		serviceAccounts: map[string]map[string]any{}, composites: map[role][]role{},
 		groups: map[string][]role{}, scopeRoles: map[string][]role{}, clientRoles: map[string][]role{},
+		groupAttributes: map[string]any{}, mappers: map[string][]mapper{},
+	}
+	if isEmpty(o.get("clientScopes")) {
+		r.mappers = newRealmMappers()
+	}
+	for _, scope := range objects(o.get("clientScopes")) {
+		r.mappers[textOf(scope["name"])] = listMappers(scope["protocolMappers"])
 	}
 	for _, user := range objects(o.get("users")) {
 		if client := textOf(user["serviceAccountClientId"]); client != "" {
@@ -103,6 +114,7 @@ func (r *realm) addGroups(parent string, groups any) {
 	for _, group := range objects(groups) {
 		path := parent + "/" + textOf(group["name"])
 		r.groups[path] = slices.Concat(r.groups[parent], listRoles(group["realmRoles"], group["clientRoles"]))
+		r.groupAttributes[path] = group["attributes"]
 		r.addGroups(path, group["subGroups"])
 	}
 }
@@ -162,29 +174,6 @@ func (o *Object) everyoneGetsKeycloakScope(scope string) bool {
 	return slices.ContainsFunc(r.scopeRoles[scope], isDefault) && !slices.ContainsFunc(r.people, lacksRole)
 }
 
-// noteKeycloakRoleAudiences reports the audiences that a client got from a default scope that required a role.
-// They remain in a token that does not get the scope.
-func (o *Object) noteKeycloakRoleAudiences() {
-	r := o.tenant.keycloakRealm()
-	held, _ := r.rolesOf(r.serviceAccounts[o.Ref.Name])
-	actsForPeople := o.logsInUsers() || o.hasGrant(store.GrantTokenExchange)
-	for _, scope := range objects(o.tenant.get("clientScopes")) {
-		name := textOf(scope["name"])
-		if len(r.scopeRoles[name]) == 0 || !slices.Contains(words(o.get("defaultClientScopes")), name) {
-			continue
-		}
-		roles, allow := describeRoles(r.scopeRoles[name])
-		for _, api := range o.keycloakScopeAudience(scope) {
-			if o.hasGrant(store.GrantClientCredentials) && !r.permits(held, name) {
-				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only with the role %s, but the service now gets it without; remove it from `audience` unless the API checks the scope", name, roles)
-			}
-			if actsForPeople && !o.tenant.everyoneGetsKeycloakScope(name) {
-				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only for users with the role %s; %s", name, roles, restrictAdvice("resource", api, allow))
-			}
-		}
-	}
-}
-
 // finishKeycloakService limits a client's own tokens to what its service account allowed.
 func (o *Object) finishKeycloakService() {
 	if !o.isKeycloak() || !o.hasGrant(store.GrantClientCredentials) {
@@ -192,7 +181,7 @@ func (o *Object) finishKeycloakService() {
 	}
 	const field = "service account"
 	r := o.tenant.keycloakRealm()
-	account, onlyService := r.serviceAccounts[o.Ref.Name], len(o.list("grant_types")) == 1
+	account, onlyService := r.serviceAccounts[o.Ref.Name], o.isOnlyService()
 	switch {
 	case account == nil:
 		o.note(field, NotImported, rules.Decision, "not in the input, so the client gets tokens even if the account was disabled, and has no roles; %s", keycloakUsersHint)
@@ -219,26 +208,43 @@ func (o *Object) finishKeycloakService() {
 		o.note(field, Changed, rules.Decision, "it lacked the roles for the scopes `%s`; cpctl-provider 0.9.0 or later withholds them from the client's own tokens, and any other server must do so too", names)
 	}
 
-	if o.options.KeycloakMode {
-		service.RealmRoles, service.ClientRoles = o.rolesInTokens(r, held)
-		if onlyService && o.resolvesAudience() { // otherwise people without those roles would get the audience too
-			o.add("audience", slices.DeleteFunc(sortedKeys(service.ClientRoles), func(api string) bool { return api == o.Ref.Name })...)
-		}
+	if !isEmpty(service) { // first, so that the scopes are withheld even if the roles cannot be stored
+		o.addSetting(loginrules.KeycloakSetting, service)
+	}
+
+	service.RealmRoles, service.ClientRoles = o.rolesInTokens(held)
+	apis := slices.DeleteFunc(sortedKeys(service.ClientRoles), func(api string) bool { return api == o.Ref.Name })
+	if slices.ContainsFunc(apis, o.tenant.isKeycloakAdminAPI) {
+		o.note(field, Changed, rules.Breaking, "it has roles for Keycloak's admin API, which rejects the provider's tokens; the service must call Keycloak's new URL, with a token from there")
+	}
+	if !o.options.KeycloakMode {
+		return
 	}
 	if !isEmpty(service) {
-		o.target["settings"] = map[string]any{loginrules.KeycloakSetting: service}
+		o.addSetting(loginrules.KeycloakSetting, service)
 	}
+	if claims := o.serviceClaims(account, held); !isEmpty(claims) {
+		o.addSetting(loginrules.ServiceClaimsSetting, claims)
+	}
+	if onlyService && o.resolvesAudience() { // otherwise people without those roles would get the audience too
+		o.add("audience", apis...)
+	}
+}
+
+func (o *Object) isOnlyService() bool {
+	return slices.Equal(o.list("grant_types"), []string{store.GrantClientCredentials})
+}
+
+// isKeycloakAdminAPI reports whether a client of the tenant defines the roles for administering a realm.
+func (o *Object) isKeycloakAdminAPI(client string) bool {
+	return client == "realm-management" || (textOf(o.get("realm")) == "master" && strings.HasSuffix(client, "-realm"))
 }
 
 const keycloakUsersHint = "export the realm to a single file, or name the files REALM-users-N.json as arguments too"
 
 // rolesInTokens returns those of a service's roles that its tokens showed by default.
-func (o *Object) rolesInTokens(r *realm, held map[role]bool) (ofRealm []string, ofClients map[string][]string) {
-	mapped := slices.Clone(r.clientRoles[o.Ref.Name])
-	for _, scope := range o.list("default_scopes") {
-		mapped = append(mapped, r.scopeRoles[scope]...)
-	}
-	visible, byOwner := r.expand(mapped), map[string][]string{}
+func (o *Object) rolesInTokens(held map[role]bool) (ofRealm []string, ofClients map[string][]string) {
+	visible, byOwner := o.mappedRoles(o.list("default_scopes")), map[string][]string{}
 	for role := range held {
 		if visible[role] || isOn(o.get("fullScopeAllowed")) {
 			byOwner[role.client] = append(byOwner[role.client], role.name)
@@ -252,19 +258,12 @@ func (o *Object) rolesInTokens(r *realm, held map[role]bool) (ofRealm []string, 
 	return ofRealm, byOwner
 }
 
-// resolvesAudience reports whether the audience of a client's tokens had the APIs at which their subject has roles.
-func (o *Object) resolvesAudience() bool {
-	scopes, mappers := objects(o.tenant.get("clientScopes")), objects(o.get("protocolMappers"))
-	if scopes == nil && slices.Contains(o.list("default_scopes"), "roles") { // as in a new realm
-		return true
-	}
+// mappedRoles returns the roles that a client's tokens with the given scopes could show without fullScopeAllowed.
+func (o *Object) mappedRoles(scopes []string) map[role]bool {
+	r := o.tenant.keycloakRealm()
+	mapped := slices.Clone(r.clientRoles[o.Ref.Name])
 	for _, scope := range scopes {
-		if slices.Contains(o.list("default_scopes"), textOf(scope["name"])) {
-			mappers = append(mappers, objects(scope["protocolMappers"])...)
-		}
+		mapped = append(mapped, r.scopeRoles[scope]...)
 	}
-	return slices.ContainsFunc(mappers, func(mapper map[string]any) bool {
-		config, _ := mapper["config"].(map[string]any)
-		return mapper["protocolMapper"] == "oidc-audience-resolve-mapper" && textOf(config["access.token.claim"]) != "false"
-	})
+	return r.expand(mapped)
 }

@@ -33,7 +33,7 @@ func TestKeycloakServicesKeepTheirLimits(t *testing.T) {
 		{"", `"enabled":true,"groups":["/staff/bots"]`, []string{kept, `{"realm_roles":["clerk"]}`, "!" + decision}},
 		{"", `"enabled":true,"groups":["/unknown"]`, []string{kept, decision + "the input does not show whether it had the roles for the scopes `pay`"}},
 		{"", `"enabled":true,"realmRoles":["lead"]`, []string{kept, `{"realm_roles":["clerk","lead"],"client_roles":{"hr":["view"]}}`, `"audience":["hr"]`}},
-		{login, `"enabled":true,"realmRoles":["lead"]`, []string{`!"audience"`, `{"resource":"hr","allow":[{"resource_access.hr.roles":"view"}]}`}},
+		{login, `"enabled":true,"realmRoles":["lead"]`, []string{`!"audience"`, `!{"resource"`}},
 		{`,"fullScopeAllowed":false`, `"enabled":true,"realmRoles":["lead"]`, []string{`{"realm_roles":["clerk"]}`, `!"audience"`}},
 		{`,"consentRequired":true`, `"enabled":true,"realmRoles":["lead"]`, []string{`{"realm_roles":["clerk"]}`}},
 	} {
@@ -91,7 +91,7 @@ func TestKeycloakReportNamesAnAudienceThatRequiredARole(t *testing.T) {
 	const decision = "decision client/acme/a: audience bank: "
 	wantParts(t, "a service without the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "other")), decision)
 	wantParts(t, "a service with the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "clerk")), "!"+decision, `"audience":["bank"]`)
-	wantParts(t, "people", describeInKeycloakMode(fmt.Sprintf(realm, login, "clerk")), decision, `{"resource":"bank","allow":[{"realm_access.roles":"clerk"}]}`)
+	wantParts(t, "people", describeInKeycloakMode(fmt.Sprintf(realm, login, "clerk")), decision, "own ID", `{"resource":"bank","allow":[{"realm_access.roles":"clerk"}]}`)
 }
 
 func TestKeycloakReportNamesADefaultRoleThatSomeoneLacks(t *testing.T) {
@@ -111,6 +111,6 @@ func TestKeycloakReportCoversTheScopesOfANewRealm(t *testing.T) {
 }
 
 func TestMetadataCannotGiveAClientRoles(t *testing.T) {
-	const client = `{"client_id":"a","client_secret":"s","grant_types":["client_credentials"],"metadata":{"team":"x","cpctl/keycloak":{"realm_roles":["admin"]}}}`
+	const client = `{"client_id":"a","client_secret":"s","grant_types":["client_credentials"],"metadata":{"team":"x","cpctl/role-audiences":true,"cpctl/service-claims":{"a":1},"cpctl/keycloak":{"realm_roles":["admin"]}}}`
 	wantParts(t, client, describe(convert("hydra", client)), `"settings":{"team":"x"}`, "reserved")
 }

@@ -530,7 +530,7 @@ func keycloakClient() []Rule {
 			When:   []Condition{IsOn("attributes.oidc.ciba.grant.enabled")},
 			Source: "RepresentationToModel.java"},
 		{Field: "protocolMappers", Action: Convert, Converter: KeycloakMappers, To: []string{"audience"},
-			Text: "audience mappers and pairwise subjects are imported; other claims must be assigned to scopes", Source: "AudienceProtocolMapper.java"},
+			Text: "audience mappers and pairwise subjects are imported, and so are a service's fixed claims with `--keycloak-mode`", Source: "AudienceProtocolMapper.java"},
 		{Field: "mappers of scopes", Implicit: true, Default: "on", Action: Convert, Converter: KeycloakScopeMappers, To: []string{"audience"},
 			Text: "the mappers of a client's default scopes apply to the client", Source: "DefaultClientSessionContext.java"},
 		{Field: "fullScopeAllowed", Type: Bool, Default: "true", Action: Drop, Harmless: []string{"true"}, Severity: Decision,

@@ -94,7 +94,7 @@ func TestPeerKeycloak(t *testing.T) {
 	decisions.want(http.StatusOK, "partner: fullScopeAllowed", "scope payroll: access tokens did not list", "access tokens now also have hr_name",
 		"the realm has 4 (1 disabled, 4 local, 3 with roles", "scope orders:admin: only users", "logout: ",
 		"claim groups: the scopes `microprofile-jwt teams`")
-	report.find(`sync: .*admin API`)
+	report.want(http.StatusOK, "sync: service account: it has roles for Keycloak's admin API")
 
 	login := manual("Complete the manifests", "yaml")
 	report.want(http.StatusOK, regexp.MustCompile(`\{".*`).FindAllString(login, -1)...)

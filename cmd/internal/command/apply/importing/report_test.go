@@ -41,8 +41,8 @@ func TestReportIgnoresHarmlessDefaults(t *testing.T) {
 
 	report := reportOf(t, false, fmt.Sprintf(realm, 2592000))
 	wantParts(t, "defaults", report, "!offlineSessionIdleTimeout: ", "!loginTheme", "!realm_access", "tenant:\n    - issuer: ", "browserFlow, roles")
-	if before, _, _ := strings.Cut(report, sectionTitles[actions]+"\n  a:\n    - redirect URI *: "); strings.Count(before, "\n    - ") != 3 {
-		t.Errorf("want only the decisions about logout, ID tokens and people before the broken login:\n%s", report)
+	if before, _, _ := strings.Cut(report, sectionTitles[actions]+"\n  a:\n    - redirect URI *: "); strings.Count(before, "\n    - ") != 4 {
+		t.Errorf("want only the decisions about the audience, logout, ID tokens and people before the broken login:\n%s", report)
 	}
 
 	wantParts(t, "wide", reportOf(t, true, fmt.Sprintf(realm, 2592000)), "loginTheme", "realm_access")

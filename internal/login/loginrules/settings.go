@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,13 +53,16 @@ func ClientSettingMistakes(settings Settings, hasScope func(string) bool) []stri
 	return append(mistakes, switchMistakes(settings, RoleAudiencesSetting)...)
 }
 
+// reservedKey matches cpctl's keys, also with another case or separator, but not an operator's own cpctl_team.
+var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|role.?audience|service.?claim))`)
+
 // unknownSettings describes the other keys that are probably meant for cpctl.
 func unknownSettings(settings Settings, known ...string) (mistakes []string) {
 	for key, value := range settings {
 		if slices.Contains(known, key) || !isSet(value) {
 			continue
 		}
-		if strings.HasPrefix(strings.ToLower(key), "cpctl") {
+		if reservedKey.MatchString(key) {
 			mistakes = append(mistakes, fmt.Sprintf("the setting %q is ignored, because cpctl reads only %s here", key, strings.Join(known, ", ")))
 		} else if key == "withheld_scopes" || bytes.Contains(value, []byte(`"withheld_scopes":`)) {
 			mistakes = append(mistakes, fmt.Sprintf("the setting %q withholds nothing, because withheld_scopes belongs inside a client's %s", key, KeycloakSetting))

@@ -16,7 +16,7 @@ var clientSettings = map[string]string{
 	`{"cpctl/keycloak": {"realm_roles": ["a"], "client_roles": {"api": ["b"]}, "withheld_scopes": ["admin"]}}`: "",
 	`{"cpctl/role-audiences": false, "cpctl/service-claims": {"email_verified": false, "n": {"sub": 1}}}`:      "",
 
-	`{"cpctl/keycloak": null, "cpctl/old": null, "keycloak": 1}`:       "",
+	`{"cpctl/keycloak": null, "cpctl/old": null, "cpctl_team": 1}`:     "",
 	`{"cpctl/keycloak": true}`:                                         "must be an object",
 	`{"cpctl/keycloak": {"realm_roles": "admin"}}`:                     "realm_roles must be a list",
 	`{"cpctl/keycloak": {"client_roles": {"api": "b"}}}`:               "for each API",

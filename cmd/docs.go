@@ -143,7 +143,8 @@ func manual() string {
 	b.WriteString(".TP\n\\fI/usr/share/doc/cpctl/docs/guide/\\fP\nThe guide for new users.\n")
 	b.WriteString(rolesManual())
 	b.WriteString(".SH REQUEST IDS\n" + roff("Every change has a request ID, which is either set with --request-id or generated. Repeating a change "+
-		"with the same ID within ten minutes returns the original response and has no further effect. Reusing the ID for a different change is an error. "+
+		"with the same ID within ten minutes returns the original response and has no further effect. "+
+		"However, a generated secret is not shown again. Reusing the ID for a different change is an error. "+
 		"A UUIDv7 contains its creation time, so the cluster rejects one that is older than its record of requests. "+
 		"Any other ID is treated as new once its record has expired.") + "\n")
 	return b.String()

@@ -117,7 +117,7 @@ func misnamed(root *cobra.Command, text string) (faults []string) {
 	}
 	for _, m := range namedFlag.FindAllStringSubmatchIndex(text, -1) {
 		line := text[strings.LastIndexByte(text[:m[2]], '\n')+1 : m[2]]
-		if pipe := strings.LastIndex(line, "| "); pipe >= 0 && !strings.Contains(line[pipe:], "cpctl") || strings.HasSuffix(line, "curl ") || strings.HasSuffix(line, "docker run ") {
+		if pipe := strings.LastIndex(line, "| "); pipe >= 0 && !strings.Contains(line[pipe:], "cpctl") || strings.HasSuffix(line, "curl ") || strings.HasSuffix(strings.TrimSuffix(line, "--pull never "), "docker run ") {
 			continue // the flag belongs to another program
 		}
 		name := text[m[2]+2 : m[3]]

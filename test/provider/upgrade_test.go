@@ -233,7 +233,7 @@ func (w *world) useKeycloakModeWithRoles() {
 	w.cpctl("client", "update", "batch", "-t", "acme", "--set", `settings.cpctl/keycloak={"realm_roles": ["admin"], "client_roles": {"app": ["read"]}}`)
 }
 
-// testUpgradeWithGates checks that an upgrade in the order of docs/before-1.0.md fails no request, at the providers
+// testUpgradeWithGates checks that an upgrade in the order of docs/upgrades.md fails no request, at the providers
 // or behind the gates' load balancer. oldLevel is the highest level of the commit.
 func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloakMode bool) {
 	long.Test(t)

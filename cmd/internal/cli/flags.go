@@ -24,7 +24,7 @@ type GlobalFlags struct {
 	Tenant    string
 	Output    string
 	NoHeaders bool
-	Timeout   Duration // limit for the whole command; 0 means no limit
+	Timeout   Duration // see [Env.WithTimeout]; 0 means no limit
 	color     string
 	quiet     bool
 	verbose   bool
@@ -92,7 +92,7 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.VarP(tenantFlag{g}, "tenant", "t", "tenant `SLUG` for client, scope and key commands (default: from the context)")
 	fs.StringVarP(&g.Output, "output", "o", FormatTable, "output `FORMAT`: "+strings.Join(Formats, ", "))
 	fs.BoolVar(&g.NoHeaders, "no-headers", false, "print tables without the header row")
-	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`, including retries; 0 means no limit")
+	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`; the default restarts on progress; 0 means no limit")
 	fs.StringVar(&g.color, "color", "auto", "`WHEN` to use color: "+strings.Join(Colors, ", "))
 	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes to stderr")
 	fs.BoolVarP(&g.verbose, "verbose", "v", false, "print debug logs to stderr")

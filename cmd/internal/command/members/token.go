@@ -302,7 +302,8 @@ func newTokenList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List tokens, including those that expired in the last day",
 		Long: "List tokens, including those that expired in the last day. In the tenants of a mirror token,\n" +
-			"* stands for all tenants, and +keys for --signing-keys.",
+			"* stands for all tenants, and +keys for --signing-keys. Expired mirror and gate tokens\n" +
+			"are listed until you revoke them.",
 		Example: "  cpctl token list",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

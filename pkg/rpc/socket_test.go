@@ -188,7 +188,7 @@ func TestHintPointsToTheSystemWideNodeSocket(t *testing.T) {
 		c := NewClient(Options{Servers: []string{"unix:/nonexistent/a/cpctl.sock"}, OtherNode: "/"})
 		_, err := c.Status(within(t, 100*time.Millisecond))
 		var e *store.Error
-		if !errors.As(err, &e) || !strings.Contains(e.Hint, "the node in / belongs to the user root") || strings.Contains(e.Hint, "start it with") {
+		if !errors.As(err, &e) || !strings.Contains(e.Hint, "the node in / belongs to the user root: run the command as that user: sudo cpctl ... --data-dir /\n") || strings.Contains(e.Hint, "start it with") {
 			t.Errorf("got %v, hint %q", err, e.Hint)
 		}
 	})

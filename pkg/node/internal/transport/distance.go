@@ -40,9 +40,7 @@ func WatchDistance(stop <-chan struct{}, heartbeatTimeout time.Duration, current
 				if err != nil || roundTrip < nearby {
 					return
 				}
-				for range maxPool { // concurrent calls each need a connection
-					go t.ping(voter)
-				}
+				t.fillPool(voter, heartbeatTimeout)
 				if 2*roundTrip > heartbeatTimeout {
 					warning.Do(func() { warnOfDistance(log, voter, roundTrip) })
 				}
@@ -89,6 +87,17 @@ func (t *Transport) measure(voter raft.Server) (time.Duration, error) {
 		shortest = min(shortest, time.Since(began))
 	}
 	return shortest, nil
+}
+
+// fillPool opens connections by sending concurrent pings. They occupy the whole pool for a round trip,
+// so it does nothing if an election has begun or is about to.
+func (t *Transport) fillPool(voter raft.Server, heartbeatTimeout time.Duration) {
+	if t.serves.Load().State() != raft.Follower || time.Since(t.LastContact()) > heartbeatTimeout*2/3 {
+		return
+	}
+	for range maxPool {
+		go t.ping(voter)
+	}
 }
 
 // ping sends a request of term 0, which a voter rejects as outdated without changing any state.

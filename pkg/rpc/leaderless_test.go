@@ -111,3 +111,13 @@ func TestNoLeaderErrorSuggestsNoRecoveryBeforeTheJoin(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckFailsBeforeTheJoin(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{members: []cluster.Member{}, contact: -1})
+		if report, err := c.Check(within(t, time.Second), cluster.CheckRequest{}); !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("got %+v and %v, although no node was checked", report, err)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,12 +17,19 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
+// Over TLS, a node limits each identity to 250 requests per second. To measure the cluster instead of
+// that limit, a caller takes turns among several identities, each with its own connection.
+const (
+	identities          = 128
+	identitiesPerCaller = 32 // at most
+)
+
 // cpctl is three nodes of the one.
 type cpctl struct {
 	*nodes.Cluster
 	called string
-	stored []byte          // a document as it is stored; nil if none is published
-	admin  pki.Credentials // for the callers
+	stored []byte                      // a document as it is stored; nil if none is published
+	admins [identities]pki.Credentials // for the callers
 }
 
 // foundCpctl builds it, with files replaced as for nodes.Build; called is its name in the table, and files is where it
@@ -85,8 +93,10 @@ func (c *cpctl) begin() error {
 	if err := nodes.MakeTenants(ctx, all); err != nil {
 		return err
 	}
-	if err := c.logIn(ctx); err != nil {
-		return err
+	for i := range c.admins {
+		if err := c.logIn(ctx, fmt.Sprint("caller-", i), &c.admins[i]); err != nil {
+			return err
+		}
 	}
 	sample := oneOfCpctl{all}
 	if err := sample.write(ctx, 0); err != nil {
@@ -100,14 +110,14 @@ func (c *cpctl) begin() error {
 	return err
 }
 
-// logIn obtains the callers' certificate.
-func (c *cpctl) logIn(ctx context.Context) error {
-	text, err := c.cli(c.Nodes[0], "token", "create", "--role", "admin", "--name", "compare", "--quiet")
+// logIn obtains an admin's certificate.
+func (c *cpctl) logIn(ctx context.Context, name string, admin *pki.Credentials) error {
+	text, err := c.cli(c.Nodes[0], "token", "create", "--role", "admin", "--name", name, "--quiet")
 	if err != nil {
 		return err
 	}
 	token, tokenErr := pki.ParseToken([]byte(text))
-	csr, key, csrErr := pki.NewCSR("compare")
+	csr, key, csrErr := pki.NewCSR(name)
 	if err := errors.Join(tokenErr, csrErr); err != nil {
 		return err
 	}
@@ -115,8 +125,8 @@ func (c *cpctl) logIn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.admin = pki.Credentials{CertPEM: issued.CertPEM, CAPEM: issued.CAPEM}
-	c.admin.KeyPEM, err = pki.EncodeKeyPEM(key)
+	*admin = pki.Credentials{CertPEM: issued.CertPEM, CAPEM: issued.CAPEM}
+	admin.KeyPEM, err = pki.EncodeKeyPEM(key)
 	return err
 }
 
@@ -144,11 +154,18 @@ func (c *cpctl) callers(ctx context.Context, count int, kind string) ([]caller, 
 		if kind == "spread" {
 			at = c.Nodes[i%len(c.Nodes)]
 		}
-		options := rpc.Options{Servers: []string{at.Address}, Credentials: &c.admin}
 		if kind == "clear" {
-			options = rpc.Options{Servers: []string{at.Server()}}
+			all = append(all, oneOfCpctl{nodes.Client(at)})
+			continue
 		}
-		all = append(all, oneOfCpctl{rpc.NewClient(options)})
+		one := make(oneOfCpctl, min(max(identities/count, 1), identitiesPerCaller))
+		for k := range one {
+			one[k] = rpc.NewClient(rpc.Options{Servers: []string{at.Address}, Credentials: &c.admins[(i*len(one)+k)%identities]})
+			if err := one[k:k+1].read(ctx, 0); err != nil { // opens the connection
+				return nil, err
+			}
+		}
+		all = append(all, one)
 	}
 	return all, nil
 }
@@ -183,19 +200,24 @@ func (c *cpctl) profile(d time.Duration, prefix string) error {
 	return errors.Join(errs...)
 }
 
-type oneOfCpctl struct{ *rpc.Client }
+// oneOfCpctl is a caller. It chooses one of its clients at random for each call.
+type oneOfCpctl []*rpc.Client
 
 func (c oneOfCpctl) write(ctx context.Context, i int) error {
-	_, err := c.Write(ctx, nodes.Create(i))
+	_, err := c[rand.N(len(c))].Write(ctx, nodes.Create(i))
 	return err
 }
 
 func (c oneOfCpctl) read(ctx context.Context, i int) error {
-	r, err := c.Get(ctx, rpc.GetArgs{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
+	r, err := c[rand.N(len(c))].Get(ctx, rpc.GetArgs{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
 	if err == nil && len(r.Document) == 0 {
 		err = fmt.Errorf("client %d is empty", i)
 	}
 	return err
 }
 
-func (c oneOfCpctl) close() { c.Close() }
+func (c oneOfCpctl) close() {
+	for _, client := range c {
+		client.Close()
+	}
+}

@@ -10,7 +10,7 @@
 //	go -C test/bench/compare run .
 //
 // Both sync their logs, speak TLS between nodes, and run as they come. Each caller
-// has its own TLS connection with a client certificate, and makes one call at a
+// has its own TLS connections with client certificates, and makes one call at a
 // time. A value of etcd is the document
 // that cpctl stores for the same request. etcd and etcdctl are built from the
 // version in etcd/go.mod unless -etcd and -etcdctl name binaries.

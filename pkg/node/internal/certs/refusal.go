@@ -3,15 +3,19 @@ package certs
 import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Refusal returns an error if, in state img, a certificate is revoked, its tenant was replaced, its
 // trust was deleted, or its node was removed. nodeID is empty for a user's certificate.
 func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed bool) {
-	record := records.Certificate(img, serial)
+	return recordRefusal(img, records.Certificate(img, serial), serial, nodeID)
+}
+
+// recordRefusal is like [Refusal], for a caller that has already decoded the certificate's record.
+func recordRefusal(img *store.Image, record mutation.Certificate, serial, nodeID string) (why *store.Error, removed bool) {
 	if record.Serial == "" && nodeID == "" {
 		return trustRefusal(img, serial), false
 	}
@@ -58,7 +62,8 @@ func CheckActor(img *store.Image, by access.Actor) error {
 	if by.Serial == "" {
 		return nil
 	}
-	if why, _ := Refusal(img, by.Serial, ""); why != nil {
+	record := records.Certificate(img, by.Serial)
+	if why, _ := recordRefusal(img, record, by.Serial, ""); why != nil {
 		return why
 	}
 
@@ -66,7 +71,6 @@ func CheckActor(img *store.Image, by access.Actor) error {
 		return nil
 	}
 
-	record := records.Certificate(img, by.Serial)
 	if record.Serial == "" && by.Role != access.Node {
 		return store.Errorf(store.CodeDenied, "certificate %s of %s is unknown to this cluster", by.Serial, by).
 			WithHint("log in again with a new token")
@@ -74,12 +78,8 @@ func CheckActor(img *store.Image, by access.Actor) error {
 	if record.Authority == "" { // signed by the node itself, or recorded before CAs had IDs
 		return nil
 	}
-
-	f := records.Found(img)
-	for _, ca := range []string{f.CA, f.NextCA, f.OldCA} {
-		if ca != "" && pki.AuthorityID([]byte(ca)) == record.Authority {
-			return nil
-		}
+	if records.HasAuthority(img, record.Authority) {
+		return nil
 	}
 
 	return store.Errorf(store.CodeDenied, "the CA that signed certificate %s of %s was retired", by.Serial, by).

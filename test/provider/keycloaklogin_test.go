@@ -5,6 +5,7 @@ package provider
 import (
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -135,6 +136,18 @@ func TestKeycloakBackendLogout(t *testing.T) {
 			}
 			u.authorize("").want(toSSO, "prompt=login")
 		}
+	})
+
+	t.Run("only repetitions count toward the login rate", func(t *testing.T) {
+		const rate = 3
+		limited := startReplica(t, append(flags, "--login-rate", strconv.Itoa(rate))...)
+		var address string
+		for range rate - 1 {
+			address = logoutURL(keycloakUser{newUser(t, limited), w.sso}.logInAs("anna", "openid"))
+			newUser(t, limited).get(address).want(ok, ended)
+		}
+		newUser(t, limited).get(address).want(ok, ended)
+		newUser(t, limited).get(address).want(http.StatusTooManyRequests)
 	})
 
 	t.Run("spares the browser's next user", func(t *testing.T) {

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -19,17 +20,28 @@ import (
 // maxChainLength limits the sessions that are listed for a chain. A logout misses the tokens of earlier ones.
 const maxChainLength = 50
 
-// chain identifies the session's chain by the ID of its first session.
+// chain identifies the session's chain, usually by the ID of its first session.
 func (s *storedSession) chain() string { return cmp.Or(s.First, s.ID) }
 
 // link makes next the successor of the browser's current session, if that belongs to the same user.
 func (s sessions) link(r *http.Request, tenant *reader.Tenant, next *storedSession) error {
 	ctx := r.Context()
 	previous, err := s.loadValid(r, tenant)
-	if previous == nil || previous.Subject != next.Subject {
+	if err != nil {
 		return err
 	}
-	next.First = previous.chain()
+	switch chain, ended, err := s.findChain(ctx, tenant, next.ID); {
+	case err != nil:
+		return err
+	case previous != nil && previous.Subject == next.Subject:
+		next.First = previous.chain()
+	case ended: // the application reuses IDs, such as those of its SSO's sessions
+		next.First = rand.Text()
+	case chain != next.ID:
+		next.First = chain
+	default:
+		return nil
+	}
 	ids, err := s.listChain(ctx, tenant, next.First)
 	if err != nil {
 		return err
@@ -43,6 +55,17 @@ func (s sessions) link(r *http.Request, tenant *reader.Tenant, next *storedSessi
 	)
 }
 
+// findChain returns the chain of a session, and whether a logout has ended it.
+func (s sessions) findChain(ctx context.Context, tenant *reader.Tenant, sessionID string) (chain string, ended bool, err error) {
+	first, err := s.store.Get(ctx, storeKey("chain-of", tenant.UID, sessionID))
+	if err != nil {
+		return "", false, err
+	}
+	chain = cmp.Or(string(first), sessionID)
+	ended, err = s.hasEnded(ctx, tenant, chain)
+	return chain, ended, err
+}
+
 // listChain returns the IDs of a chain's sessions. Nothing is stored for a chain of one.
 func (s sessions) listChain(ctx context.Context, tenant *reader.Tenant, chain string) (ids []string, err error) {
 	stored, err := s.store.Get(ctx, storeKey("chain", tenant.UID, chain))
@@ -54,20 +77,22 @@ func (s sessions) listChain(ctx context.Context, tenant *reader.Tenant, chain st
 }
 
 // endChain implements [provider.Options.BackendLogout].
-func (s sessions) endChain(r *http.Request, tenant *reader.Tenant, sessionID string) ([]string, error) {
+func (s *Server) endChain(r *http.Request, tenant *reader.Tenant, sessionID string) ([]string, error) {
 	if _, err := r.Cookie(sessionCookie(tenant).Name); err == nil {
 		return nil, nil
 	}
 	ctx := r.Context()
-	first, err := s.store.Get(ctx, storeKey("chain-of", tenant.UID, sessionID))
+	chain, isRepeated, err := s.sessions.findChain(ctx, tenant, sessionID)
 	if err != nil {
 		return nil, err
 	}
-	chain := cmp.Or(string(first), sessionID)
-	if err := s.store.Put(ctx, storeKey("chain-logout", tenant.UID, chain), []byte("yes"), time.Now().Add(maxSessionLifetime)); err != nil {
+	if !isRepeated { // one server sends the logouts of all its users, whose logins have already been counted
+		s.starts.refund(r)
+	}
+	if err := s.sessions.store.Put(ctx, storeKey("chain-logout", tenant.UID, chain), []byte("yes"), time.Now().Add(maxSessionLifetime)); err != nil {
 		return nil, err
 	}
-	ids, err := s.listChain(ctx, tenant, chain)
+	ids, err := s.sessions.listChain(ctx, tenant, chain)
 	if !slices.Contains(ids, sessionID) { // the list was full, or a concurrent login has overwritten it
 		ids = append(ids, sessionID)
 	}

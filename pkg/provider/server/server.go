@@ -131,7 +131,7 @@ func New(files *reader.Reader, o Options) (_ *Server, err error) {
 	}
 
 	p := o.Provider
-	p.Pages, p.Refuse, p.Logout, p.BackendLogout = s.pages(), s.refuse, s.sessions.endAll, s.sessions.endChain
+	p.Pages, p.Refuse, p.Logout, p.BackendLogout = s.pages(), s.refuse, s.sessions.endAll, s.endChain
 	p.DevicePage, p.LogoutPage = "/device", "/logout"
 	p.Strict, p.TypedAccessTokens = true, true
 	if _, ok := p.Store.(provider.Swapper); ok {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/caller"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -76,6 +77,32 @@ func TestReplacedSessionOverlapsOnlyIfItIsNew(t *testing.T) {
 		logIn(third, "bert")
 		check("other user's", third, false)
 	})
+}
+
+// An application may use the sid of its SSO, whose session outlasts a logout here.
+func TestBackendLogoutWithAReusedSessionID(t *testing.T) {
+	s := &Server{sessions: sessions{provider.NewMemory()}}
+	tenant := &reader.Tenant{Slug: "acme", Settings: loginrules.Settings{loginrules.KeycloakSetting: []byte("true")}}
+	previous := &http.Request{}
+	for i := range 3 {
+		check := func(name string, r *http.Request, want bool) {
+			if session, err := s.sessions.current(r, tenant); (session != nil) != want || err != nil {
+				t.Errorf("login %d: the %s session is %v, %v", i, name, session, err)
+			}
+		}
+		w := httptest.NewRecorder()
+		if err := s.sessions.start(w, previous, tenant, &Session{ID: "sid", Subject: "anna", Expires: time.Now().Add(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		browser := &http.Request{Header: http.Header{"Cookie": {w.Header().Get("Set-Cookie")}}}
+		check("new", browser, true)
+		check("previous", previous, false)
+		if _, err := s.endChain(&http.Request{}, tenant, "sid"); err != nil {
+			t.Fatal(err)
+		}
+		check("ended", browser, false)
+		previous = browser
+	}
 }
 
 func TestSessionCookieIsSecureForHTTPSIssuers(t *testing.T) {

@@ -72,7 +72,7 @@ type storedSession struct {
 	Started time.Time
 	Email   string
 
-	// First is the ID of the first session of this one's chain, if that is another. See backendlogout.go.
+	// First identifies the session's chain, unless its own ID does. See backendlogout.go.
 	First string `json:",omitempty"`
 }
 

@@ -68,7 +68,7 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	}
 	var finished bool
 	if err == nil {
-		finished, err = p.tryBackendLogout(r, logout)
+		finished, err = p.tryBackendLogout(r, form, logout)
 	}
 	switch {
 	case finished && logout.Target == p.URL(r, "/"): // oauth2-proxy expects status 200
@@ -115,9 +115,16 @@ func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("A
 
 // tryBackendLogout finishes a logout if it comes from an application's server, which cannot confirm it on a page.
 // The user's other browsers stay logged in, because any old ID token could otherwise log its owner out.
-func (p *Provider) tryBackendLogout(r *http.Request, logout *pendingLogout) (finished bool, err error) {
+func (p *Provider) tryBackendLogout(r *http.Request, form url.Values, logout *pendingLogout) (finished bool, err error) {
 	ctx, tenant := r.Context(), p.Tenant(r)
-	if p.options.BackendLogout == nil || !loginrules.KeycloakMode(tenant) || logout.TokenSessionID == "" || acceptsHTML(r) {
+	if p.options.BackendLogout == nil || !loginrules.KeycloakMode(tenant) || acceptsHTML(r) {
+		return false, nil
+	}
+	hasInvalidHint := form.Get("id_token_hint") != "" && logout.Subject == ""
+	if hasInvalidHint && r.Header.Get("Cookie") == "" { // a server would take the page's status 200 for success
+		return false, invalidRequest("id_token_hint is not an ID token of this issuer, or its key is no longer published")
+	}
+	if logout.TokenSessionID == "" {
 		return false, nil
 	}
 	ended, err := p.options.BackendLogout(r, tenant, logout.TokenSessionID)

@@ -171,14 +171,24 @@ func TestKeycloakBackendLogout(t *testing.T) {
 		}
 	})
 
+	t.Run("with an invalid hint", func(t *testing.T) {
+		u := browser(t)
+		tokens := u.logInAs("anna", "openid")
+		for _, address := range []string{logoutURL(tokens) + "AAAA", issuer + "/end_session?id_token_hint=" + tokens.field("access_token")} {
+			newUser(t, p).get(address).want(bad, "not been logged out", "id_token_hint")
+			browser(t).navigate(address).want(ok, question)
+			u.get(address).want(ok, question)
+		}
+		u.refresh(tokens).want(ok)
+	})
+
 	t.Run("other logouts ask first", func(t *testing.T) {
 		u, other, backend := browser(t), browser(t), newUser(t, p)
 		tokens := u.logInAs("anna", "openid")
 		other.logInAs("ben", "openid")
 		other.get(logoutURL(tokens)).want(ok, question)
 		browser(t).navigate(logoutURL(tokens)).want(ok, question)
-		backend.get(logoutURL(tokens)+"AAAA").want(ok, question)
-		backend.get(issuer+"/end_session?id_token_hint="+tokens.field("access_token")).want(ok, question)
+		backend.get(issuer+"/end_session").want(ok, question)
 		backend.get(logoutURL(tokens) + "&client_id=batch").want(bad)
 		u.refresh(tokens).want(ok)
 

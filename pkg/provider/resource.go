@@ -17,11 +17,16 @@ func (c client) resources() []string { return loginrules.Resources(c.tenant, c.C
 // audience instead. That parameter is not standard, so it counts only if it names an item of the audience that
 // the token would have without it.
 func requestedResources(form url.Values, audience []string) []string {
-	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
-	if form.Has("audience") && strings.Join(form["resource"], "") == "" && slices.ContainsFunc(audience, isNamed) {
+	if namesAudience(form, audience) {
 		return form["audience"]
 	}
 	return form["resource"]
+}
+
+// namesAudience reports whether a request has no resource, and an audience parameter that is in the list.
+func namesAudience(form url.Values, list []string) bool {
+	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
+	return form.Has("audience") && strings.Join(form["resource"], "") == "" && slices.ContainsFunc(list, isNamed)
 }
 
 // selectResources returns the entries of allowed that a request's resource parameters name. It

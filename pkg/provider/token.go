@@ -122,9 +122,7 @@ func (g *grant) selectAPIs(resources []string) {
 // checkAudience refuses an audience parameter that c lists, but that the login left out. Ignoring it would
 // return a token for another API. Call it before restrictions narrow g, because what they remove is ignored.
 func (g *grant) checkAudience(c client, form url.Values) error {
-	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
-	leftOut := g.NarrowedBy == byRequest && slices.ContainsFunc(c.Audience, isNamed) && !slices.ContainsFunc(g.Resources, isNamed)
-	if leftOut && strings.Join(form["resource"], "") == "" {
+	if g.NarrowedBy == byRequest && namesAudience(form, c.Audience) && !namesAudience(form, g.Resources) {
 		return oauth.InvalidTarget.Describe("the login was for another audience")
 	}
 	return nil

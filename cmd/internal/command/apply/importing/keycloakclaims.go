@@ -50,7 +50,7 @@ func (o *Object) serviceClaims(account map[string]any, held map[role]bool) any {
 			o.note("scope "+scope, NotImported, rules.Breaking, "if the service requests this optional scope, its tokens may lack claims or roles that the scope added")
 		}
 	}
-	return o.resolveValue("settings", claims)
+	return o.resolveValue("settings."+loginrules.ServiceClaimsSetting, claims)
 }
 
 // isAllowedClaim reports whether the cluster would store a service's claim, and the provider would issue it.

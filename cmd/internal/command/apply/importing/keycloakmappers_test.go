@@ -52,7 +52,7 @@ func TestKeycloakServiceKeepsItsFixedClaims(t *testing.T) {
 		{hardcodedClaimMapper, `"claim.name":"dbPassword","claim.value":"b"`, lost + "dbPassword"},
 		{hardcodedClaimMapper, `"claim.name":"x.secret_file","claim.value":"b"`, lost + "x.secret_file"},
 		{hardcodedClaimMapper, `"claim.name":"x","claim.value":"1 2","jsonType.label":"int"`, lost + "x"},
-		{hardcodedClaimMapper, `"claim.name":"x","claim.value":"${ZONE}"`, "is a placeholder"},
+		{hardcodedClaimMapper, `"claim.name":"x","claim.value":"${ZONE}"`, "settings.cpctl/service-claims.x: ${ZONE} is a placeholder"},
 		{hardcodedClaimMapper, `"claim.name":"realm_access.roles","claim.value":"admin"`, "decision client/acme/a: mapper m: "},
 		{realmRoleMapper, `"claim.name":"groups"`, lost + "groups"},
 		{"script-custom.js", `"a":"b"`, lost + "m"},

@@ -55,16 +55,17 @@ func socketDenied(path string, owner int) *store.Error {
 
 	name := userName(owner)
 	return store.Errorf(store.CodeDenied, "permission denied: the node at %s belongs to the user %s", path, name).
-		WithHint("%s", runAsHint(name, "..."))
+		WithHint("%s", runAsHint(name, filepath.Dir(path)))
 }
 
-// runAsHint returns a hint that explains how to reach a node that runs as the named user.
-func runAsHint(name, arguments string) string {
+// runAsHint returns a hint that explains how to reach a node that runs as the named user. It names
+// the data directory, because that user has another default, and sudo drops the environment.
+func runAsHint(name, dataDir string) string {
 	sudo := "sudo -u " + store.ShellWord(name)
 	if name == "root" {
 		sudo = "sudo"
 	}
-	return "run the command as that user: " + sudo + " cpctl " + arguments + "\n" +
+	return "run the command as that user: " + sudo + " cpctl ... --data-dir " + store.ShellWord(dataDir) + "\n" +
 		"or log in over the network: cpctl login HOST:PORT --token-file FILE --name CONTEXT"
 }
 
@@ -87,7 +88,7 @@ func (c *Client) unreachableHint() string {
 		}
 		if other := c.opts.OtherNode; other != "" {
 			return fmt.Sprintf("no node is running in %s, but the node in %s belongs to the user %s: %s",
-				filepath.Dir(path), other, userName(ownerOf(other)), runAsHint(userName(ownerOf(other)), "... --data-dir "+store.ShellWord(other)))
+				filepath.Dir(path), other, userName(ownerOf(other)), runAsHint(userName(ownerOf(other)), other))
 		}
 		hint := "is the node running? start it with: cpctl node --data-dir " + store.ShellWord(filepath.Dir(path))
 		if c.opts.SuggestLogin {

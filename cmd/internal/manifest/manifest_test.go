@@ -222,7 +222,7 @@ a.yaml:3:8: the list is missing a comma or a closing bracket
 a.yaml:6:1: mapping key "name" already defined at [5:1]
 >  6 | name: d
        ^
-c.jsonl:2:9: invalid character 'b' looking for beginning of value
+c.jsonl:2:9: invalid character looking for beginning of value
 >  2 | {"name":b}
                ^
 c.jsonl:4:13: invalid character '}' looking for beginning of object key string

@@ -233,7 +233,6 @@ func (p *part) parse() *yaml.Node {
 	if err != nil || root == nil {
 		return new(yaml.Node)
 	}
-	hideStrayKeys(root, true)
-	hideStrayLines(root, p.text)
+	hideStrays(root, p.text)
 	return resolved(root)
 }

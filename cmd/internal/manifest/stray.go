@@ -1,10 +1,10 @@
 package manifest
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -21,30 +21,61 @@ var (
 	lowercaseName = lazy.Regexp(`^[a-z][a-z0-9_./-]*$`)
 
 	// oneWordField matches the fields whose values cannot contain a space, and are quoted in errors.
-	oneWordField = lazy.Regexp(`^(?:kind|tenant|slug|client_id|state|scopes|grant_types|application_type|token_endpoint_auth_method|\w+_(?:ttl|alg|enc))$`)
+	oneWordField = lazy.Regexp(`^(?:kind|tenant|slug|client_id|state|consent|registration|depends_on|claims|identity_providers|scope_name|format_version|` +
+		`(?:\w+_)?(?:scopes|ttl|algs?|enc)|(?:application|subject|grant|response)_types?|\w+_(?:uris|method|modes?|format|allowed|period|age)|prepublish|max_session)$`)
 )
 
-// hideStrayLines cuts the invalid values in a document that have swallowed the next line. YAML appends
-// an indented line without a key to the value above it.
-func hideStrayLines(doc *yaml.Node, text []byte) {
-	var lines [][]byte
-	isBlockMap := doc.Kind == yaml.MappingNode && doc.Style&yaml.FlowStyle == 0
-	for i := 0; isBlockMap && i < len(doc.Content); i += 2 {
-		values := doc.Content[i+1 : i+2]
-		if list := values[0]; list.Kind == yaml.SequenceNode && list.Style == 0 {
-			values = list.Content
+// hideStrays removes possible secrets from the tree that was parsed from text.
+func hideStrays(root *yaml.Node, text []byte) {
+	lines := sync.OnceValue(func() (lines [][]rune) {
+		for line := range strings.Lines(string(text)) {
+			lines = append(lines, []rune(line))
 		}
-		for _, n := range values {
-			word, _, hasSpace := strings.Cut(n.Value, " ")
-			if !hasSpace || n.Style != 0 || !oneWordField().MatchString(doc.Content[i].Value) {
-				continue
+		return lines
+	})
+	textAt := func(n *yaml.Node) string {
+		if n.Line > len(lines()) {
+			return ""
+		}
+		line := lines()[n.Line-1]
+		line = line[min(n.Column-1, len(line)):]
+		return string(line[:min(len(n.Value)+len(`"" :`), len(line))])
+	}
+	hideStrayKeys(root, true, textAt)
+	hideStrayLines(root, "", textAt)
+}
+
+// scalarText returns the source of a scalar and the next few characters, as far as they are on its first line.
+type scalarText func(*yaml.Node) string
+
+// hideStrayLines cuts the invalid values that have swallowed the next line. YAML appends an indented line
+// without a key to the value above it. n is the value of field, or a whole file if field is empty.
+func hideStrayLines(n *yaml.Node, field string, textAt scalarText) {
+	hasFixedKeys := field == "" || field == "items" || field == "login" || strings.HasSuffix(field, "_policy")
+	if n.Style != 0 { // in quotes or brackets, a line break may be deliberate
+		return
+	}
+	switch {
+	case n.Kind == yaml.SequenceNode:
+		for _, item := range n.Content {
+			hideStrayLines(item, field, textAt)
+		}
+	case n.Kind == yaml.MappingNode && hasFixedKeys:
+		kind := ""
+		for pair := range slices.Chunk(n.Content, 2) {
+			name := pair[0].Value
+			switch name {
+			case "kind":
+				kind = pair[1].Value
+			case "name": // other products' names may have spaces
+				name = kind + "_name"
 			}
-			if lines == nil {
-				lines = bytes.Split(text, []byte("\n"))
-			}
-			if n.Line <= len(lines) && !bytes.Contains(lines[n.Line-1], []byte(n.Value)) {
-				n.Value = word + " " + hidden
-			}
+			hideStrayLines(pair[1], name, textAt)
+		}
+	case n.Kind == yaml.ScalarNode:
+		word, _, hasSpace := strings.Cut(n.Value, " ")
+		if hasSpace && oneWordField().MatchString(field) && !strings.Contains(textAt(n), n.Value) {
+			n.Value = word + " " + hidden
 		}
 	}
 }
@@ -53,11 +84,11 @@ func hideStrayLines(doc *yaml.Node, text []byte) {
 // without a value, and messages, lint findings and the audit log all name unknown keys.
 //
 // A key without a value can also be valid, and remove a field or setting. It is renamed only where it is
-// invalid, or follows the name of a secret.
-func hideStrayKeys(n *yaml.Node, topLevel bool) {
+// invalid, or has no colon and follows the name of a secret.
+func hideStrayKeys(n *yaml.Node, topLevel bool, textAt scalarText) {
 	if n.Kind != yaml.MappingNode {
 		for _, item := range n.Content {
-			hideStrayKeys(item, topLevel)
+			hideStrayKeys(item, topLevel, textAt)
 		}
 		return
 	}
@@ -70,13 +101,16 @@ func hideStrayKeys(n *yaml.Node, topLevel bool) {
 		if mayLackColon && isEmptyNode(value) && knownName(name) != name {
 			isOdd := !lowercaseName().MatchString(name)
 			isInvalid := topLevel && (isOdd || afterSecret)
-			if isInvalid || (afterSecret && isOdd) || mentionsSecret(name) {
+			isSuspect := (afterSecret && isOdd) || mentionsSecret(name)
+			_, rest, _ := strings.Cut(textAt(key), name)
+			hasColon := strings.HasPrefix(strings.TrimLeft(rest, `"' `), ":")
+			if isInvalid || (isSuspect && !hasColon) {
 				key.Value = fmt.Sprintf("%s%s (field %d)", knownName(name), hidden, i/2+1)
 			}
 		}
 		afterSecret = key.Value != name || (store.SecretKey(name) && value.Kind == yaml.ScalarNode)
 		if !slices.Contains(freeNames, name) {
-			hideStrayKeys(value, false)
+			hideStrayKeys(value, false, textAt)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -115,9 +116,29 @@ func TestStrayLinesAreHiddenInMessages(t *testing.T) {
 	}
 }
 
+func TestStrayLinesAreHiddenAfterEveryField(t *testing.T) {
+	for kind, name := range map[string]string{"tenant": "slug", "client": "client_id", "scope": "name"} {
+		for _, f := range fields.Of(kind) {
+			text, indent := "- kind: "+kind, "\n  "
+			if f.Path != name {
+				text += indent + name + ": a"
+			}
+			for key := range strings.SplitSeq(f.Path, ".") {
+				text += indent + key + ":"
+				indent += "  "
+			}
+			for _, value := range []string{" a", indent + "- a"} {
+				if shown, _ := errorsOf(text + value + indent + "  hunter2\n"); strings.Contains(shown, "hunter2") {
+					t.Errorf("a line after %s is shown:\n%s", f.Name(), shown)
+				}
+			}
+		}
+	}
+}
+
 func TestValidKeysWithoutValuesKeepTheirNames(t *testing.T) {
-	docs, faults := newSource("a.yaml", []byte("{description, settings: {api_key, old, db: {host:5432}}, labels: {token: a, Team: }}")).documents()
-	const want = `{"description":null,"settings":{"api_key":null,"old":null,"db":{"host:5432":null}},"labels":{"token":"a","Team":null}}`
+	docs, faults := newSource("a.yaml", []byte("{description, settings: {password: , oldName: , api_key, old, db: {host:5432}}, labels: {token: a, Team: }}")).documents()
+	const want = `{"description":null,"settings":{"password":null,"oldName":null,"api_key":null,"old":null,"db":{"host:5432":null}},"labels":{"token":"a","Team":null}}`
 	if got := documents(docs); len(faults) > 0 || got[0] != want {
 		t.Errorf("got %s, %v", got, faults)
 	}

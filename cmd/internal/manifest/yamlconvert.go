@@ -26,8 +26,7 @@ func fromYAML(p *part, room *budget) (json.RawMessage, []parseError) {
 		return nil, nil
 	}
 
-	hideStrayKeys(root, true)
-	hideStrayLines(root, p.text)
+	hideStrays(root, p.text)
 	c := &converter{start: p.start, budget: room}
 	c.value(root, false)
 	if len(c.parseErrs) > 0 || c.stopped {

@@ -245,3 +245,10 @@ func TestUnusedClientWarningNeedsNinetyDaysOfUsageData(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectURIIsReportedWithoutItsPassword(t *testing.T) {
+	docs := documentsOf(t, `{"tenant":"a","client_id":"c","redirect_uris":["http://ana:hunter2@a.example/cb"]}`)
+	if got := fmt.Sprintf("%+v", Check(docs, now)); strings.Contains(got, "hunter2") || !strings.Contains(got, "a.example/cb") {
+		t.Errorf("got %s", got)
+	}
+}

@@ -85,6 +85,9 @@ func httpRedirectURIs(c *check) {
 			if err != nil || u.Scheme != "http" || isLoopback(u.Hostname()) {
 				continue
 			}
+			if u.User != nil {
+				uri = u.Redacted()
+			}
 			const advice = "Change %s to https, because http traffic can be intercepted."
 			c.addDetailed(clientRef(client), fmt.Sprintf(advice, uri), fmt.Sprintf(advice, "these URIs"), uri)
 		}

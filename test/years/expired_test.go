@@ -56,7 +56,8 @@ func TestExpiredCANeedsARebuild(t *testing.T) {
 	s.run(s.advice("cpctl cluster export-key") + " --data-dir n1")
 	s.stop("n1", "n2", "n3")
 	refusal, _ := s.try("cpctl recover run --dir n1 --yes")
-	for _, out := range []string{status, refusal} {
+	plan, _ := s.try("cpctl recover plan --dir n1")
+	for _, out := range []string{status, refusal, plan} {
 		if !strings.Contains(out, "rebuild the cluster") {
 			t.Errorf("the rebuild is not suggested:\n%s", out)
 		}

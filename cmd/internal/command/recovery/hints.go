@@ -2,8 +2,12 @@ package recovery
 
 import (
 	"fmt"
+	"time"
 
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -20,6 +24,20 @@ func missingKey(all []*node.Survivor) *node.Survivor {
 // keyHint returns the hint about restoring the cluster key.
 func keyHint(s *node.Survivor) string {
 	return fmt.Sprintf("%s is intact except for its cluster key: restore cluster.key from your copy or from another\nmember (all members have the same key), then run this command again", s.Dir)
+}
+
+// checkCA returns an error if the CA in s has expired, because a recovery needs it to issue a certificate.
+func checkCA(s *node.Survivor, now time.Time) error {
+	var found mutation.Found
+	if s == nil || s.Begun != 0 || s.Image == nil || !s.Image.System(applier.ClusterPath, &found) {
+		return nil
+	}
+	_, until, err := pki.AuthorityTerm([]byte(found.CA))
+	if err != nil || now.Before(until) { // the recovery reports a damaged CA
+		return nil
+	}
+	return store.Errorf(store.CodeInvalid, "cannot recover the cluster: its CA expired at %s", until.UTC().Format(time.RFC3339)).
+		WithHint("check this machine's clock; if it is correct, rebuild the cluster: see docs/reference/recovery.md#after-the-ca-has-expired")
 }
 
 // startCommand returns the command that starts a node on the data directory s, with the addresses

@@ -1,6 +1,8 @@
 package recovery
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -39,9 +41,9 @@ Each entry of "lost" has "node", "dir", the log indexes "from" and "to", and "ac
 no or unknown). With --node, "recover run" reports the plan's choice in "best" and "best_revision".
 
 Exits with 0 if the cluster can be recovered from one of the directories, 11 if all are damaged
-or belong to removed nodes, 2 if they belong to different clusters or generations, 8 if one is
-in use by a running node or two have unfinished recoveries, and 12 if one was written by a newer
-version.`,
+or belong to removed nodes, 2 if they belong to different clusters or generations or the CA has
+expired, 8 if one is in use by a running node or two have unfinished recoveries, and 12 if one was
+written by a newer version.`,
 		Example: `  cpctl recover plan --dir /var/lib/cpctl
   cpctl recover plan --dir /srv/n1 --dir /mnt/from-n2/cpctl -o wide`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
@@ -72,6 +74,13 @@ version.`,
 
 func showPlan(e *cli.Env, o *node.Outlook) error {
 	p := planOf(o)
+	var expired error
+	if restartsAlone := o.Majority && o.Voters == 1; !restartsAlone { // a single node replaces its CA when it starts
+		expired = checkCA(o.From(), e.CurrentTime())
+	}
+	if expired != nil {
+		p.Next = []string{}
+	}
 	err := e.View(p, p.Best, func() error { return showPlanText(e, o, p) })
 	sealed := missingKey(o.All)
 	if o.Best == nil {
@@ -85,5 +94,5 @@ func showPlan(e *cli.Env, o *node.Outlook) error {
 		e.Note("%s", keyHint(sealed))
 	}
 
-	return err
+	return cmp.Or(err, expired)
 }

@@ -120,6 +120,9 @@ type runDocument struct {
 }
 
 func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survivor, yes bool) error {
+	if err := checkCA(s, e.CurrentTime()); err != nil {
+		return err
+	}
 	action := fmt.Sprintf("make %s (%s) the only member of its cluster", s.Name, s.Dir)
 	warning := "all other members will be locked out: stop them first, and never restart them with their old data"
 	lost := lossDescriptions(o)
@@ -139,7 +142,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 	}
 
 	if target, err := os.Readlink(r.Aside); err == nil {
-		e.Note("warning: raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir)
+		cli.Warn(e, fmt.Sprintf("warning: raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir))
 	}
 
 	message := fmt.Sprintf("generation %d, recovery %s; excluded members: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))

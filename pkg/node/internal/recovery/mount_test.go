@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,17 +11,39 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-func TestRecoverRefusesAMountedRaftDirectory(t *testing.T) {
-	dir := newDir(t)
+func mountRaft(t *testing.T, dir string) {
 	raftDir := filepath.Join(dir, "raft")
 	if err := unix.Mount(raftDir, raftDir, "", unix.MS_BIND, ""); err != nil {
 		t.Skipf("mounting needs root: %v", err)
 	}
 	t.Cleanup(func() { unix.Unmount(raftDir, unix.MNT_DETACH) })
+}
 
+// Version 0.9.0 saved its plan before it failed to rename raft/.
+func TestFinishAdvisesACopyIfRaftIsMounted(t *testing.T) {
+	d := &home.Dir{Path: newDir(t), Disk: disk.Real{}}
+	p, _, err := survey(t, d.Path).plan("raft.before-2", time.Now())
+	if err := errors.Join(err, d.SaveRecord(File, p), os.Mkdir(d.File(UnfinishedRaft), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	mountRaft(t, d.Path)
+	_, err = Finish(d)
+	if refusal, ok := errors.AsType[*store.Error](err); !ok || !strings.Contains(refusal.Hint, "cp -a") {
+		t.Errorf("got %v, want the advice to copy the directory", err)
+	}
+	if finished, err := Finish(&home.Dir{Path: copyOf(t, d.Path), Disk: d.Disk}); finished == nil {
+		t.Errorf("the copy's recovery was not finished: %v", err)
+	}
+}
+
+func TestRecoverRefusesAMountedRaftDirectory(t *testing.T) {
+	dir := newDir(t)
+	mountRaft(t, dir)
 	s := survey(t, dir)
 	before, _ := filepath.Glob(dir + "/*")
 	if _, err := s.Recover(time.Now()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "mount point") {

@@ -121,11 +121,6 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 		return nil, mutation.Certificate{}, err
 	}
 
-	if _, until, err := pki.AuthorityTerm(ca.CertPEM()); err == nil && !now.Before(until) {
-		return nil, mutation.Certificate{}, store.Errorf(store.CodeInvalid, "cannot recover the cluster: its CA expired at %s", until.UTC().Format(time.RFC3339)).
-			WithHint("check this machine's clock; if it is correct, rebuild the cluster: see docs/reference/recovery.md#after-the-ca-has-expired")
-	}
-
 	credentials, certificate, err := founding.Certify(ca, &self, founding.DefaultCertTTL, now)
 	if err != nil {
 		return nil, mutation.Certificate{}, err

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cpctl/cpctl/internal/base/renewed"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -120,9 +122,18 @@ func NewClient(o Options) *Client {
 	return c
 }
 
-// SetCredentials replaces the credentials for new connections, typically after [Client.Renew]. They
-// must not be nil.
-func (c *Client) SetCredentials(own *pki.Credentials) { c.credentials.Store(own) }
+// loadRenewed updates the credentials for new connections, and reports whether they have been renewed since the
+// client was created.
+func (c *Client) loadRenewed(ctx context.Context) bool {
+	latest, ok := ctx.Value(renewed.Key{Original: c.opts.Credentials}).(func() *pki.Credentials)
+	if !ok {
+		return false
+	}
+	if own := latest(); own != nil {
+		c.credentials.Store(own)
+	}
+	return !bytes.Equal(c.credentials.Load().CertPEM, c.opts.Credentials.CertPEM)
+}
 
 // Close closes the client's connection. A later call opens a new one.
 func (c *Client) Close() error {

@@ -146,6 +146,7 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 	began, pause := time.Now(), firstPause
 	failures := map[string]string{} // server -> reason of its last failure
 	var zero R
+	reconnected := false
 	for {
 		attempted := time.Now()
 		conn, server, err := c.connection(ctx)
@@ -154,6 +155,13 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 			v, err = attempt(ctx, conn)
 			if err == nil {
 				return v, nil
+			}
+			// The connection may be older than the client's certificate.
+			denied := errors.Is(err, store.ErrDenied) || errors.As(err, new(*wire.Goodbye))
+			if denied && !reconnected && c.loadRenewed(ctx) {
+				c.dropConn(conn)
+				reconnected = true
+				continue
 			}
 
 			refusal := c.recordAttempt(server, conn.Raw, err)

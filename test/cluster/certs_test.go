@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -122,30 +123,73 @@ func TestAuditFollowAndWatchOutliveTheirCertificate(t *testing.T) {
 	}
 	expiry := time.Now().Add(ttl)
 
-	var outputs []string
-	for _, args := range []string{"audit --follow", "watch"} {
-		out, err := os.Create(filepath.Join(c.Dir, args))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer out.Close()
-		command := exec.CommandContext(t.Context(), live.Self(), strings.Fields(args)...)
-		command.Env, command.Stdout, command.Stderr = live.Environ(c.Dir), out, t.Output()
-		if err := command.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { command.Wait() })
-		outputs = append(outputs, out.Name())
-	}
-
+	awaitAudit, awaitWatch := startFollowing(t, c.Dir, "audit --follow"), startFollowing(t, c.Dir, "watch")
 	poll.Until(t, 2*ttl, "the first certificate has expired", func() bool { return time.Now().After(expiry) })
 	n.Stop()
 	n.Start()
 	c.Must(n.Server(), "tenant", "create", "acme")
-	for _, path := range outputs {
-		poll.Until(t, live.Patience, filepath.Base(path)+" prints the change", func() bool {
-			printed, _ := os.ReadFile(path)
-			return strings.Contains(string(printed), "acme")
+	awaitAudit("acme")
+	awaitWatch("acme")
+}
+
+// The previous CA may be retired before the command's next periodic check of its context.
+func TestAuditFollowOutlivesTheCAOfItsConnection(t *testing.T) {
+	t.Parallel()
+	c := found(t, 1)
+	n := c.Nodes[0]
+	save := func(ca, cert, key []byte) {
+		err := config.Update(t.Context(), filepath.Join(c.Dir, "ana.yaml"), func(f *config.File) error {
+			f.Put(config.Context{Name: "prod", Servers: []string{c.Address(n)}, CA: string(ca), Certificate: string(cert), Key: config.PrivateKey(key)})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	own := c.login("admin", "ana")
+	save(own.CAPEM, own.CertPEM, own.KeyPEM)
+	await := startFollowing(t, c.Dir, "audit --follow --since 1h --config ana.yaml --context prod")
+	await("token.create")
+
+	c.Must(n.Server(), "cluster", "rotate-ca", "--wait")
+	csr, signer, err := pki.NewCSR("ana")
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, keyErr := pki.EncodeKeyPEM(signer)
+	renewed, err := c.client(own, n).Renew(t.Context(), csr)
+	if err := errors.Join(keyErr, err); err != nil {
+		t.Fatal(err)
+	}
+	save(renewed.CAPEM, renewed.CertPEM, key)
+	poll.Until(t, live.Patience, "the previous CA is retired", func() bool {
+		r, err := live.Run(c.Dir, nil, "cluster", "rotate-ca", "--retire", "--yes", "--server", n.Server())
+		return err == nil && r.Exit == 0
+	})
+	for _, slug := range []string{"acme", "globex"} { // a request from before the retirement may deliver the first
+		c.Must(n.Server(), "tenant", "create", slug)
+		await(slug)
+	}
+}
+
+// startFollowing starts a command in dir. await waits until it has printed text.
+func startFollowing(t *testing.T, dir, args string) (await func(text string)) {
+	out, err := os.Create(filepath.Join(dir, args))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	command := exec.CommandContext(t.Context(), live.Self(), strings.Fields(args)...)
+	command.Dir = dir
+	command.Env, command.Stdout, command.Stderr = live.Environ(dir), out, t.Output()
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { command.Wait() })
+	return func(text string) {
+		poll.Until(t, live.Patience, args+" prints "+text, func() bool {
+			printed, _ := os.ReadFile(out.Name())
+			return strings.Contains(string(printed), text)
 		})
 	}
 }

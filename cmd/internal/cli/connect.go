@@ -84,7 +84,8 @@ func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluste
 	defer c.Close()
 	ctx, cancel := e.WithTimeout(ctx)
 	defer cancel()
-	defer e.startRenewal(ctx, c, o, &serverGeneration)()
+	ctx, endRenewal := e.startRenewal(ctx, c, o, &serverGeneration)
+	defer endRenewal()
 	defer e.noteUnusedLocalNode()
 	e.connected = true
 	err = work(ctx, c)

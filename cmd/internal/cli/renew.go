@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/renewed"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -36,25 +37,29 @@ func (h *Holder) sameIdentity(other *Holder) bool {
 	return other != nil && h.Identity.String() == other.Identity.String() && h.ClusterID == other.ClusterID && h.Trust == other.Trust
 }
 
-// startRenewal renews the context's certificate in the background whenever that is due, and gives the
-// new one to client. The caller must call end after the command. A failed renewal does not fail the
-// command. Certificates from a trust cannot be renewed.
-func (e *Env) startRenewal(ctx context.Context, client Cluster, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
+// startRenewal renews the context's certificate in the background whenever that is due. Calls with the
+// returned context connect with the new one. The caller must call end after the command. A failed renewal
+// does not fail the command. Certificates from a trust cannot be renewed.
+func (e *Env) startRenewal(ctx context.Context, client Cluster, o rpc.Options, serverGeneration *atomic.Uint64) (_ context.Context, end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || e.Flags.Cert != "" {
-		return func() {} // certificates in files are not renewed
+		return ctx, func() {} // certificates in files are not renewed
 	}
 
 	h := ContextHolder(c)
 	if h == nil || h.Trust != "" {
-		return func() {}
+		return ctx, func() {}
 	}
 
 	r := &renewer{env: e, client: client, options: o, serverGeneration: serverGeneration, saved: *c, holder: h}
-	ctx, cancel := context.WithCancel(ctx)
+	renewing, cancel := context.WithCancel(ctx)
 	finished, result := make(chan struct{}), make(chan error)
-	go func() { result <- r.run(ctx, finished) }()
-	return func() {
+	go func() { result <- r.run(renewing, finished) }()
+	latest := func() *pki.Credentials {
+		_, own := e.rereadContext(c.Name, h, o)
+		return own
+	}
+	return context.WithValue(ctx, renewed.Key{Original: o.Credentials}, latest), func() {
 		defer cancel()
 		defer time.AfterFunc(renewalWait, cancel).Stop()
 		close(finished)
@@ -123,27 +128,30 @@ func (r *renewer) renewIfDue(ctx context.Context) error {
 	return r.env.renew(ctx, r.options, r.saved)
 }
 
-// reload gives the client the certificate that this or another process has saved in the context, unless
-// the context is gone or now belongs to another identity.
+// reload picks up a certificate that this or another process has saved.
 func (r *renewer) reload() {
-	f, err := config.Read(r.env.ContextsPath())
-	if err != nil {
-		return // the next renewal reports it
-	}
-	c := f.Find(r.saved.Name)
-	if c == nil || c.Certificate == r.saved.Certificate || !r.holder.sameIdentity(ContextHolder(c)) {
-		return
-	}
-
-	own := &pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
-	if r.env.Flags.ca != "" {
-		own.CAPEM = r.options.Credentials.CAPEM
-	}
-	r.saved, r.holder, r.options.Credentials = *c, ContextHolder(c), own
-	if client, ok := r.client.(interface{ SetCredentials(*pki.Credentials) }); ok {
-		client.SetCredentials(own)
+	if c, own := r.env.rereadContext(r.saved.Name, r.holder, r.options); c != nil && c.Certificate != r.saved.Certificate {
+		r.saved, r.holder, r.options.Credentials = *c, ContextHolder(c), own
 		r.reconnect = true
 	}
+}
+
+// rereadContext returns a context as it is saved now, and the credentials that replace those in o. Both are nil if
+// the context is gone or no longer belongs to holder.
+func (e *Env) rereadContext(name string, holder *Holder, o rpc.Options) (*config.Context, *pki.Credentials) {
+	f, err := config.Read(e.ContextsPath())
+	if err != nil {
+		return nil, nil // the next renewal reports it
+	}
+	c := f.Find(name)
+	if c == nil || !holder.sameIdentity(ContextHolder(c)) {
+		return nil, nil
+	}
+	own := &pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
+	if e.Flags.ca != "" {
+		own.CAPEM = o.Credentials.CAPEM
+	}
+	return c, own
 }
 
 // renew obtains a certificate for a new key and saves both. If several processes try concurrently,

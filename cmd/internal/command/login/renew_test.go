@@ -165,20 +165,15 @@ func TestCertificateIsNotRenewedAgainAfterAnotherProcess(t *testing.T) {
 	}
 }
 
-// slowList is a cluster whose List calls wait first. It records the certificates that it is given.
+// slowList is a cluster whose List calls wait first.
 type slowList struct {
 	*clitest.Fake
-	wait  func()
-	given []string
+	wait func()
 }
 
 func (s *slowList) List(ctx context.Context, req cluster.ListRequest) (*cluster.ListAnswer, error) {
 	s.wait()
 	return s.Fake.List(ctx, req)
-}
-
-func (s *slowList) SetCredentials(own *pki.Credentials) {
-	s.given = append(s.given, string(own.CertPEM))
 }
 
 func (s *slowList) run(w *clitest.World) clitest.Result {
@@ -199,8 +194,8 @@ func TestRenewalByAnotherProcessIsUsedOnlyForTheSameIdentity(t *testing.T) {
 				time.Sleep(10 * time.Minute)
 			}}
 			c.run(w).Want(t, 0, "tenant/acme\ntenant/globex\n", "")
-			if reconnections := w.Closed - 1; len(c.given) != want || reconnections != want {
-				t.Errorf("%s: %d new certificates and %d reconnections, want %d", name, len(c.given), reconnections, want)
+			if reconnections := w.Closed - 1; reconnections != want {
+				t.Errorf("%s: %d reconnections, want %d", name, reconnections, want)
 			}
 		})
 	}

@@ -84,7 +84,8 @@ func TestMalformedHTTPRequestsAreRejected(t *testing.T) {
 	b.More(t, 10)
 	settles(t, c.Nodes[0], before)
 	wantBounded(t, c.Nodes[0], before, 64)
-	if peak := usageOf(t, c.Nodes[0]).peak; (peak-before.rss)>>10 > 160*slack {
+	// The peak is 130 to 175 MiB, depending on when garbage is collected. If bodies are parsed concurrently, it exceeds 230 MiB.
+	if peak := usageOf(t, c.Nodes[0]).peak; (peak-before.rss)>>10 > 200*slack {
 		t.Errorf("the node took %d MiB more for a moment", (peak-before.rss)>>10)
 	}
 	c.wantNoLeaks(t, b)

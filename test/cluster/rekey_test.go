@@ -205,6 +205,9 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 	}
 	files, snapshots := 0, 0
 	err := filepath.WalkDir(c.Dir, func(path string, d fs.DirEntry, err error) error {
+		if os.IsNotExist(err) { // a node has removed a temporary directory
+			return nil
+		}
 		if err != nil || !d.Type().IsRegular() || d.Name() == "cluster.key" {
 			return err
 		}

@@ -63,8 +63,9 @@ func (w world) startGate(config mirror.Config) (stop func()) {
 func wantNoSecrets(t *testing.T, dir string) {
 	t.Helper()
 	secret := regexp.MustCompile(`"(hash|hint|mark|private_key|settings|registration_token_hash)"`)
+	noRoles := regexp.MustCompile(`"settings": ?\{\}`) // marks a client as having none
 	check(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() && secret.Match(read(t, path)) {
+		if err == nil && entry.Type().IsRegular() && secret.Match(noRoles.ReplaceAll(read(t, path), nil)) {
 			t.Errorf("%s has a private field", path)
 		}
 		return err

@@ -38,7 +38,7 @@ var tenantTexts = []text{
 		"It must be at least the longest access or ID token lifetime plus jwks_max_age, so that no token outlives its key.", "", nil},
 	{"key_policy.jwks_max_age", "how long relying parties may cache jwks.json", "An authorization server sends it as max-age in the Cache-Control header.", "RFC 9111 section 5.2.2.1", nil},
 	{"key_policy.auto_rotate", "whether the cluster rotates the keys automatically", "If true, the cluster also generates the tenant's first signing keys.", "", nil},
-	{"key_policy.rotates", "whether automatic key rotation is in effect", "cpctl 0.1.0 stored auto_rotate but did not act on it. If you set auto_rotate with that version, set it again to start automatic rotation.", "", nil},
+	{"key_policy.rotates", "whether automatic key rotation is in effect", "If it is false although auto_rotate is true, set auto_rotate again.", "", nil},
 
 	{"more_key_algs", "signing algorithms in addition to key_policy.alg",
 		"Use this for applications that cannot verify the main algorithm. jwks.json contains the keys for all algorithms, and cpctl key export --alg exports the key for one algorithm.", "RFC 7518 section 3.1", nil},
@@ -83,7 +83,7 @@ var tenantTexts = []text{
 	{"login.subject_prefix", "text before the SSO's user ID in the subject of tokens",
 		`By default, it is the upstream's name and "|". Set it to "" to keep the subjects that applications got from the SSO itself. After a change, everyone must log in again, and applications see new users.`, "", nil},
 	{"login.requires", "features that a server must implement to let people log in", "It appears only in the published file.", "", nil},
-	{"login.guarded_upstream", "the upstream of a login that has requires", "It replaces upstream in the published file, so that cpctl-provider 0.5.0 refuses people instead of ignoring those features.", "", nil},
+	{"login.guarded_upstream", "the upstream of a login that has requires", "It replaces upstream in the published file, so that a server that predates those features refuses people instead of ignoring them.", "", nil},
 
 	{"session_revocations", "sessions that cpctl session revoke has ended", "Only cpctl-provider enforces them.", "", nil},
 	{"session_revocations.id", "random ID of the revocation", "A session stores the IDs of the revocations that match at its login. Any other matching revocation ends it.", "", nil},

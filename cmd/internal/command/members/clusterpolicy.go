@@ -16,8 +16,7 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 		Long: "Show or change the cluster policy. Only admins can change it.\n\n" +
 			"Operators cannot export private keys, but an operator who imports a key can sign tokens with\n" +
 			"it. --key-import admins denies \"key import\" to operators in all tenants, even with\n" +
-			"--verify-until. Keys that were already imported stay valid. The setting requires cluster level 4, so\n" +
-			"every node must run version 0.4.0 or later.",
+			"--verify-until. Keys that were already imported stay valid.",
 		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import admins",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -40,8 +40,7 @@ introspection refuse their access tokens. Claims match as in login.deny, and are
 sent at the login or a recheck. Prefer sub, which cannot change; the provider's log has it. The person
 can log in again at once; to prevent that, add a rule to login.deny.
 
-A revocation cannot be reverted, not even by undo or restore. It needs cluster level 6. Upgrade
-your providers first: after a revocation, version 0.5.0 refuses every user of the tenant.`,
+A revocation cannot be reverted, not even by undo or restore.`,
 		Example: "  cpctl session revoke -t acme --claim email=ana@acme.example --reason 'laptop stolen' --wait-all\n  cpctl session revoke -t acme --all",
 		Args:    cli.ExactArgs(),
 	}

@@ -75,7 +75,7 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 	must(t, err)
 	key, err := x509.ParsePKIXPublicKey(der)
 	must(t, err)
-	jws, err := jose.ParseSigned(token(first), []jose.SignatureAlgorithm{jose.ES256})
+	jws, err := jose.ParseSignedCompact(token(first), []jose.SignatureAlgorithm{jose.ES256})
 	must(t, err)
 	_, err = jws.Verify(key)
 	must(t, err)

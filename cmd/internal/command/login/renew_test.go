@@ -176,8 +176,9 @@ func (s *slowList) List(ctx context.Context, req cluster.ListRequest) (*cluster.
 	return s.Fake.List(ctx, req)
 }
 
-func (s *slowList) run(w *clitest.World) clitest.Result {
-	return w.With(func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return s } }, "tenant", "list", "-o", "name", "--timeout", "1h")
+func (s *slowList) run(w *clitest.World, flags ...string) clitest.Result {
+	args := append([]string{"tenant", "list", "-o", "name", "--timeout", "1h"}, flags...)
+	return w.With(func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return s } }, args...)
 }
 
 func TestRenewalByAnotherProcessIsUsedOnlyForTheSameIdentity(t *testing.T) {
@@ -202,12 +203,14 @@ func TestRenewalByAnotherProcessIsUsedOnlyForTheSameIdentity(t *testing.T) {
 }
 
 func TestRenewalFailureWarnsInALongCommand(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w, _ := clitest.DueWorld(t, clitest.Quarter*3/4)
-		w.OnRenew = func([]byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") }
-		c := &slowList{Fake: w.Fake, wait: func() { time.Sleep(10 * time.Minute) }}
-		if r := c.run(w); r.Code != 0 || w.Renewals != 1 || strings.Count(r.Err, "22d left): no leader") != 1 {
-			t.Errorf("exit %d after %d attempts, want one attempt and one warning\n%s", r.Code, w.Renewals, r.Err)
-		}
-	})
+	for _, flags := range [][]string{nil, {"-q"}} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := clitest.DueWorld(t, clitest.Quarter*3/4)
+			w.OnRenew = func([]byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") }
+			c := &slowList{Fake: w.Fake, wait: func() { time.Sleep(10 * time.Minute) }}
+			if r := c.run(w, flags...); r.Code != 0 || w.Renewals != 1 || strings.Count(r.Err, "22d left): no leader") != 1 {
+				t.Errorf("%q: exit %d after %d attempts, want one attempt and one warning\n%s", flags, r.Code, w.Renewals, r.Err)
+			}
+		})
+	}
 }

@@ -331,12 +331,13 @@ func TestKeycloakModeIgnoresRolesInARegistration(t *testing.T) {
 	wantNoRoles := func() {
 		t.Helper()
 		u.post(keycloakEndpoints+"/token", "grant_type", "client_credentials", "client_id", c.field("client_id"), "client_secret", c.field("client_secret"),
-			"scope", "api").wantScope("api").tokenPart("access_token", 1).lacks("realm_access")
+			"scope", "api").wantScope("api").tokenPart("access_token", 1).lacks("realm_access").lacks("partner_number")
 	}
 	wantNoRoles()
 	send(http.MethodPut, c.field("registration_client_uri"), c.field("registration_access_token"), `, "client_id": "`+c.field("client_id")+`"`).want(http.StatusOK)
 	w.cpctl("tenant", "update", "acme", "--display-name", "Updated", "--wait") // the provider then has the update
 	wantNoRoles()
-	w.cpctl("client", "update", c.field("client_id"), "-t", "acme", "--set", `settings.cpctl/keycloak.realm_roles=["admin"]`, "--wait")
+	w.cpctl("client", "update", c.field("client_id"), "-t", "acme", "--set", `settings.cpctl/keycloak.realm_roles=["admin"]`,
+		"--set", "settings.cpctl/service-claims.partner_number=7", "--wait")
 	wantNoRoles()
 }

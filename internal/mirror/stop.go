@@ -15,8 +15,8 @@ import (
 
 // A mirror that stops says goodbye. Otherwise the cluster must assume that the mirror is cut off and still
 // serves its files, and --wait-all fails until the mirror is dismissed. One member that has saved the goodbye
-// is enough, but the mirror tells all of them, because any may be stopping too. A permanent mirror wants to be
-// awaited, so it only closes its stream.
+// is enough, but the mirror tells all of them, because any may be stopping too. The cluster must keep waiting for
+// a permanent mirror, which therefore only closes its stream.
 
 const (
 	// leaveTimeout limits how long a mirror that is stopping waits for the end of its stream.

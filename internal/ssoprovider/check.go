@@ -275,7 +275,8 @@ func allowsAnyGoogleAccount(rule map[string]string) bool {
 	return rule["hd"]+rule["email"]+rule["sub"] == ""
 }
 
-// checkClients reports the enabled clients of operators that the provider rejects, or whose settings have mistakes.
+// checkClients reports the clients that the provider rejects or that have invalid settings. It skips disabled and
+// self-registered clients.
 func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 	ids, err := p.files.Clients(t.Slug)
 	if err != nil {

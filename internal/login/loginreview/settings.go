@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// All findings about settings are advice, because guarded pipelines have been free to change them.
+// Findings about settings are only warnings. Refusing these changes would break existing guarded pipelines.
 
 func (c *comparison) compareTenantSettings() {
 	for _, mistake := range loginrules.TenantSettingMistakes(c.after.Settings) {

@@ -133,7 +133,8 @@ func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 }
 
 // checkRenewals enforces the rate limit on the renewal chain of old. Only certificates from the active
-// CA count. None outlasts its CA, so the renewals before a CA expires come ever faster and reach the limit.
+// CA count. A certificate cannot outlive its CA, so renewals become more frequent as the CA nears its expiry,
+// and would otherwise block the first renewal after a rotation.
 func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	span := i.TTL / renewalsSpan
 	since := store.TimeOf(i.Clock().Add(-span))

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// authorities holds the IDs of the CAs in one version of the cluster's record.
+// authorities caches the CA IDs from the cluster record whose digest is sum.
 type authorities struct {
 	sum store.Digest
 	ids []string

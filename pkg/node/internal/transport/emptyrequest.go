@@ -8,7 +8,7 @@ import (
 
 // An idle leader sends each follower an empty request after every commitTimeout, and sends no entries
 // until it has the response. Between regions, most writes would first wait for such a request. A
-// longer timeout is no remedy, because these requests keep the lease alive when a heartbeat is late.
+// longer timeout is not an option, because these requests keep the lease alive when a heartbeat is late.
 //
 // When the leader stores new entries, the transport therefore stops waiting, and sends the request
 // again with those entries. As in callsize.go, Raft inspects the request to see what was sent.

@@ -51,6 +51,7 @@ type fake struct {
 	digests     map[uint64]string // returned by DigestAt
 	self        *cluster.SelfCheck
 	removal     error // returned by Remove
+	tokenErr    error // returned by CreateToken
 	repairs     int   // calls of Check with repair
 	at          []cluster.Progress
 	heard       map[string]cluster.Progress // returned by LastHeard
@@ -273,7 +274,7 @@ func (f *fake) Admit(_ context.Context, args cluster.AdmitRequest) error {
 }
 
 func (f *fake) CreateToken(context.Context, cluster.TokenRequest, access.Actor) (*cluster.TokenAnswer, error) {
-	return nil, nil
+	return nil, f.tokenErr
 }
 
 func (f *fake) RevokeToken(context.Context, string, access.Actor) (*cluster.TokenAnswer, error) {

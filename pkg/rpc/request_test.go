@@ -123,6 +123,19 @@ func TestLostResponseIsAnUnknownOutcome(t *testing.T) {
 	})
 }
 
+// In a list, a lost token looks like the deployed one that it was meant to replace.
+func TestLostTokenIsNamed(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true, tokenErr: store.ErrUnknown})
+		_, err := c.CreateToken(within(t, time.Second), cluster.TokenRequest{ID: "00112233445566ff", Role: "reader", Name: "ana"})
+		const want = "cpctl token revoke 00112233445566ff"
+		if e, ok := errors.AsType[*store.Error](err); !ok || e.Code != store.CodeUnknown || !strings.HasSuffix(e.Hint, want) {
+			t.Errorf("CreateToken = %#v, want an unknown outcome with the hint %q", err, want)
+		}
+	})
+}
+
 // An earlier process may have sent the same caller-supplied ID, and that attempt may
 // still be in flight. So the request is marked as a retry.
 func TestSuppliedRequestIDIsMarkedAsARetry(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/stall"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -29,6 +30,7 @@ var errUnsupportedMethod = store.Errorf(store.CodeUnavailable, "the node runs an
 // callRetryingWith is like callRetrying but calls args to get the arguments for each attempt.
 func callRetryingWith[A, R any](ctx context.Context, c *Client, method *server.Method[A, R], args func() A) (R, error) {
 	unknown := false
+	var sent A                 // the arguments of the last attempt
 	var serverErr *store.Error // the last CodeUnknown error that a server returned
 	final := func(last *store.Error) *store.Error {
 		if !unknown {
@@ -37,8 +39,8 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method *server.M
 
 		e := store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: it was sent, but no response arrived")
 		next := "run the same command again to complete it"
-		if method.Name == server.ClusterCreateToken.Name {
-			next = "run the command again; if the first attempt created a token, find it with cpctl token list and revoke it"
+		if token, ok := any(sent).(cluster.TokenRequest); ok {
+			next = "run the command again; this attempt may have created a token that nobody received, so revoke it with: cpctl token revoke " + store.ShellWord(token.ID)
 		}
 		details := last.Hint
 		if !errors.Is(last, store.ErrUnavailable) { // the retries were rejected, so add the reason to the details
@@ -57,7 +59,8 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method *server.M
 		return e.WithHint("%s", strings.TrimLeft(details+"\n"+next, "\n"))
 	}
 	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (R, error) {
-		r, err := method.Send(ctx, conn, args())
+		sent = args()
+		r, err := method.Send(ctx, conn, sent)
 		if wire.IsUnknownMethod(err, method.Name) {
 			err = errUnsupportedMethod
 		}

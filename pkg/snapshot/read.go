@@ -103,6 +103,11 @@ var gzipMagic = []byte{0x1f, 0x8b, 8}
 var errNotSnapshot = store.Errorf(store.CodeIntegrity, "not a cpctl archive").
 	WithHint("if another program has encrypted or compressed the archive, undo that first")
 
+// errTrailingData is returned for input that continues after a complete gzip stream.
+var errTrailingData = store.Errorf(store.CodeIntegrity, "unexpected data after the end of the archive").
+	WithHint("if text was appended, for example by 2>&1, use a copy without it: gzip -dc <FILE >NEW_FILE\n" +
+		"ignore gzip's warning about trailing garbage")
+
 // decompress returns the tar stream in packed, which may or may not be compressed with gzip.
 func decompress(packed *bufio.Reader) (io.Reader, error) {
 	if head, _ := packed.Peek(len(gzipMagic)); !bytes.Equal(head, gzipMagic) {
@@ -130,7 +135,8 @@ func checkStart(plain *bufio.Reader) error {
 		return errNotSnapshot
 	}
 	return store.Errorf(store.CodeIntegrity, "not a cpctl archive: the first file is %q, expected %s", name, headName).
-		WithHint("a tar of data/ is not a backup, because it lacks the checksums and the cluster's own records, such as revocations;\n" +
+		WithHint("if this tar contains an archive, extract that first: tar -xkf FILE\n" +
+			"a tar of data/ is not a backup, because it lacks the checksums and the cluster's own records, such as revocations;\n" +
 			"use an archive whose files were not extracted, or save one: cpctl snapshot save FILE")
 }
 
@@ -165,7 +171,7 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 
 	if _, err := packed.ReadByte(); err != io.EOF {
 		if err == nil {
-			err = damaged("unexpected data after the end of the archive")
+			err = errTrailingData
 		}
 		return nil, err
 	}

@@ -41,7 +41,9 @@ type ApplyRequest struct {
 	// reject such a request, instead of ignoring the field.
 	GuardAccess bool `json:"guard_access,omitempty"`
 
-	// OmitUpgradeWarnings is for a caller that knows that no earlier provider reads the published files.
+	// OmitUpgradeWarnings turns off the warnings about earlier versions of cpctl-provider.
+	//
+	// Deprecated: Only leaders up to version 1.0.0 return such warnings.
 	OmitUpgradeWarnings bool `json:"omit_upgrade_warnings,omitempty"`
 
 	plan.Options
@@ -115,7 +117,7 @@ func AppliedBy(p *plan.Plan) *Applied {
 
 		Fingerprint: p.Fingerprint(),
 	}
-	a.SetWarnings(slices.Concat(p.Warnings, p.UpgradeWarnings))
+	a.SetWarnings(slices.Clone(p.Warnings))
 	return a
 }
 

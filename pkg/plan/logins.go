@@ -39,12 +39,9 @@ func (p *planner) reviewAccess(restore bool) error {
 	var warnings []string
 	for _, f := range findings {
 		needsTarget := !restore && !p.undo && p.img.Get(f.Object.Path()) != nil
-		switch {
-		case f.Kind == loginreview.MissingTarget && needsTarget:
+		if f.Kind == loginreview.MissingTarget && needsTarget {
 			p.addError(f.Object, f.Path, "%s", f.Message)
-		case f.Kind == loginreview.Upgrade:
-			p.plan.UpgradeWarnings = append(p.plan.UpgradeWarnings, f.String())
-		default:
+		} else {
 			warnings = append(warnings, f.String())
 		}
 	}

@@ -149,7 +149,9 @@ type Plan struct {
 	// Warnings describes consequences of the plan that its objects do not show.
 	Warnings []string
 
-	// UpgradeWarnings apply only if an earlier version of cpctl-provider reads the published files.
+	// UpgradeWarnings held warnings about earlier versions of cpctl-provider.
+	//
+	// Deprecated: It is always empty. Use Warnings.
 	UpgradeWarnings []string
 
 	// change and findings are the input and the result of [loginreview.Compare].

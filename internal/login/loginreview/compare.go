@@ -34,7 +34,6 @@ type Kind int
 const (
 	GuardRemoved  Kind = iota // ends a lockout or a restriction, or takes a tenant or its APIs offline; see [Guard]
 	MissingTarget             // a new restriction would restrict nothing
-	Upgrade                   // matters only while an earlier provider runs
 	Advice
 	Notice // says when a change takes effect
 )
@@ -156,6 +155,9 @@ func (c *comparison) compareTenant() {
 	}
 	if c.before.Issuer != "" && c.after.Issuer == "" {
 		c.add(GuardRemoved, "loses its issuer %s, so it is no longer served, and its clients get no tokens", c.before.Issuer)
+	} else if c.before.Issuer != "" && c.before.Issuer != c.after.Issuer {
+		c.add(Advice, "the issuer changes from %s to %s, so the old URL and existing tokens stop working; configure the new issuer in all applications and APIs",
+			c.before.Issuer, c.after.Issuer)
 	}
 	if c.before.Gated && !c.after.Gated {
 		c.add(GuardRemoved, "is no longer gated, so its gates refuse every new token, and the APIs behind them go offline")
@@ -198,11 +200,6 @@ func (c *comparison) compareLogin() {
 	old, login := loginOf(c.before), c.after.Login
 	if login == nil {
 		return
-	}
-	if old.SubjectPrefix == nil && login.SubjectPrefix != nil {
-		c.add(Upgrade, "cpctl-provider 0.6.0 and earlier refuse all of this tenant's people, because they cannot apply login.subject_prefix; upgrade any that still runs")
-	} else if len(old.Requires) == 0 && len(login.Requires) > 0 {
-		c.add(Upgrade, "cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs")
 	}
 	for _, rule := range without(login.Deny, old.Deny) {
 		if IsPattern(rule) {

@@ -96,6 +96,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"an enabled client", patches{"client leaked": `{"enabled": true}`}, []string{"!client/acme/leaked: is disabled"}},
 		{"a resumed tenant", patches{"tenant": `{"state": "active"}`}, []string{"!is suspended"}},
 		{"a partial manifest", patches{"tenant": `{"issuer": null, "login": null}`}, []string{"!loses its issuer", "!loses its login"}},
+		{"another issuer", patches{"tenant": `{"issuer": "https://new.example"}`}, []string{"the old URL and existing tokens stop working"}},
 		{"no longer gated", patches{"tenant": `{"gated": false}`}, []string{"!is no longer gated"}},
 
 		{"a lifted rule", patches{"tenant": `{"login": {"deny": [{"sub": "corp|ana"}]}}`}, []string{"!bo@acme.example and groups=eng of login.deny is lifted"}},
@@ -103,10 +104,10 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"broader rules", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"email": "Bo@acme.example"}]}}`}, nil},
 		{"a renamed upstream", patches{"tenant": `{"login": {"upstream": "staff"}}`}, []string{"!from corp|ID to staff|ID", "!sub=corp|ana of login.deny is lifted"}},
 		{"a renamed upstream and rule", patches{"tenant": `{"login": {"upstream": "staff", "deny": [{"sub": "staff|ana"}, {"groups": "eng"}]}}`}, []string{"!to staff|ID"}},
-		{"a subject prefix", patches{"tenant": `{"login": {"subject_prefix": ""}}`}, []string{"!from corp|ID to ID", "0.6.0 and earlier refuse"}},
-		{"the default prefix, spelled out", patches{"tenant": `{"login": {"subject_prefix": "corp|"}}`}, []string{"0.6.0 and earlier refuse"}},
+		{"a subject prefix", patches{"tenant": `{"login": {"subject_prefix": ""}}`}, []string{"!from corp|ID to ID"}},
+		{"the default prefix, spelled out", patches{"tenant": `{"login": {"subject_prefix": "corp|"}}`}, nil},
 		{"another upstream under the same prefix", patches{"tenant": `{"login": {"upstream": "staff", "subject_prefix": "corp|"}}`},
-			[]string{"!a user of staff inherits the accounts of anyone who had the same ID at corp", "0.6.0 and earlier refuse"}},
+			[]string{"!a user of staff inherits the accounts of anyone who had the same ID at corp"}},
 		{"a pasted rule", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"groups": "eng"}, {"email": "Cy <cy@acme.example>"}]}}`}, []string{"may match nobody"}},
 
 		{"a removed restriction", patches{"tenant": restrict(ofLedger, ofOthers)}, []string{"!client argo is no longer restricted"}},
@@ -149,6 +150,15 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 				t.Errorf("the guard returns %v", err)
 			}
 		})
+	}
+}
+
+func TestCompareIgnoresTheFirstIssuerAndRestriction(t *testing.T) {
+	img := stateOf(t, patches{"tenant": `{"slug": "acme"}`, "scope admin": `{}`})
+	docs := documents(t, img, patches{"tenant": `{"issuer": "https://id.example",
+		"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "restrict": [{"scope": "admin", "allow": []}]}}`})
+	if findings, err := Compare(Change{Before: img, Docs: docs}); err != nil || len(findings) > 0 {
+		t.Errorf("got %q, %v; want no findings", findings, err)
 	}
 }
 

@@ -119,7 +119,7 @@ func (p *platform) startNode(ctx context.Context) (address, publicAddress string
 // createTenants applies the manifests, and generates the tenants' keys. It uses the default owner of
 // "cpctl apply", so that the user can apply changes later.
 func createTenants(ctx context.Context, env *cli.Env, client *rpc.Client, m manifests) error {
-	applied, err := client.Apply(ctx, m.wanted, cluster.ApplyRequest{Options: plan.Options{Owner: "default"}, OmitUpgradeWarnings: true})
+	applied, err := client.Apply(ctx, m.wanted, cluster.ApplyRequest{Options: plan.Options{Owner: "default"}})
 	if err != nil {
 		return manifest.LocateObjects(err, m.documents)
 	}

@@ -203,9 +203,6 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		return nil, false, a.refuse(ctx, r, r.withStateErrors(img, p, command, err))
 	}
 
-	if r.OmitUpgradeWarnings {
-		p.UpgradeWarnings = nil
-	}
 	answer = cluster.AppliedBy(p)
 	answer.DryRun = r.mode.dryRun()
 	answer.Checked = r.mode.action == actionCheck

@@ -25,6 +25,8 @@ func TestErrorStringsMatchedByOtherVersionsNeverChange(t *testing.T) {
 		{DidYouMean, "did you mean"},
 		{EmptyOwner, `"" cannot be an owner`},
 		{WithoutKeysFlag, "--without-keys"},
+		{SecretReactivated, "becomes active again"},
+		{SecretKnown, "already had this secret"},
 		{SecretAdvice, "name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR"},
 		{MaxDeletesFlag, "--max-deletes "},
 		{TakeOverFlag, "--take-over"},

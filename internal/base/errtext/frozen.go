@@ -66,6 +66,11 @@ const (
 	// WithoutKeysFlag appears in the hint for an archive whose secrets the cluster cannot decrypt.
 	WithoutKeysFlag = "--without-keys"
 
+	// SecretReactivated appears in a diff's note, and SecretKnown in a rotation's note, if the client
+	// already has the given secret.
+	SecretReactivated = "becomes active again"
+	SecretKnown       = "already had this secret"
+
 	// SecretAdvice, MaxDeletesFlag and TakeOverFlag appear in the leader's errors for an apply. The
 	// node that serves the HTTP API replaces them with advice for HTTP clients.
 	SecretAdvice   = "name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR"

@@ -18,6 +18,11 @@ func (c *comparison) compareTenantSettings() {
 	if inKeycloakMode(c.before) && !inKeycloakMode(c.after) {
 		c.add(Advice, "leaves Keycloak mode, so Keycloak's endpoints stop working, and people must log in again")
 	}
+	hadAZP := inKeycloakMode(c.before) && loginrules.IsOn(c.before.Settings, loginrules.AZPSetting)
+	if hadAZP && !loginrules.IsOn(c.after.Settings, loginrules.AZPSetting) {
+		c.add(Advice, "drops the setting %s, so an API that checks azp only if it is present accepts other clients' tokens",
+			loginrules.AZPSetting)
+	}
 }
 
 func inKeycloakMode(t *store.Tenant) bool {

@@ -16,7 +16,11 @@ import (
 
 // TenantSettingMistakes describes the settings of a tenant that do not have their intended effect.
 func TenantSettingMistakes(settings Settings) []string {
-	return append(unknownSettings(settings, KeycloakSetting), switchMistakes(settings, KeycloakSetting)...)
+	return slices.Concat(
+		unknownSettings(settings, KeycloakSetting, AZPSetting),
+		switchMistakes(settings, KeycloakSetting),
+		switchMistakes(settings, AZPSetting),
+	)
 }
 
 // ClientSettingMistakes is like [TenantSettingMistakes] for a client. hasScope reports whether the tenant has a scope.
@@ -54,7 +58,7 @@ func ClientSettingMistakes(settings Settings, hasScope func(string) bool) []stri
 }
 
 // reservedKey matches cpctl's keys, also with another case or separator, but not an operator's own cpctl_team.
-var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|role.?audience|service.?claim))`)
+var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|azp|role.?audience|service.?claim))`)
 
 // unknownSettings describes the other keys that are probably meant for cpctl.
 func unknownSettings(settings Settings, known ...string) (mistakes []string) {

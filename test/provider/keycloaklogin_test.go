@@ -68,6 +68,19 @@ func TestKeycloakLoginOptions(t *testing.T) {
 		}
 	})
 
+	t.Run("a session's level may have expired", func(t *testing.T) {
+		u := newUser(t, p)
+		finish(u, u.authorize("acr_values=gold"), "gold").want(toApp, "code=")
+		u.authorize("").want(toApp, "code=")
+		u.authorize("acr_values=gold&prompt=none").want(toApp, "code=")
+		redirect := u.authorize("acr_values=gold&scope=openid").want(toSSO, "acr_values=gold")
+		u.redeem(finish(u, redirect, "silver").parameter("code")).tokenPart("id_token", 1).want(http.StatusOK, `"acr":"silver"`)
+
+		w.cpctl("client", "update", "app", "-t", "acme", "--add", "default_acr_values=silver", "--wait")
+		defer w.cpctl("client", "update", "app", "-t", "acme", "--remove", "default_acr_values=silver", "--wait")
+		finish(u, u.authorize("").want(toSSO, "acr_values=silver"), "silver").want(toApp, "code=")
+	})
+
 	t.Run("forwarded parameters", func(t *testing.T) {
 		u := newUser(t, p)
 		u.authorize("kc_idp_hint=").want(toSSO, "kc_idp_hint=&").lacks("kc_action")
@@ -85,6 +98,7 @@ func TestKeycloakLoginOptions(t *testing.T) {
 		u := newUser(t, p)
 		redirect := u.authorize(needsGold + "&kc_action=UPDATE_PASSWORD&ui_locales=de").lacks("claims=").lacks("kc_action").lacks("ui_locales")
 		finish(u, redirect, "silver").want(toApp, "code=")
+		u.authorize("acr_values=silver").want(toApp, "code=")
 	})
 
 	t.Run("the upstream's parameters take precedence", func(t *testing.T) {

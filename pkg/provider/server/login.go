@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -142,15 +143,17 @@ func (s *Server) wouldRefuse(r *http.Request, login provider.Login, session *Ses
 const maxRenewalTime = time.Hour
 
 // needsRenewal reports whether to send the user to the other provider, because the session's tokens would end
-// soon, at until, because it has none of the requested ACRValues, or because the client asks for one of Keycloak's
+// soon, at until, because it may lack the requested ACRValues, or because the client asks for one of Keycloak's
 // actions. The new session may be no better, so a login that already has a user is not sent again.
 func needsRenewal(login *provider.Login, session *Session, until time.Time) bool {
 	if login.Subject != "" || slices.Contains(login.Prompt, "none") {
 		return false
 	}
 	endsSoon := !until.IsZero() && time.Until(until) < min(until.Sub(session.started)/4, maxRenewalTime)
-	lacksACR := len(login.ACRValues) > 0 && !slices.Contains(login.ACRValues, session.ACR)
-	return endsSoon || lacksACR || login.KeycloakParameters["kc_action"] != ""
+	// Keycloak lets a level expire before the session does, and only Keycloak knows when.
+	hasCurrentACR := slices.Contains(login.ACRValues, session.ACR) && !loginrules.KeycloakMode(login.Tenant)
+	needsACR := len(login.ACRValues) > 0 && !hasCurrentACR
+	return endsSoon || needsACR || login.KeycloakParameters["kc_action"] != ""
 }
 
 // finishAuthentication starts the session that the application returned, or shows its error.

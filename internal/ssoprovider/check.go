@@ -288,6 +288,7 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		_, err := p.cache.Scope(t.Slug, name)
 		return err == nil
 	}
+	derivesAudience := false
 	for _, id := range ids {
 		c, err := p.files.Client(t.Slug, id)
 		if err != nil {
@@ -296,6 +297,9 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		}
 		if !c.Enabled || c.Registered {
 			continue
+		}
+		if loginrules.DerivesAudience(t, c) {
+			derivesAudience = true
 		}
 		for _, mistake := range loginrules.ClientSettingMistakes(c.Settings, hasScope) {
 			r.warnf("client %q: %s", id, mistake)
@@ -317,6 +321,9 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		for _, field := range loginrules.UnsupportedFields(c) {
 			r.problemf("client %q is rejected, because the provider does not support its %s", id, field)
 		}
+	}
+	if derivesAudience && !loginrules.IsOn(t.Settings, loginrules.AZPSetting) {
+		r.warnings = append(r.warnings, loginrules.MissingAZPWarning)
 	}
 }
 

@@ -41,9 +41,9 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 		return t, err
 	}
 
-	// Older versions copied user claims of any name and type into tokens. Their ID tokens always have azp.
+	// Older versions copied user claims of any name and type into tokens.
 	var claims accessClaims
-	wellFormed := json.Unmarshal(t.signed.payload, &claims) == nil && t.signed.AuthorizedParty == ""
+	wellFormed := json.Unmarshal(t.signed.payload, &claims) == nil && !t.signed.isIDToken()
 	claims.Audience = loginrules.Without(claims.Audience, claims.RoleAudience)
 	t.id, t.issuedFor = t.signed.JWTID, claims.Audience
 	if t.signed.marker != 0 {

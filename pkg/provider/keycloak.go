@@ -21,7 +21,7 @@ import (
 )
 
 // This file has the rules of Keycloak mode, in which a tenant serves applications that were written for Keycloak.
-// Package server adds one: after a logout, it makes the SSO show its login page.
+// Package server has those that concern the browser's session, such as when a login must visit the SSO.
 
 const (
 	keycloakPrefix = "/protocol/openid-connect/"
@@ -168,8 +168,7 @@ func (p *Provider) idTokenClaims(ctx context.Context, c client, u account, scope
 	return claims, nil
 }
 
-// subjectClaims returns the claims that c's access token g has in addition to [accessClaims]. Unlike Keycloak's,
-// they never include azp, by which providers recognize an ID token.
+// subjectClaims returns the claims that c's access token g has in addition to [accessClaims].
 func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u account) (claims map[string]any, err error) {
 	if !loginrules.KeycloakMode(c.tenant) {
 		return p.accessTokenUserClaims(ctx, u, g.Scopes)
@@ -182,7 +181,10 @@ func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u acco
 	if claims == nil {
 		claims = map[string]any{}
 	}
-	claims["typ"] = oauth.BearerToken
+	claims["typ"] = oauth.BearerToken // isIDToken relies on this
+	if loginrules.IsOn(c.tenant.Settings, loginrules.AZPSetting) {
+		claims["azp"] = c.ClientID
+	}
 	g.addAuthentication(claims)
 	return claims, err
 }

@@ -91,10 +91,22 @@ type tokenClaims struct {
 	AuthorizedParty string `json:"azp"`
 	SessionID       string `json:"sid"`
 
+	// These can have any type, because they may have been copied from a user's claims.
+	Type            any `json:"typ"`
+	AccessTokenHash any `json:"at_hash"`
+
 	payload []byte
 	keyID   string
 	marker  float64           // see jwtHeader.Gated
 	keys    []jose.JSONWebKey // the tenant's keys when the token was verified
+}
+
+// isIDToken tells an ID token from an access token by its claims alone, because the tenant's settings may have
+// changed since it was issued. Every ID token has azp. An access token has it only together with the typ Bearer, as
+// at Keycloak. Outside Keycloak mode, a user's claims can give an ID token that typ too, but it also has at_hash.
+func (c *tokenClaims) isIDToken() bool {
+	isBearer := c.Type == oauth.BearerToken && c.AccessTokenHash == nil
+	return c.AuthorizedParty != "" && !isBearer
 }
 
 var errForeignToken = because(oauth.InvalidGrant, "the token is malformed, or not signed with one of the tenant's keys")
@@ -129,10 +141,10 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*tokenClaims,
 	return &claims, nil
 }
 
-// verifyHint is verifyToken for an id_token_hint. It rejects access tokens, which have no azp claim.
+// verifyHint is verifyToken for an id_token_hint. It rejects access tokens.
 func (p *Provider) verifyHint(ctx context.Context, token string) (*tokenClaims, error) {
 	claims, err := p.verifyToken(ctx, token)
-	if err == nil && (claims.AuthorizedParty == "" || claims.Subject == "") {
+	if err == nil && (!claims.isIDToken() || claims.Subject == "") {
 		return nil, because(oauth.InvalidGrant, "id_token_hint is not an ID token")
 	}
 	return claims, err

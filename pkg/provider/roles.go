@@ -55,6 +55,9 @@ func (p *Provider) serviceClaims(ctx context.Context, c client, g *grant) (_ map
 // to them separately, so that they can neither save a login nor make it fail.
 func (p *Provider) roleAudience(ctx context.Context, c client, g *grant, u account, claims map[string]any) ([]string, error) {
 	apis := loginrules.RoleAudience(c.tenant, c.Client, claims)
+	if len(apis) > 0 && !loginrules.IsOn(c.tenant.Settings, loginrules.AZPSetting) {
+		p.warned.once(ctx, c, "settings", loginrules.MissingAZPWarning)
+	}
 	if len(apis) == 0 || g.isMachine() || p.options.Restrict == nil {
 		return apis, nil
 	}

@@ -126,6 +126,18 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 	exchanged := u.exchange(token(job)).wantScope("roles admin profile")
 	claims(exchanged).want(ok, "robot", "boss").lacks("partner")
 
+	// With cpctl/azp, tokens name their own client. The gate below gets such tokens.
+	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: access tokens get audiences from roles but have no azp")
+	p.wantLog(t, "have no azp", "client=app")
+	change("tenant update acme --set settings.cpctl/azp=true")
+	runProvider(t, nil, append(flags, "--check")...).want(0).lacks("cpctl/azp")
+	job = u.service("job", "roles admin profile")
+	exchanged = u.exchange(token(job))
+	claims(job).want(ok, `"azp":"job"`)
+	claims(exchanged).want(ok, `"azp":"middle"`)
+	u.introspect(token(exchanged)).want(ok, `"azp":"middle"`)
+	u.introspect(token(logIn("scope=roles"))).want(ok, `"azp":"app"`) // an opaque token
+
 	// A removed role and a withheld scope apply to earlier tokens.
 	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
 	t.Cleanup(api.Close)

@@ -1,0 +1,93 @@
+package provider_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/provider"
+)
+
+// newKeycloakFixture returns a tenant with the client shop, whose user has claims that imitate both kinds of token.
+func newKeycloakFixture(t *testing.T) *fixture {
+	x := newFixture(t, nil, map[string]object{"shop": {
+		"token_endpoint_auth_method": "client_secret_post",
+		"grant_types":                []string{"authorization_code", "client_credentials"},
+	}})
+	x.cpctl("scope", "create", "odd", "-t", x.slug,
+		"--claim", "typ", "--claim", "TYP", "--claim", "AZP", "--claim", "AT_HASH", "--claim", "resource_access")
+	x.update("--add", "scopes=odd")
+	x.start(provider.Options{
+		StatelessMachineTokens:   true,
+		UserClaimsInAccessTokens: true,
+		Claims: func(context.Context, string, string) (map[string]any, error) {
+			roles := object{"account": object{"roles": []string{"view-profile"}}}
+			return object{"typ": "Bearer", "TYP": "ID", "AZP": "other", "AT_HASH": "x", "resource_access": roles}, nil
+		},
+	})
+	return x
+}
+
+func (x *fixture) setKeycloakSettings(mode, azp string) {
+	x.cpctl("tenant", "update", x.slug, "--set", "settings.cpctl/keycloak="+mode, "--set", "settings.cpctl/azp="+azp)
+}
+
+func TestKeycloakAZPKeepsTheKindsOfTokenApart(t *testing.T) {
+	x := newKeycloakFixture(t)
+	settings := []struct {
+		name, mode, azp string
+		want            any
+	}{
+		{"neither setting", "false", "false", nil},
+		{"only the mode", "true", "false", nil},
+		{"only azp", "false", "true", nil},
+		{"both settings", "true", "true", "shop"},
+	}
+	isHint := func(token string) bool { return x.authorize("shop", "id_token_hint", token).get("code") != "" }
+	introspect := func(token string) object { return x.ok(x.post("/oauth/introspect", "shop", "token", token)).fields }
+
+	for _, issued := range settings {
+		x.setKeycloakSettings(issued.mode, issued.azp)
+		person := x.tokens("shop", "scope", "openid odd offline_access")
+		accessTokens := []string{person.get("access_token"), x.ok(x.machineToken("shop")).get("access_token")}
+		for _, token := range accessTokens {
+			x.equal("with "+issued.name+", azp", claims(t, token)["azp"], issued.want)
+			x.equal("with "+issued.name+", the introspected azp", introspect(token)["azp"], issued.want)
+		}
+
+		for _, current := range settings {
+			x.setKeycloakSettings(current.mode, current.azp)
+			when := "issued with " + issued.name + " and used with " + current.name + ": "
+			x.equal(when+"isHint(ID token)", isHint(person.get("id_token")), true)
+			x.equal(when+"isHint(access token)", isHint(person.get("access_token")), false)
+			x.equal(when+"active of the ID token", introspect(person.get("id_token"))["active"], false)
+			for _, token := range accessTokens {
+				x.equal(when+"active of an access token", introspect(token)["active"], true)
+			}
+		}
+
+		for _, token := range accessTokens {
+			x.ok(x.post("/revoke", "shop", "token", token))
+			x.equal("with "+issued.name+", active after a revocation", introspect(token)["active"], false)
+		}
+	}
+}
+
+func TestKeycloakDerivedAudienceWithoutAZPWarnsOnce(t *testing.T) {
+	x := newKeycloakFixture(t)
+	for _, step := range []struct {
+		name, azp, derived string
+		want               int
+	}{
+		{"without derived audiences", "false", "false", 0},
+		{"with azp", "true", "true", 0},
+		{"without azp", "false", "true", 1},
+		{"at the next login", "false", "true", 0},
+	} {
+		x.setKeycloakSettings("true", step.azp)
+		x.update("--set", "settings.cpctl/role-audiences="+step.derived)
+		logged := captureLog(t)
+		x.tokens("shop", "scope", "odd")
+		x.equal("the number of warnings "+step.name, strings.Count(logged.String(), "cpctl/azp"), step.want)
+	}
+}

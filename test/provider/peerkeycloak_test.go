@@ -92,8 +92,11 @@ func TestPeerKeycloak(t *testing.T) {
 	decisions := report
 	decisions.text = report.find(`(?s)Decide before(.*)Fix before`)
 	decisions.want(http.StatusOK, "partner: fullScopeAllowed", "scope payroll: access tokens did not list", "access tokens now also have hr_name",
-		"the realm has 4 (1 disabled, 4 local, 3 with roles", "scope orders:admin: only users", "logout: ",
-		"claim groups: the scopes `microprofile-jwt teams`")
+		"scope orders:admin: only users", "claim groups: the scopes `microprofile-jwt teams`")
+	decisions.lacks("passwordPolicy").lacks("scope offline_access") // no client has that scope, so the guest keeps refresh tokens
+	general := report
+	general.text = report.find(`(?s)For every realm(.*)`)
+	general.want(http.StatusOK, "the realm has 4 (1 disabled, 4 local, 3 with roles", "logout: ", "cpctl/azp: ")
 	report.want(http.StatusOK, "sync: service account: it has roles for Keycloak's admin API")
 
 	login := manual("Complete the manifests", "yaml")
@@ -129,7 +132,7 @@ func TestPeerKeycloak(t *testing.T) {
 	switchTo(provider.url, keycloak)
 	t.Run("moved", c.check)
 	t.Run("comparison", func(t *testing.T) {
-		compareFacts(t, before, c.observe(t, realm), report.find(`(?s)Decide before(.*)Not imported:`))
+		compareFacts(t, before, c.observe(t, realm), report.find(`(?s)Decide before(.*)Not imported:`)+general.text)
 	})
 	t.Run("a person who is disabled after the move", func(t *testing.T) {
 		tokens := c.logIn(t, "clerk")
@@ -233,6 +236,7 @@ func (c *company) check(t *testing.T) {
 	t.Run("API that introspects", func(t *testing.T) { call(t, "/introspected", job).want(ok, "SCOPE_orders:read") })
 	t.Run("API that exchanges", func(t *testing.T) {
 		exchanged := call(t, "/exchange", job).want(ok).text
+		payload(t, exchanged).want(ok, `"azp":"middle"`)
 		call(t, "/introspected", exchanged).want(ok, "SCOPE_orders:read")
 		call(t, "/roles", exchanged).want(ok, "ROLE_user")
 	})

@@ -24,13 +24,12 @@ import (
 // This file is the part of TestPeerKeycloak that compares both servers for every client and person.
 
 // knownDifferences lists the facts that the move may add (+) or remove (-). The manual's limits must contain
-// limit, and the urgent sections of the import's report must match report.
+// limit, and the urgent or general sections of the import's report must match report.
 var knownDifferences = []struct{ fact, limit, report string }{
 	// Access
 	{`\+partner \S+ \S+ (realm|resource)_access\..*`, `"Full scope allowed" off`, "partner: fullScopeAllowed"},
 	{`.reports service \S+ realm_access.roles=(admin|viewer)`, "rename or add roles", "reports: mapper rename"},
 	{`-reports service \S+ groups\b.*`, "roles in other claims", "reports: service account: .*groups"},
-	{`-\S+ guest refreshed .*`, "restrict `offline_access`", "the others then get no refresh tokens"},
 	{`\+\S+ \S+ \S+ scope=roles|\+job\S* service \S+ scope=payroll`, "lists every granted scope", "scope payroll: access tokens did not list"},
 
 	// Audiences
@@ -45,7 +44,7 @@ var knownDifferences = []struct{ fact, limit, report string }{
 	{`-wiki\S* \S+ \S+ site=intranet`, "a client's own mappers", "wiki: protocolMappers: .*site"},
 	{`-py \S+ userinfo hr_name=.*`, "only the claims that the SSO sends", "only those that the SSO sends"},
 	{`\+\S+ \S+ userinfo (realm|resource)_access\..*`, "Userinfo has roles too", ""},
-	{`-\S+ \S+ (access|refreshed|introspection) (azp|sid|allowed-origins)\b.*`, "no `azp`, `sid` or `allowed-origins`", "instead of `azp`"},
+	{`-\S+ \S+ (access|refreshed|introspection) (sid|allowed-origins)\b.*`, "no `sid` or `allowed-origins`", ""},
 	{`-\S+ \S+ introspection (username|iat)=.*`, "lacks `username` and `iat`", ""},
 	{`-\S+ \S+ id jti=.*`, "ID tokens have no `jti`", ""},
 	{`\+\S+ \S+ \S+ (client_id|nbf|c_hash|client_uid|secret_ref|cpctl_role_aud)\b.*`, "`client_id`, `nbf`, `c_hash`, `client_uid`, `secret_ref` and `cpctl_role_aud`", ""},
@@ -195,6 +194,11 @@ func compareFacts(t *testing.T, before, after facts, report string) {
 		}
 	}
 	t.Logf("%d of %d facts differ", len(differences), len(all))
+	for _, token := range []string{"job service access", "job service introspection", "web clerk access", "web clerk refreshed"} {
+		if fact := token + " azp=ITSELF"; !before[fact] || !after[fact] {
+			t.Errorf("%q is %t at Keycloak and %t at the provider, want true at both", fact, before[fact], after[fact])
+		}
+	}
 
 	_, limits, _ := strings.Cut(readFile(t, "../../docs/reference/keycloak.md"), "\n## Limits\n")
 	for _, known := range knownDifferences {

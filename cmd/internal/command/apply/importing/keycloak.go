@@ -188,10 +188,60 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 		roles, allow := describeRoles(required[scope])
 		advice := restrictAdvice(kinds.Scope, scope, allow)
 		if scope == "offline_access" && o.options.KeycloakMode {
-			advice += "; the others then get no refresh tokens at all"
+			advice += "; the others then get no refresh tokens at all, so if no application needs offline tokens, " +
+				"remove the scope from all clients instead"
 		}
 		o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s", roles, advice)
 	}
+}
+
+// lowerKeycloakDecisions turns the decisions about an object into notices if they do not weaken security while the
+// realm stays as the SSO.
+func (o *Object) lowerKeycloakDecisions() {
+	for i := range o.Notes {
+		n := &o.Notes[i]
+		if reason := o.whyHarmlessInKeycloakMode(n.Field); n.Decide && reason != "" {
+			n.set(n.Outcome, rules.Notice, "%s", reason)
+		}
+	}
+}
+
+// whyHarmlessInKeycloakMode returns why a source field need not be imported, or "" if its loss may matter.
+func (o *Object) whyHarmlessInKeycloakMode(field string) string {
+	switch field {
+	case "passwordPolicy", "bruteForceProtected", "permanentLockout":
+		return "Keycloak keeps enforcing this while the realm is the SSO; another SSO needs its own rule"
+	case "clientPolicies.policies":
+		policies := objects(o.get(field))
+		mayApply := func(policy map[string]any) bool { return textOf(policy["enabled"]) != "false" }
+		if len(policies) > 0 && !slices.ContainsFunc(policies, mayApply) {
+			return "all of these policies were disabled"
+		}
+	case "authenticationFlowBindingOverrides":
+		if overrides, ok := o.get(field).(map[string]any); ok && o.tenant.areDefaultKeycloakFlows(overrides) {
+			return "it names the realm's default flow, which also applies to the provider's client"
+		}
+	}
+	return ""
+}
+
+// areDefaultKeycloakFlows reports whether a client's overrides select the flows that the realm uses anyway.
+func (o *Object) areDefaultKeycloakFlows(overrides map[string]any) bool {
+	defaultIDs := map[string]string{}
+	for _, flow := range objects(o.get("authenticationFlows")) {
+		switch textOf(flow["alias"]) {
+		case textOf(o.get("browserFlow")):
+			defaultIDs["browser"] = textOf(flow["id"])
+		case textOf(o.get("directGrantFlow")):
+			defaultIDs["direct_grant"] = textOf(flow["id"])
+		}
+	}
+	for binding, id := range overrides {
+		if !isEmpty(id) && textOf(id) != defaultIDs[binding] {
+			return false
+		}
+	}
+	return true
 }
 
 // isKeycloakDefaultRole reports whether a realm gives a role to every user.

@@ -2,12 +2,12 @@ package importing
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // This file reads Keycloak's protocol mappers, which decide the claims of a client's tokens.
@@ -91,9 +91,20 @@ func (m mapper) claim() string {
 
 // source returns a string that is equal for mappers that compute the same value.
 func (m mapper) source() string {
-	config := maps.Clone(m.config)
-	maps.DeleteFunc(config, func(name string, _ any) bool { return strings.HasSuffix(name, ".claim") }) // these select the tokens
-	return m.kind + textOf(config)
+	kind := m.kind
+	if kind == propertyMapper { // an attribute mapper reads properties too
+		kind = attributeMapper
+	}
+	parts := []string{kind}
+	for _, name := range sortedKeys(m.config) {
+		selectsTokens := strings.HasSuffix(name, ".claim")
+		describesClaim := name == "claim.name" || name == "jsonType.label"
+		isUnset := m.get(name) == "" || m.get(name) == "false"
+		if !selectsTokens && !describesClaim && !isUnset {
+			parts = append(parts, name+"="+m.get(name))
+		}
+	}
+	return strings.Join(parts, "\n")
 }
 
 func (m mapper) audience() string {
@@ -101,6 +112,9 @@ func (m mapper) audience() string {
 }
 
 func (m mapper) changesSubject() bool { return m.claim() == "sub" || m.kind == pairwiseMapper }
+
+// isForServices reports whether m reads a note that only a service's session has, such as clientHost.
+func (m mapper) isForServices() bool { return strings.HasPrefix(m.get("user.session.note"), "client") }
 
 // changesRoles reports whether m gives tokens other roles than those that their subject has.
 func (m mapper) changesRoles() bool {
@@ -131,7 +145,12 @@ func (o *Object) isHandledElsewhere(m mapper) bool {
 func (o *Object) noteKeycloakMappers() {
 	for _, m := range o.keycloakMappers(slices.Concat(o.list("scopes"), o.internalScopes())) {
 		if m.changesRoles() {
-			o.note("mapper "+m.name, NotImported, rules.Decision, "it renamed or added roles, but tokens now have the roles as they are assigned; check what those allow")
+			advice := "check what those allow"
+			if o.options.KeycloakMode && o.hasGrant(store.GrantClientCredentials) {
+				advice += ", and edit the service's `realm_roles` and `client_roles`"
+			}
+			o.note("mapper "+m.name, NotImported, rules.Decision,
+				"it renamed or added roles, but tokens now have the roles as they are assigned; %s", advice)
 		}
 		if m.kind == audienceMapper && isOn(m.get("id.token.claim")) && m.audience() != o.Ref.Name && o.logsInUsers() {
 			o.note("audience "+m.audience(), NotImported, rules.Breaking, "ID tokens no longer have it; send that API an access token")
@@ -144,8 +163,7 @@ func (o *Object) noteKeycloakMappers() {
 			o.note("mapper "+m.name, Changed, rules.Breaking, removedFromIDTokens, m.claim())
 		}
 		isSetByProvider := m.claim() == "auth_time" || m.claim() == "client_id"
-		isForServices := strings.HasPrefix(m.get("user.session.note"), "client")
-		if !o.isHandledElsewhere(m) && !isSetByProvider && !isForServices {
+		if !o.isHandledElsewhere(m) && !isSetByProvider && !m.isForServices() {
 			lost = append(lost, cmp.Or(m.claim(), m.name))
 		}
 	}

@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,20 +11,42 @@ import (
 
 // This file reports what changes for a whole Keycloak realm. The methods' receiver is the tenant.
 
-func (o *Object) noteKeycloakRealm() {
-	if !o.options.KeycloakMode {
+// noteKeycloakRealm reports on a realm, given its imported clients, including the disabled ones.
+func (o *Object) noteKeycloakRealm(clients []*Object) {
+	const serviceTokens = "a service's have its client ID as `sub`, and lack the caller's address"
+	if o.options.KeycloakMode {
+		o.noteGeneral(loginrules.AZPSetting, Changed, rules.Decision, "this setting keeps `azp` in access tokens, "+
+			"but providers before 1.1.0 take those for ID tokens, and do not revoke them; apply it only after upgrading "+
+			"every provider and CI's cpctl, and remove it one token lifetime before a downgrade")
+		o.noteGeneral("access tokens", Changed, rules.Breaking, serviceTokens)
+	} else {
 		o.note("Keycloak mode", Changed, rules.Breaking, "import with `--keycloak-mode` to keep the endpoints, default scopes and refresh tokens; "+
 			"without it, Spring APIs reject the token type at+jwt, keycloak-js cannot log in, and services lose their roles and claims")
+		o.noteGeneral("access tokens", Changed, rules.Breaking, "they have `client_id` instead of `azp`; "+serviceTokens)
 	}
-	o.note("access tokens", Changed, rules.Breaking, "they have `client_id` instead of `azp`; a service's have its client ID as `sub`, and lack the caller's address")
-	o.note("audience", Changed, rules.Decision, "a client without `audience` now has its own ID in `aud`, so an API with that ID accepts its tokens; "+
+	o.noteGeneral("audience", Changed, rules.Decision, "a client without `audience` now has its own ID in `aud`, so an API with that ID accepts its tokens; "+
 		"every client with credentials can introspect its own tokens")
 	for _, scope := range objects(o.get("clientScopes")) {
 		if name := textOf(scope["name"]); !o.rejectedScopes[name] {
 			o.noteKeycloakOmissions(name, scope)
 		}
 	}
-	o.noteKeycloakSharedClaims()
+	o.noteKeycloakSharedClaims(clients)
+	o.omitUnusedOfflineRestriction(clients)
+}
+
+// omitUnusedOfflineRestriction withdraws the advice to restrict offline_access if no client has that scope. The
+// restriction would then only take away ordinary refresh tokens, for which Keycloak required no role.
+func (o *Object) omitUnusedOfflineRestriction(clients []*Object) {
+	hasScope := func(client *Object) bool { return slices.Contains(client.list("scopes"), "offline_access") }
+	if slices.ContainsFunc(clients, hasScope) {
+		return
+	}
+	for i, n := range o.Notes {
+		if n.Field == "scope offline_access" && n.Outcome == NotImported { // from convertKeycloakRoleScopes
+			o.Notes[i].set(Changed, rules.Notice, "no client has this scope; restrict it if you give it to one, as Keycloak did")
+		}
+	}
 }
 
 const (
@@ -70,14 +93,14 @@ func (o *Object) noteKeycloakOmissions(name string, scope map[string]any) {
 
 // noteKeycloakPeople counts the people whose access depends on the realm.
 func (o *Object) noteKeycloakPeople() {
-	o.note("logout", Changed, rules.Decision, "it no longer ends the session at Keycloak or another SSO, which matters on shared computers")
+	o.noteGeneral("logout", Changed, rules.Decision, "it no longer ends the session at Keycloak or another SSO, which matters on shared computers")
 	if isEmpty(o.get("clientScopes")) && !o.options.KeycloakMode { // the scopes are those of a new realm
 		o.note("scope roles", Changed, rules.Decision, addedToIDTokens, "the roles")
 	}
-	o.note("claims", Changed, rules.Breaking, "people's tokens have only those that the SSO sends in its ID token or userinfo; give the provider's client there the scopes that applications need")
+	o.noteGeneral("claims", Changed, rules.Breaking, "people's tokens have only those that the SSO sends in its ID token or userinfo; give the provider's client there the scopes that applications need")
 	r := o.keycloakRealm()
 	if len(r.people) == 0 {
-		o.note("people", NotImported, rules.Decision, "%s; to count them, %s", anotherSSO, keycloakUsersHint)
+		o.noteGeneral("people", NotImported, rules.Decision, "%s; to count them, %s", anotherSSO, keycloakUsersHint)
 		return
 	}
 
@@ -98,26 +121,75 @@ func (o *Object) noteKeycloakPeople() {
 			}
 		}
 	}
-	o.note("people", NotImported, rules.Decision, "the realm has %d (%d disabled, %d local, %d with roles of their own); %s; keep the realm as the SSO to avoid that",
+	o.noteGeneral("people", NotImported, rules.Decision, "the realm has %d (%d disabled, %d local, %d with roles of their own); %s; keep the realm as the SSO to avoid that",
 		len(r.people), disabled, local, withRoles, anotherSSO)
 }
 
-// noteKeycloakSharedClaims reports the claims that several scopes filled from different sources. The provider has
-// one value of each claim for a person, whichever scope reveals it.
-func (o *Object) noteKeycloakSharedClaims() {
-	mappers := o.keycloakRealm().mappers
-	scopes, sources := map[string][]string{}, map[string][]string{}
-	for _, scope := range sortedKeys(mappers) {
-		for _, m := range mappers[scope] {
-			if claim := m.claim(); claim != "" && !m.listsRoles() {
-				scopes[claim], sources[claim] = append(scopes[claim], scope), append(sources[claim], m.source())
-			}
+// noteKeycloakSharedClaims reports the claims that several scopes or clients filled from different sources. The
+// provider has one value of each claim for a person, whichever scope reveals it to whichever client.
+func (o *Object) noteKeycloakSharedClaims(clients []*Object) {
+	ofScopes, ofClients := claimSources{}, claimSources{}
+	for scope, mappers := range o.keycloakRealm().mappers {
+		ofScopes.add(scope, mappers)
+	}
+	for _, client := range clients {
+		if client.logsInUsers() { // a service keeps its own claims
+			ofClients.add(client.Ref.Name, listMappers(client.get("protocolMappers")))
 		}
 	}
-	for _, claim := range sortedKeys(scopes) {
-		if names := slices.Compact(scopes[claim]); len(names) > 1 && len(slices.Compact(sources[claim])) > 1 {
+
+	for _, claim := range sortedKeys(ofScopes) {
+		if sourcesDiffer(ofScopes[claim]) {
 			o.note("claim "+claim, Changed, rules.Decision, "the scopes `%s` gave it different values, but now reveal the same one; "+
-				"give the provider's client at Keycloak only one of them, and remove the claim from the others' `claims`", strings.Join(names, " "))
+				"give the provider's client at Keycloak only one of them, and remove the claim from the others' `claims`",
+				ofScopes.owners(claim))
 		}
 	}
+	for _, claim := range sortedKeys(ofClients) {
+		if !sourcesDiffer(ofClients[claim], ofScopes[claim]) {
+			continue
+		}
+		owners := "the clients `" + ofClients.owners(claim) + "`"
+		if len(ofScopes[claim]) > 0 {
+			owners += " and the scopes `" + ofScopes.owners(claim) + "`"
+		}
+		o.note("claim "+claim, Changed, rules.Decision, "%s gave it different values, which Keycloak merges if you copy "+
+			"their mappers to the provider's client; use a separate claim for each copy, and update its application", owners)
+	}
+}
+
+// claimSources has the set of [mapper.source] values for each claim and owner. An owner is a scope or a client.
+type claimSources map[string]map[string]sourceSet
+
+type sourceSet = map[string]bool
+
+func (s claimSources) add(owner string, mappers []mapper) {
+	for _, m := range mappers {
+		claim := m.claim()
+		isSetByProvider := loginrules.TokenClaims.Has(claim) || loginrules.LoginClaims.Has(claim)
+		if claim == "" || isSetByProvider {
+			continue
+		}
+		if m.listsRoles() || m.isForServices() {
+			continue
+		}
+		if s[claim] == nil {
+			s[claim] = map[string]sourceSet{}
+		}
+		if s[claim][owner] == nil {
+			s[claim][owner] = sourceSet{}
+		}
+		s[claim][owner][m.source()] = true
+	}
+}
+
+func (s claimSources) owners(claim string) string { return strings.Join(sortedKeys(s[claim]), " ") }
+
+// sourcesDiffer reports whether any two owners in the groups fill a claim from different sources.
+func sourcesDiffer(groups ...map[string]sourceSet) bool {
+	var all []sourceSet
+	for _, byOwner := range groups {
+		all = slices.AppendSeq(all, maps.Values(byOwner))
+	}
+	return len(slices.CompactFunc(all, maps.Equal)) > 1
 }

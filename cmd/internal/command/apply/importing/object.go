@@ -98,6 +98,8 @@ type Note struct {
 	target string
 	// isDefault is true if the field had the other server's default value.
 	isDefault bool
+	// isGeneral is true if the note does not depend on the export's settings.
+	isGeneral bool
 }
 
 // set replaces the outcome, severity and text of a note.
@@ -134,6 +136,12 @@ func (o *Object) note(field string, outcome Outcome, severity rules.Severity, fo
 	n := Note{Field: hidePasswords(field)}
 	n.set(outcome, severity, format, args...)
 	o.Notes = append(o.Notes, n)
+}
+
+// noteGeneral adds a note that nearly every import has. In Keycloak mode, the report prints those last.
+func (o *Object) noteGeneral(field string, outcome Outcome, severity rules.Severity, format string, args ...any) {
+	o.note(field, outcome, severity, format, args...)
+	o.Notes[len(o.Notes)-1].isGeneral = true
 }
 
 // reject marks the object as not imported. The first reason is kept.

@@ -16,13 +16,23 @@ import (
 // noteProviderDifferences reports what is valid in the final manifests, but fails at cpctl-provider. The fields
 // are kept, because another authorization server may support them.
 func (r *Result) noteProviderDifferences() {
+	clients := map[string][]*Object{} // by tenant
+	for _, o := range r.Objects {
+		if o.Ref.Kind == kinds.Client && o.Rejected == "" {
+			clients[o.Ref.Tenant] = append(clients[o.Ref.Tenant], o)
+		}
+	}
+
 	hasLogins := map[*Object]bool{}
 	for _, o := range r.Objects {
+		if o.options.KeycloakMode {
+			o.lowerKeycloakDecisions()
+		}
 		switch tenant := r.byName[o.tenant.Name]; {
 		case o.Ref.Kind == kinds.Tenant:
 			o.noteEndpoints()
 			if o.isKeycloak() {
-				o.noteKeycloakRealm()
+				o.noteKeycloakRealm(clients[o.Ref.Tenant])
 			}
 		case o.Ref.Kind == kinds.Client && o.Rejected == "":
 			o.noteUnsupported()
@@ -44,8 +54,8 @@ func (o *Object) noteEndpoints() {
 		o.note("endpoints", Changed, rules.Breaking, "%s stop working; under the issuer, the provider has /authorize, /oauth/token (for forms, not JSON), /jwks.json, "+
 			"/userinfo, /oauth/introspect, /revoke and /end_session; update fixed URLs, and restart applications that use discovery", o.format.ChangedEndpoints)
 	}
-	o.note("introspection", Changed, rules.Breaking, "an API that uses it needs a client whose ID is in the `audience` of the clients that call it")
-	o.note("audience parameter", Changed, rules.Breaking, "a client that sends `audience=URL` gets tokens that the API cannot introspect or exchange; "+
+	o.noteGeneral("introspection", Changed, rules.Breaking, "an API that uses it needs a client whose ID is in the `audience` of the clients that call it")
+	o.noteGeneral("audience parameter", Changed, rules.Breaking, "a client that sends `audience=URL` gets tokens that the API cannot introspect or exchange; "+
 		"omit it, or send `resource` for both the URL and the API's client ID; if the client cannot change, add the URL to the tenant's `resources` "+
 		"with an `introspection_client`, but self-registered clients may request every entry there")
 }

@@ -61,6 +61,7 @@ const (
 	rejections
 	notices
 	details
+	general
 )
 
 var sectionTitles = [...]string{
@@ -69,6 +70,7 @@ var sectionTitles = [...]string{
 	rejections: "Not imported:",
 	notices:    "Check (applications may notice):",
 	details:    "Minor differences:",
+	general:    "For every realm (read before your first move):",
 }
 
 // maxNames is the number of names that a shortened list shows.
@@ -179,6 +181,8 @@ func (rep *report) addNotes(o *Object) {
 			continue
 		case strings.HasPrefix(n.Field, redirectURILabel): // see addClientState
 			continue
+		case n.isGeneral && o.options.KeycloakMode:
+			rep.add(general, o, text)
 		case n.Minor:
 			rep.add(details, o, text)
 		case n.Action:

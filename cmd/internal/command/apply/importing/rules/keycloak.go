@@ -469,7 +469,7 @@ func keycloakClient() []Rule {
 		{Field: "attributes.default.acr.values", Action: Copy, Separator: "##", To: []string{"default_acr_values"},
 			Text: "values are separated by `##`", Source: "AcrUtils.java"},
 		{Field: "attributes.minimum.acr.value", Action: Drop, Severity: Decision,
-			Text: "logins below this level (`acr`) were rejected; the authorization server must enforce that", Source: "OIDCAdvancedConfigWrapper.java"},
+			Text: "logins below this level (`acr`) were rejected; set `default_acr_values`, and restrict the client to that `acr` in `login.restrict`", Source: "OIDCAdvancedConfigWrapper.java"},
 		{Field: "attributes.acr.loa.map", Action: Drop, Harmless: []string{"{}"}, Severity: Decision,
 			Text: "the authorization server must enforce these authentication levels (`acr`)", Source: "Constants.java"},
 		{Field: "attributes.client_credentials.use_refresh_token", Default: "false", Action: Drop, Severity: Minor,

@@ -2,15 +2,11 @@ package rpc
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"net"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -19,15 +15,7 @@ import (
 func TestForwardedCallIsCanceledWithItsCaller(t *testing.T) {
 	t.Parallel()
 	follower, leader := newEnrolCluster(t), newEnrolCluster(t)
-	follower.fake.leads = false
-	follower.fake.leader = &cluster.Member{ID: "id-2", Address: "leader"}
-	follower.fake.dial = func(_ cluster.Member, protocol string) (net.Conn, error) { // dial the leader as n1
-		cfg, err := pki.ClientTLS(leader.member(t, access.Node, "n1", "id-1"), "cluster-1", 1, nil, protocol, "")
-		if err != nil {
-			return nil, err
-		}
-		return tls.Dial("tcp", leader.port.Addr().String(), cfg)
-	}
+	follower.follow(t, leader)
 	follower.fake.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 		return nil, store.Errorf(store.CodeUnavailable, "not the leader")
 	}

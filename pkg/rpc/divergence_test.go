@@ -115,10 +115,7 @@ func fetching(t *testing.T, f *fake, as access.Role) (*server.Server, *fake) {
 	ca := newAuthority(t)
 	p := openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
 	own := member(t, ca, as, "n2", 1, time.Now())
-	dialler := clientOf(t, &own, p.address)
-	asks := &fake{img: store.NewImage(), dial: func(_ cluster.Member, protocol string) (net.Conn, error) {
-		return dialler.dial(soon(t), endpoint{name: p.address, address: p.address}, protocol)
-	}}
+	asks := &fake{img: store.NewImage(), dial: dialAs(t, own, p.address)}
 	return serverOf(asks), asks
 }
 

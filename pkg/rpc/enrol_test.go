@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -28,6 +29,7 @@ type enrolCluster struct {
 	ca      *pki.Authority
 	token   pki.Token
 	address string
+	local   *Client // uses the Unix socket
 }
 
 func newEnrolCluster(t *testing.T) *enrolCluster {
@@ -49,24 +51,45 @@ func newEnrolCluster(t *testing.T) *enrolCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port, err := tls.Listen("tcp", "127.0.0.1:0", members)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.port = handshakeListener{port}
-	if h.streams, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-		t.Fatal(err)
-	}
+	h.port = handshakeListener{tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), members)}
+	h.streams = listen(t, "tcp", "127.0.0.1:0")
 	newcomers, err := pki.EnrolServerTLS(own, wire.ProtocolEnrol)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.enrolPort, err = tls.Listen("tcp", "127.0.0.1:0", newcomers); err != nil {
+	h.enrolPort = tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), newcomers)
+	h.address = h.enrolPort.Addr().String()
+	h.local, _ = serveFake(t, h.fake)
+	return h
+}
+
+// follow makes the node a follower that connects to leader as n1.
+func (h *enrolCluster) follow(t *testing.T, leader *enrolCluster) {
+	h.leads = false
+	h.leader = &cluster.Member{ID: "id-2", Address: "leader"}
+	h.dial = dialAs(t, leader.member(t, access.Node, "n1", "id-1"), leader.port.Addr().String())
+}
+
+// dialAs returns a dial function for a fake node. It connects to address over TLS, on the test's network.
+func dialAs(t *testing.T, own pki.Credentials, address string) func(cluster.Member, string) (net.Conn, error) {
+	t.Helper()
+	id, err := own.Identity()
+	if err != nil {
 		t.Fatal(err)
 	}
-	h.address = h.enrolPort.Addr().String()
-	serveFake(t, h.fake)
-	return h
+	sockets := network.For(t.TempDir())
+	return func(_ cluster.Member, protocol string) (net.Conn, error) {
+		cfg, err := pki.ClientTLS(own, id.ClusterID, id.Generation, nil, protocol, "")
+		if err != nil {
+			return nil, err
+		}
+		raw, err := sockets.DialContext(t.Context(), "tcp", address)
+		if err != nil {
+			return nil, err
+		}
+		conn := tls.Client(raw, cfg)
+		return conn, conn.Handshake()
+	}
 }
 
 // handshakeListener completes the TLS handshake in Accept, as a node's port does.
@@ -385,16 +408,7 @@ func TestEnrolLimitsConcurrency(t *testing.T) {
 func TestJoinAdmitsOnlyTheCallingNode(t *testing.T) {
 	t.Parallel()
 	h, leader := newEnrolCluster(t), newEnrolCluster(t)
-	h.fake.leads = false
-	h.fake.leader = &cluster.Member{ID: "id-2", Address: "leader"}
-	h.fake.dial = func(_ cluster.Member, protocol string) (net.Conn, error) { // dial the leader as n1
-		own := leader.member(t, access.Node, "n1", "id-1")
-		cfg, err := pki.ClientTLS(own, "cluster-1", 1, nil, protocol, "")
-		if err != nil {
-			return nil, err
-		}
-		return tls.Dial("tcp", leader.port.Addr().String(), cfg)
-	}
+	h.follow(t, leader)
 	join := func(own pki.Credentials, nodeID string) error {
 		c := NewClient(Options{Servers: []string{h.port.Addr().String()}, Credentials: &own})
 		defer c.Close()

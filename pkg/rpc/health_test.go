@@ -1,17 +1,14 @@
 package rpc
 
 import (
-	"crypto/tls"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // If a node is not ready, the reason is the error that a write would get.
@@ -42,29 +39,21 @@ func TestHealthIsReadyWhenAWriteWouldSucceed(t *testing.T) {
 	}
 }
 
-// Readiness depends on the leader's condition, not only on the follower's.
+// Readiness depends on the leader's condition, not only on the follower's. The follower waits only
+// a second for the leader, which a busy machine can exceed, so the test runs in simulated time.
 func TestHealthOfAFollowerChecksTheLeader(t *testing.T) {
 	t.Parallel()
-	h, leader := newEnrolCluster(t), newEnrolCluster(t)
-	h.fake.leads = false
-	h.fake.leader = &cluster.Member{ID: "id-2", Address: "leader"}
-	h.fake.dial = func(_ cluster.Member, protocol string) (net.Conn, error) { // dial the leader as n1
-		cfg, err := pki.ClientTLS(leader.member(t, access.Node, "n1", "id-1"), "cluster-1", 1, nil, protocol, "")
-		if err != nil {
-			return nil, err
+	simnet.Run(t, func(t *testing.T) {
+		h, leader := newEnrolCluster(t), newEnrolCluster(t)
+		h.follow(t, leader)
+		if got, err := h.local.Health(soon(t), false); err != nil || !got.Ready {
+			t.Errorf("got %+v, %v", got, err)
 		}
-		return tls.Dial("tcp", leader.port.Addr().String(), cfg)
-	}
-	ada := h.member(t, access.Admin, "ada", "")
-	c := NewClient(Options{Servers: []string{h.port.Addr().String()}, Credentials: &ada})
-	defer c.Close()
-	if got, err := c.Health(soon(t), false); err != nil || !got.Ready {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	leader.fake.readyErr = store.Errorf(store.CodeUnavailable, "too little disk space")
-	if got, err := c.Health(soon(t), false); err != nil || got.Ready || !strings.Contains(got.Reason, "too little disk space") {
-		t.Errorf("got %+v, %v", got, err)
-	}
+		leader.fake.readyErr = store.Errorf(store.CodeUnavailable, "too little disk space")
+		if got, err := h.local.Health(soon(t), false); err != nil || got.Ready || !strings.Contains(got.Reason, "too little disk space") {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
 }
 
 // A retried transfer names the original leader, so a lost response does not cause a

@@ -70,10 +70,7 @@ func openPort(t *testing.T, f *fake, own pki.Credentials, change func(*tls.Confi
 	if change != nil {
 		change(cfg)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := listen(t, "tcp", "127.0.0.1:0")
 
 	accepted := map[string]*handover{wire.ProtocolRPC: newHandover(l.Addr()), wire.ProtocolStream: newHandover(l.Addr())}
 	f.port, f.streams = accepted[wire.ProtocolRPC], accepted[wire.ProtocolStream]

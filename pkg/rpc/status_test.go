@@ -10,62 +10,67 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // A voter that lags or has a full disk does not count toward the failure tolerance.
 func TestStatusShowsALaggingMemberAsDegraded(t *testing.T) {
 	t.Parallel()
-	others := &fake{img: store.NewImage()}
-	s, f := fetching(t, others, access.Node)
-	f.members = three
-	for _, c := range []struct {
-		heard         map[string]cluster.Progress
-		state, reason string
-		canLose       int
-	}{
-		{nil, "alive", "", 1},
-		{map[string]cluster.Progress{"id-2": {Lagging: true}, "id-3": {}}, "degraded", "lagging", 0},
-	} {
-		f.heard = c.heard
+	simnet.Run(t, func(t *testing.T) {
+		others := &fake{img: store.NewImage()}
+		s, f := fetching(t, others, access.Node)
+		f.members = three
+		for _, c := range []struct {
+			heard         map[string]cluster.Progress
+			state, reason string
+			canLose       int
+		}{
+			{nil, "alive", "", 1},
+			{map[string]cluster.Progress{"id-2": {Lagging: true}, "id-3": {}}, "degraded", "lagging", 0},
+		} {
+			f.heard = c.heard
+			var r wire.Reply[*cluster.Status]
+			server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
+			st := r.Value
+			if n2, n3 := st.Nodes[1], st.Nodes[2]; n2.State != c.state || n2.Reason != c.reason || n3.State != "alive" || st.CanLose != c.canLose {
+				t.Errorf("n2 is %s (%s), n3 is %s, the cluster can lose %d; want %+v", n2.State, n2.Reason, n3.State, st.CanLose, c)
+			}
+		}
+
+		f.heard = nil
+		others.at = []cluster.Progress{{Short: true}} // either n2 or n3 reports a full disk
 		var r wire.Reply[*cluster.Status]
 		server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
-		st := r.Value
-		if n2, n3 := st.Nodes[1], st.Nodes[2]; n2.State != c.state || n2.Reason != c.reason || n3.State != "alive" || st.CanLose != c.canLose {
-			t.Errorf("n2 is %s (%s), n3 is %s, the cluster can lose %d; want %+v", n2.State, n2.Reason, n3.State, st.CanLose, c)
+		if st := r.Value; st.Nodes[1].Reason+st.Nodes[2].Reason != "disk_full" || st.CanLose != 0 {
+			t.Errorf("with a full disk the cluster can lose %d: %+v", st.CanLose, st.Nodes)
 		}
-	}
-
-	f.heard = nil
-	others.at = []cluster.Progress{{Short: true}} // either n2 or n3 reports a full disk
-	var r wire.Reply[*cluster.Status]
-	server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
-	if st := r.Value; st.Nodes[1].Reason+st.Nodes[2].Reason != "disk_full" || st.CanLose != 0 {
-		t.Errorf("with a full disk the cluster can lose %d: %+v", st.CanLose, st.Nodes)
-	}
+	})
 }
 
 func TestStatusOnANonVoterIncludesVoterReports(t *testing.T) {
 	t.Parallel()
-	members := []cluster.Member{{ID: "id-1", Name: "r1"}, {ID: "id-2", Name: "n2", Voter: true}, {ID: "id-3", Name: "r3"}, {ID: "id-4", Name: "r4"}}
-	now := time.Now()
-	voter := &fake{img: store.NewImage(), members: members,
-		heard: map[string]cluster.Progress{"id-3": {Seen: now, Lagging: true}, "id-4": {Seen: now.Add(-time.Minute), MakesBackups: true}}}
-	s, f := fetching(t, voter, access.Node)
-	f.members, f.heard = members, map[string]cluster.Progress{"id-3": {Seen: now.Add(-time.Hour)}}
-	dial := f.dial
-	f.dial = func(m cluster.Member, protocol string) (net.Conn, error) {
-		if m.ID == "id-4" {
-			return nil, net.ErrClosed
+	simnet.Run(t, func(t *testing.T) {
+		members := []cluster.Member{{ID: "id-1", Name: "r1"}, {ID: "id-2", Name: "n2", Voter: true}, {ID: "id-3", Name: "r3"}, {ID: "id-4", Name: "r4"}}
+		now := time.Now()
+		voter := &fake{img: store.NewImage(), members: members,
+			heard: map[string]cluster.Progress{"id-3": {Seen: now, Lagging: true}, "id-4": {Seen: now.Add(-time.Minute), MakesBackups: true}}}
+		s, f := fetching(t, voter, access.Node)
+		f.members, f.heard = members, map[string]cluster.Progress{"id-3": {Seen: now.Add(-time.Hour)}}
+		dial := f.dial
+		f.dial = func(m cluster.Member, protocol string) (net.Conn, error) {
+			if m.ID == "id-4" {
+				return nil, net.ErrClosed
+			}
+			return dial(m, protocol)
 		}
-		return dial(m, protocol)
-	}
 
-	var r wire.Reply[*cluster.Status]
-	server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
-	if lagging := r.Value.Nodes[2]; lagging.Reason != "lagging" {
-		t.Errorf("r3 is %+v, want lagging", lagging)
-	}
-	if lost := r.Value.Nodes[3]; lost.State != "lost" || lost.LastContactMS < time.Minute.Milliseconds() || !lost.MakesBackups {
-		t.Errorf("r4 is %+v, want lost for a minute, with backups", lost)
-	}
+		var r wire.Reply[*cluster.Status]
+		server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
+		if lagging := r.Value.Nodes[2]; lagging.Reason != "lagging" {
+			t.Errorf("r3 is %+v, want lagging", lagging)
+		}
+		if lost := r.Value.Nodes[3]; lost.State != "lost" || lost.LastContactMS < time.Minute.Milliseconds() || !lost.MakesBackups {
+			t.Errorf("r4 is %+v, want lost for a minute, with backups", lost)
+		}
+	})
 }

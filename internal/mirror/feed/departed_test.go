@@ -94,6 +94,7 @@ func TestOnlyAGoodbyeRetiresAMirror(t *testing.T) {
 			w.must(m.dial())
 			if reason != "none" {
 				m.conn.Write(protocol.AppendGoodbye(nil, &protocol.Goodbye{Reason: reason}))
+				synctest.Wait() // a real mirror also waits until the node has handled its goodbye
 			}
 			m.conn.Close()
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // A user without a node of their own is pointed to the system-wide node, unless the
@@ -69,7 +70,7 @@ func TestDataDirIsRequiredWithoutAHome(t *testing.T) {
 }
 
 func TestLeaveRefusesBesideAForbiddenSocket(t *testing.T) {
-	system := t.TempDir()
+	system := tempdir.Short(t)
 	socket := filepath.Join(system, "cpctl.sock")
 	w := clitest.NewWorld().At(t, config.Context{Name: "prod", Servers: []string{"h:1"}})
 	asUser := func(e *cli.Env) {
@@ -95,10 +96,13 @@ func TestLeaveRefusesBesideAForbiddenSocket(t *testing.T) {
 	}
 	if os.Geteuid() == 0 { // root may open any socket, so this thread accesses files as another user
 		const nobody = 65534
-		for path := w.Config(); path != filepath.Dir(filepath.Dir(system)); path = filepath.Dir(path) {
+		for path := w.Config(); path != filepath.Dir(w.Env["HOME"]); path = filepath.Dir(path) {
 			if err := os.Chown(path, nobody, nobody); err != nil {
 				t.Fatal(err)
 			}
+		}
+		if err := os.Chown(system, nobody, nobody); err != nil {
+			t.Fatal(err)
 		}
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()

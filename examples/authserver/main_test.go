@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 const patience = time.Minute
@@ -43,11 +44,7 @@ type testEnv struct {
 
 func newTestEnv(t *testing.T) *testEnv {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "cpctl-as") // t.TempDir is too long for the path of a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := tempdir.Short(t)
 	self, err := os.Executable()
 	if err == nil {
 		err = os.Symlink(self, filepath.Join(dir, "cpctl"))

@@ -12,11 +12,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 func TestAgeForMirrorsStaysLowWhileFilesCannotBeWritten(t *testing.T) {
 	const patience = time.Minute
-	dir := filepath.Join(t.TempDir(), "n1")
+	dir := filepath.Join(tempdir.Short(t), "n1")
 	m, err := Open(t.Context(), Options{Node: node.Config{Dir: dir, Name: "n1", Log: slog.New(slog.DiscardHandler)}})
 	if err == nil {
 		err = m.Serve(filepath.Join(dir, "cpctl.sock"))

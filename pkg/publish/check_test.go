@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // Check finds edited or damaged files, and repairs them on request.
@@ -118,9 +119,7 @@ func TestCheckFindsADamagedMarkerFile(t *testing.T) {
 // A file's owner is checked, because the owner can modify the file.
 func TestCheckFindsAWrongFileOwner(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to give a file away")
-	}
+	privilege.NeedRoot(t, "change a file's owner")
 	w := acme(t)
 	dir := t.TempDir()
 	p := started(t, dir, w)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 func TestFilesMatchTheStateAfterEachChange(t *testing.T) {
@@ -133,9 +134,7 @@ func TestModesDoNotDependOnTheUmask(t *testing.T) {
 
 func TestFilesBelongToTheConfiguredGroup(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root may give files to any group")
-	}
+	privilege.NeedRoot(t, "give files to any group")
 	dir := filepath.Join(t.TempDir(), "n1")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -158,9 +157,7 @@ func TestFilesBelongToTheConfiguredGroup(t *testing.T) {
 
 func TestSharedDirectoryKeepsItsModeAndGroup(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root may give files to any group")
-	}
+	privilege.NeedRoot(t, "give files to any group")
 	for _, mode := range []uint32{0o755, 0o1777} { // the modes of /run and /dev/shm
 		dir := t.TempDir()
 		if err := unix.Chmod(dir, mode); err != nil {

@@ -12,11 +12,13 @@ import (
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // inMountNamespace runs the test again in a process with its own mounts, and reports whether the
 // caller is that process.
 func inMountNamespace(t *testing.T) bool {
+	privilege.NeedRoot(t, "mount file systems")
 	const inside = "CPCTL_TEST_IN_NAMESPACE"
 	if os.Getenv(inside) != "" {
 		return true

@@ -3,7 +3,6 @@ package reader_test
 import (
 	"context"
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 const (
@@ -31,16 +31,11 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "cpctl-reader")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &world{t: t, dir: dir, tx: store.NewImage().Begin()}
+	w := &world{t: t, dir: tempdir.Short(t), tx: store.NewImage().Begin()}
 	t.Cleanup(func() {
 		if w.files != nil {
 			w.files.Close()
 		}
-		os.RemoveAll(dir)
 	})
 	return w
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // patience is the timeout for every wait in these tests.
@@ -389,16 +389,10 @@ func listen(t *testing.T, kind, address string) net.Listener {
 	return l
 }
 
-// socketPath returns an unused path for a socket on the test's network. It is not below
-// t.TempDir, because a socket path is limited to 107 bytes.
+// socketPath returns an unused path for a socket on the test's network.
 func socketPath(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "rpc")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-
+	dir := tempdir.Short(t)
 	sockets := network.For(t.TempDir())
 	t.Cleanup(network.Replace(dir, func(string) network.Network { return sockets }))
 	return filepath.Join(dir, "s")

@@ -17,7 +17,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/simnet"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // asNobody runs work as the user nobody if the test runs as root. Other users are
@@ -123,9 +125,7 @@ func TestPermanentSocketErrorsFailImmediately(t *testing.T) {
 // user nor root.
 func TestSocketHangupOnAnotherUserIsNotRetried(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can be another user")
-	}
+	privilege.NeedRoot(t, "act as another user")
 	dir := openToAll(t)
 	path := filepath.Join(dir, "cpctl.sock")
 	l, err := net.Listen("unix", path)
@@ -158,7 +158,7 @@ func TestSocketHangupOnAnotherUserIsNotRetried(t *testing.T) {
 // A missing or stale socket is a temporary error, because the node may be starting.
 func TestMissingSocketIsRetried(t *testing.T) {
 	t.Parallel()
-	left := filepath.Join(t.TempDir(), "left.sock")
+	left := filepath.Join(tempdir.Short(t), "left.sock")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: left, Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
@@ -167,8 +167,8 @@ func TestMissingSocketIsRetried(t *testing.T) {
 	l.Close()
 
 	for caseName, path := range map[string]string{
-		"no file":              filepath.Join(t.TempDir(), "cpctl.sock"),
-		"no directory":         filepath.Join(t.TempDir(), "n1", "cpctl.sock"),
+		"no file":              filepath.Join(tempdir.Short(t), "cpctl.sock"),
+		"no directory":         filepath.Join(tempdir.Short(t), "n1", "cpctl.sock"),
 		"nobody listens on it": left,
 	} {
 		_, err := dialSocket(context.Background(), path, wire.ProtocolRPC)

@@ -214,15 +214,16 @@ var (
 
 // compileSchema returns the schema at a reference into docs/openapi.json, such as "#/components/schemas/error".
 func compileSchema(ref string) (*jsonschema.Schema, error) {
+	const url = "file:///openapi.json" // a relative URL would include the working directory, unescaped
 	compilerMu.Lock()
 	defer compilerMu.Unlock()
 	if compiler == nil {
 		compiler = jsonschema.NewCompiler()
-		if err := compiler.AddResource("openapi.json", openAPI()); err != nil {
+		if err := compiler.AddResource(url, openAPI()); err != nil {
 			return nil, err
 		}
 	}
-	return compiler.Compile("openapi.json" + ref)
+	return compiler.Compile(url + ref)
 }
 
 // field returns a top-level field of the JSON body.

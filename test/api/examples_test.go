@@ -28,7 +28,7 @@ func TestHTTPExamplesRun(t *testing.T) {
 			continue
 		}
 		for _, args := range [][]string{{c.Nodes[0].Server()}, {at, pem}} {
-			out, err := exec.Command(example.program, append([]string{path}, args...)...).CombinedOutput()
+			out, err := live.LocalCommand(example.program, append([]string{path}, args...)...).CombinedOutput()
 			output := strings.ToLower(string(out))
 			if err != nil || !strings.Contains(output, "reports may use") || !strings.HasSuffix(output, "true\nfalse\n") {
 				t.Errorf("%s %s: %v\n%s", path, args, err, out)
@@ -56,7 +56,7 @@ func TestHTTPExamplesRun(t *testing.T) {
 		{"--unix-socket", strings.TrimPrefix(c.Nodes[0].Server(), "unix:"), "http://node/v1/tenants"},
 		{"--cacert", pem, "--cert", pem, "--connect-to", "::" + at, "https://n1/v1/tenants"},
 	} {
-		out, err := exec.Command("curl", append([]string{"--silent", "--show-error", "--fail"}, args...)...).CombinedOutput()
+		out, err := live.LocalCommand("curl", append([]string{"--disable", "--silent", "--show-error", "--fail"}, args...)...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), `"kind": "tenant_list"`) {
 			t.Errorf("curl %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
@@ -79,7 +79,7 @@ func testProgram(t *testing.T, file, node, pem string, command ...string) {
 		if err := os.WriteFile(path, []byte(program), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, err := exec.Command(command[0], append(command[1:], path)...).CombinedOutput()
+		out, err := live.LocalCommand(command[0], append(command[1:], path)...).CombinedOutput()
 		return string(out), err
 	}
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 var update = flag.Bool("update", false, "rewrite the sections that scripts compare with")
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", Setup: setup, Cmds: commands, UpdateScripts: *update,
-		RequireExplicitExec: true, RequireUniqueNames: true, WorkdirRoot: t.TempDir(), Condition: condition,
+		RequireExplicitExec: true, RequireUniqueNames: true, WorkdirRoot: tempdir.Short(t), Condition: condition,
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // container is a service of compose.yaml, run as a local process with a directory as
@@ -39,11 +40,7 @@ type container struct {
 // No container engine is involved.
 func TestComposeNodesFormACluster(t *testing.T) {
 	t.Parallel()
-	volumes, err := os.MkdirTemp("", "c") // a short path, because it holds Unix sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(volumes)
+	volumes := tempdir.Short(t)
 	all := containers(t, volumes)
 	for _, c := range all {
 		defer c.kill(t)

@@ -3,13 +3,13 @@
 package daemon
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -74,12 +74,10 @@ func guideCommands(t *testing.T, page, heading string) (blocks []string) {
 // four machines, gets a token, saves a backup, upgrades, and replaces two nodes. The machines cannot download
 // Caddy, which [TestProductionGuideGrowsOneHost] covers.
 func TestProductionGuideWithSystemd(t *testing.T) {
+	privilege.NeedRoot(t, "boot containers")
 	unshare := need(t, "unshare")
 	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
 		need(t, program)
-	}
-	if os.Getuid() != 0 {
-		t.Skip("only root can start other systems")
 	}
 
 	setUp, _, _ := strings.Cut(productionCommands(t, "One host"), "systemctl reload caddy")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // In a chroot with only the binary and its data, as in the container image, cpctl
@@ -23,9 +24,7 @@ import (
 // stdin, and --backup-exec reports that it needs a shell.
 func TestContainerImageEnvironment(t *testing.T) {
 	t.Parallel()
-	if os.Getuid() != 0 {
-		t.Skip("chroot needs root")
-	}
+	privilege.NeedRoot(t, "call chroot")
 	program, err := elf.Open(live.Self())
 	if err != nil {
 		t.Fatal(err)

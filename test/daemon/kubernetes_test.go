@@ -32,6 +32,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/issuer"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -305,10 +306,11 @@ type image struct {
 
 // buildImage runs "packaging/build image" with buildah, or skips the test.
 func buildImage(t *testing.T) image {
+	privilege.NeedRoot(t, "create namespaces and a bridge")
 	program := need(t, "buildah")
 	need(t, "ip")
 	if out, err := exec.Command("unshare", append(namespaces, "ip", "link", "add", "name", "pods", "type", "bridge")...).CombinedOutput(); err != nil {
-		t.Skipf("cannot create namespaces and a bridge, which needs root: %v: %s", err, out)
+		t.Skipf("cannot create namespaces and a bridge: %v: %s", err, out)
 	}
 
 	// Like Docker without BuildKit, this docker has an empty TARGETARCH unless its caller passes one.

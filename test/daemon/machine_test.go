@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // The test uses these user and group IDs. The user ana is a member of the group.
@@ -34,9 +35,7 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root: it runs cpctl as other users")
-	}
+	privilege.NeedRoot(t, "run cpctl as other users")
 	dir := t.TempDir()
 	m := &machine{t: t, dir: dir, bin: filepath.Join(dir, "cpctl")}
 	installSelf(t, m.bin)

@@ -21,6 +21,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // need returns the path of a program, or skips the test.
@@ -153,13 +154,11 @@ func installPackageFiles(t *testing.T, root string) {
 // Real systemd runs the units, in a container on an overlay of this machine's root
 // file system.
 func TestSystemdRunsANode(t *testing.T) {
+	privilege.NeedRoot(t, "boot a container")
 	unshare := need(t, "unshare")
 	need(t, "systemd-nspawn")
 	need(t, "openssl")
 	need(t, "curl")
-	if os.Getuid() != 0 {
-		t.Skip("only root can start another system")
-	}
 	program := filepath.Join(t.TempDir(), "cpctl")
 	run(t, "../..", "go", "build", "-o", program, ".")
 	output := run(t, "", unshare, "--mount", "sh", "testdata/boot", "../../packaging/systemd", program, buildProvider(t, t.TempDir()))

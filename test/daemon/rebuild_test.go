@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // rebuildScript has the steps between the manual's commands, which replace the words in braces.
@@ -82,13 +83,14 @@ check_token_and_revocation
 // runOnChroots runs a script on machines with the package's paths, users and units. It needs no systemd;
 // see testdata/chroots.
 func runOnChroots(t *testing.T, script string) {
+	privilege.NeedRoot(t, "create namespaces and an overlay")
 	for _, program := range []string{"unshare", "ip", "setpriv", "runuser", "useradd", "openssl", "curl", "jq"} {
 		need(t, program)
 	}
 	dir := t.TempDir()
 	probe := "mount -t tmpfs tmpfs /run && cd /run && mkdir a b c && mount -t overlay overlay -o lowerdir=/,upperdir=a,workdir=b c"
 	if out, err := exec.Command("unshare", slices.Concat(namespaces, []string{"sh", "-c", probe})...).CombinedOutput(); err != nil {
-		t.Skipf("cannot create namespaces and an overlay, which needs root: %v: %s", err, out)
+		t.Skipf("cannot create namespaces and an overlay: %v: %s", err, out)
 	}
 
 	pkg := filepath.Join(dir, "package")

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // The release script is reproducible, and its package contains every file at the right
@@ -116,7 +117,7 @@ func TestReleaseIsReproducibleAndComplete(t *testing.T) {
 		}
 	}
 
-	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"), version)
+	t.Run("install", func(t *testing.T) { install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"), version) })
 }
 
 func TestBuildScriptCreatesTheDocumentedPackages(t *testing.T) {
@@ -134,7 +135,7 @@ func TestBuildScriptCreatesTheDocumentedPackages(t *testing.T) {
 	}
 	deb := findInManual(t, commands, `.* \./dist/(\S+\.deb) .*`)
 	checkPackagedManual(t, filepath.Join(dir, deb))
-	install(t, filepath.Join(dir, deb), strings.Split(deb, "_")[1])
+	t.Run("install", func(t *testing.T) { install(t, filepath.Join(dir, deb), strings.Split(deb, "_")[1]) })
 }
 
 // checkPackagedManual checks that the manual in a Debian package needs neither a network nor a clone.
@@ -163,11 +164,9 @@ func checkPackagedManual(t *testing.T, deb string) {
 // install installs and removes a package in a temporary overlay of this system.
 func install(t *testing.T, deb, version string) {
 	t.Helper()
+	privilege.NeedRoot(t, "mount an overlay of this system")
 	need(t, "dpkg")
 	unshare := need(t, "unshare")
-	if os.Getuid() != 0 {
-		t.Skip("only root can make a copy of the system")
-	}
 	output := run(t, "", unshare, "--mount", "sh", "testdata/install", deb)
 	if !strings.Contains(output, "v"+version) {
 		t.Errorf("the program that was installed says\n%s", output)

@@ -3,9 +3,10 @@ package live
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // Cluster is a group of nodes on this machine.
@@ -39,16 +40,10 @@ func (c *Cluster) of(n int, flags []string) *Cluster {
 // test ends.
 func New(t testing.TB) *Cluster {
 	t.Helper()
-	// t.TempDir includes the test's name, which could push socket paths over the
-	// limit of 107 bytes.
-	dir, err := os.MkdirTemp("", "cpctl-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return newIn(t, dir)
+	return newIn(t, tempdir.Short(t))
 }
 
-// newIn is [New] in an existing directory.
+// newIn is [New] in a temporary directory of the test.
 func newIn(t testing.TB, dir string) *Cluster {
 	c := &Cluster{Dir: dir, t: t}
 	t.Cleanup(func() {
@@ -57,9 +52,6 @@ func newIn(t testing.TB, dir string) *Cluster {
 		}
 		if c.Net != nil {
 			c.Net.close()
-		}
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
 		}
 	})
 	return c

@@ -37,6 +37,14 @@ func Run(home string, stdin []byte, args ...string) (*Result, error) {
 	return &Result{args, c.ProcessState.ExitCode(), out.Bytes(), errs.String()}, nil
 }
 
+// LocalCommand is [exec.Command] for a program that calls only the test's own servers. Unlike Go programs,
+// curl and Python would send even requests for a loopback address to the user's proxy.
+func LocalCommand(name string, args ...string) *exec.Cmd {
+	c := exec.Command(name, args...)
+	c.Env = append(c.Environ(), "no_proxy=*", "NO_PROXY=*")
+	return c
+}
+
 // InstallNPM installs the locked dependencies of the npm package in dir. It skips the test if npm or
 // its registry is unavailable.
 func InstallNPM(t testing.TB, dir string) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 func TestMain(m *testing.M) {
@@ -25,11 +26,7 @@ func TestMain(m *testing.M) {
 // sets. Signals and exit codes pass through the wrapper.
 func TestNodeUsesItsDirectoryEnvironmentAndWrapper(t *testing.T) {
 	t.Parallel()
-	elsewhere, err := os.MkdirTemp("", "cpctl-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(elsewhere) })
+	elsewhere := tempdir.Short(t)
 	c := New(t)
 	n := c.Add()
 	n.Dir = filepath.Join(elsewhere, "d")

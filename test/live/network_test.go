@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // forEachBackend runs f as a subtest on each kind of network. The function
 // apart creates an empty cluster on that network.
 func forEachBackend(t *testing.T, f func(t *testing.T, apart func(testing.TB) *Cluster)) {
 	t.Run("namespaces", func(t *testing.T) {
+		privilege.NeedRoot(t, "create network namespaces")
 		if why := namespacesMissing(); why != nil {
 			t.Skipf("no network namespaces: %v", why)
 		}

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // launch preserves SysProcAttr, which Privately depends on.
 func TestLaunchHonorsUnshareFlags(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("a mount namespace needs root")
-	}
+	privilege.NeedRoot(t, "create a mount namespace")
 	exitExpected, err := os.Readlink("/proc/self/ns/mnt")
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // startAPIs starts a gate without --listen, unless the flags have it. It returns a client for each API with its own
@@ -43,9 +43,7 @@ func proxyTo(target string) string { return fmt.Sprintf("listen: '127.0.0.1:0', 
 
 // socketPath is short enough for a Unix socket, unlike a path in t.TempDir.
 func socketPath(t *testing.T) string {
-	dir, err := os.MkdirTemp("", "api")
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := tempdir.Short(t)
 	return filepath.Join(dir, "api.sock")
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/providertest"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // terminal is a shell that runs the commands of the guide, with free ports in place of the documented ones.
@@ -56,9 +57,7 @@ func TestManual(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	dir, err := os.MkdirTemp("/tmp", "manual-") // t.TempDir can be too long for a socket path
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := tempdir.Short(t)
 	must(t, os.Mkdir(dir+"/bin", 0o700))
 	for _, name := range []string{"cpctl", "cpctl-provider"} { // see TestMain
 		must(t, os.Symlink(live.Self(), dir+"/bin/"+name))

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
@@ -121,6 +122,7 @@ func TestStateDirOnAFullDiskStillServesServices(t *testing.T) {
 
 func TestStateDirLimitsTheOpaqueTokensOfAService(t *testing.T) {
 	t.Parallel()
+	privilege.NeedRoot(t, "mount a tmpfs")
 	disk := t.TempDir() // a small one, because the quota grows with the free space
 	if err := unix.Mount("cpctl-test", disk, "tmpfs", 0, "mode=700,size=256m"); err != nil {
 		t.Skipf("needs to mount a tmpfs: %v", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 const SomeCluster = "c-1"
@@ -64,7 +65,7 @@ func (i Issuer) Issue(name string, id pki.Identity, from time.Time, life time.Du
 // is the current context.
 func (w *World) At(t *testing.T, all ...config.Context) *World {
 	t.Helper()
-	home := t.TempDir()
+	home := tempdir.Short(t)
 	w.Env["HOME"] = home
 	if len(all) > 0 {
 		err := config.Update(context.Background(), w.Config(), func(f *config.File) error {

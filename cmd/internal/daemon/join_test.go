@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 func TestJoinFlagValidation(t *testing.T) {
@@ -46,7 +47,7 @@ func TestJoinFlagValidation(t *testing.T) {
 // A member must still start if --join was removed from its unit file but --token-file
 // was not.
 func TestTokenFileIsIgnoredOnAnExistingMember(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "n2")
+	dir := filepath.Join(tempdir.Short(t), "n2")
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "node.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 func TestNodeRejectsUnusableDataDirectories(t *testing.T) {
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -5,9 +5,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 func TestTimerSlackIsSetForAllThreads(t *testing.T) {
+	privilege.NeedRoot(t, "change the timer slack of other threads")
 	err := relaxTimers()
 	if errors.Is(err, os.ErrPermission) || errors.Is(err, os.ErrNotExist) {
 		t.Skipf("the kernel does not let this user change it: %v", err)

@@ -11,12 +11,13 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // files writes the given files to a new temporary directory and returns its path.
 func files(t testing.TB, all map[string]string) string {
 	t.Helper()
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	for name, text := range all {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 const day = store.Duration(24 * time.Hour)
@@ -182,7 +183,7 @@ func send(t testing.TB, dir, lines string) string {
 }
 
 func TestSocketCountsAcceptedAndIgnoredLines(t *testing.T) {
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	listen(t, dir, new(Table), imageWith(t, 1))
 	line := `{"tenant":"acme","client_id":"client-0","uid":"` + uid(0) + `","secret_id":"s2","time":"2026-01-01T01:00:00.123+01:00"}`
 	if got := send(t, dir, "\uFEFF"+line+"\r\n\nnot JSON\n"+strings.Replace(line, "s2", "s9", 1)+"\n"+line); got != `{"accepted":2,"ignored":2}`+"\n" {
@@ -194,7 +195,7 @@ func TestSocketCountsAcceptedAndIgnoredLines(t *testing.T) {
 }
 
 func TestReporterKeepsReportsUntilTheSocketExists(t *testing.T) {
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	files, err := reader.Open(dir)
 	check(t, err)
 	reporter := reader.NewReporter(files)
@@ -216,7 +217,7 @@ func TestReporterKeepsReportsUntilTheSocketExists(t *testing.T) {
 // save, although a table of that size is saved only every six minutes.
 func BenchmarkMinute(b *testing.B) {
 	const clients = 100_000
-	img, dir := imageWith(b, clients), b.TempDir()
+	img, dir := imageWith(b, clients), tempdir.Short(b)
 	var table Table
 	var cursors [2]cluster.UsageCursor
 	listen(b, dir, &table, img)

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // A hung service manager must not block the service.
 func TestSystemdNotifyDoesNotBlockOnAFullSocket(t *testing.T) {
-	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
+	address := &net.UnixAddr{Name: filepath.Join(tempdir.Short(t), "notify"), Net: "unixgram"}
 	manager, err := net.ListenUnixgram("unixgram", address)
 	if err != nil {
 		t.Fatal(err)

@@ -10,9 +10,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 func TestSecretFileReadableByOthersIsDetected(t *testing.T) {
+	privilege.NeedRoot(t, "mount file systems")
 	// The mounts exist only for this thread, which ends with the test.
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {

@@ -59,11 +59,12 @@ func newValidator(t *testing.T, kind string) validator {
 	if err != nil {
 		t.Fatal(err)
 	}
+	url := "file:///" + kind + ".json" // a relative URL would include the working directory, unescaped
 	c := jsonschema.NewCompiler()
-	if err := c.AddResource(kind+".json", parsed); err != nil {
+	if err := c.AddResource(url, parsed); err != nil {
 		t.Fatal(err)
 	}
-	schema, err := c.Compile(kind + ".json")
+	schema, err := c.Compile(url)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,12 +68,17 @@ func Suite(always string) {
 // /dev/shm is often much smaller.
 const memoryRoom = 1 << 30
 
-// Memory returns a tmpfs directory with enough free space for tests. If there
-// is none, it returns "", for which os.MkdirTemp uses its default.
+// Memory returns a tmpfs directory that has enough free space for tests, and from which
+// they can run programs. If there is none, it returns "", for which os.MkdirTemp uses
+// its default.
 func Memory() string {
 	const dir = "/dev/shm"
 	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) != nil || unix.Access(dir, unix.W_OK) != nil || fs.Bavail*uint64(fs.Bsize) < memoryRoom {
+	if unix.Statfs(dir, &fs) != nil || unix.Access(dir, unix.W_OK) != nil {
+		return ""
+	}
+	const noExec = 8 // ST_NOEXEC, which package unix defines only for Linux
+	if fs.Flags&noExec != 0 || fs.Bavail*uint64(fs.Bsize) < memoryRoom {
 		return ""
 	}
 	return dir

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // Server is a server that listens on a Unix socket and keeps its data in memory.
@@ -53,11 +54,7 @@ func start(t testing.TB, mode string, settings []string) *Server {
 		t.Skip("neither valkey-server nor redis-server is installed")
 	}
 
-	dir, err := os.MkdirTemp("/tmp", "redis-") // t.TempDir can be too long for a socket path
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := tempdir.Short(t)
 	socket := filepath.Join(dir, "socket")
 	config := []string{"port 0", "unixsocket " + socket, "dir " + dir, `save ""`, "loglevel warning"}
 	configFile := filepath.Join(dir, "config") // Sentinel rewrites it

@@ -12,13 +12,14 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // localNode creates a data directory with a listening socket, as if a node of the
 // given cluster were running there.
 func localNode(t *testing.T, clusterID string) (dir string, l net.Listener) {
 	t.Helper()
-	dir = t.TempDir()
+	dir = tempdir.Short(t)
 	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"cluster_id":"`+clusterID+`"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}

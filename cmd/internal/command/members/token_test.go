@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // tokenWorld returns a fake cluster that supports the token commands, and its CA's
@@ -80,7 +81,7 @@ func TestTokenCreatePrintsOnlyTheTokenOnStdout(t *testing.T) {
 
 func TestTokenCreateWritesAPrivateFile(t *testing.T) {
 	w, print := tokenWorld(t)
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	file := filepath.Join(dir, "n2.token")
 	r := w.Run("token", "create", "--role", "node", "--name", "n2", "--out", file)
 	b, err := os.ReadFile(file)
@@ -112,7 +113,7 @@ func TestTokenCreateWritesAPrivateFile(t *testing.T) {
 // before the token is created.
 func TestTokenCreateDoesNotOverwriteAFile(t *testing.T) {
 	w, _ := tokenWorld(t)
-	dir := t.TempDir()
+	dir := tempdir.Short(t)
 	file, link := filepath.Join(dir, "notes.txt"), filepath.Join(dir, "link")
 	if err := errors.Join(os.WriteFile(file, []byte("before"), 0o644), os.Symlink("notes.txt", link)); err != nil {
 		t.Fatal(err)
@@ -167,7 +168,7 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 
 // Forgetting --join must not bootstrap a second cluster.
 func TestNodeRejectsATokenFileWithoutJoin(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "n2")
+	dir := filepath.Join(tempdir.Short(t), "n2")
 	w := clitest.NewWorld()
 	ctx, stop := context.WithTimeout(context.Background(), 5*time.Second) // stops the node if it starts anyway
 	defer stop()

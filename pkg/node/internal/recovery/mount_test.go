@@ -14,12 +14,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 func mountRaft(t *testing.T, dir string) {
+	privilege.NeedRoot(t, "create a bind mount")
 	raftDir := filepath.Join(dir, "raft")
 	if err := unix.Mount(raftDir, raftDir, "", unix.MS_BIND, ""); err != nil {
-		t.Skipf("mounting needs root: %v", err)
+		t.Skipf("cannot create a bind mount: %v", err)
 	}
 	t.Cleanup(func() { unix.Unmount(raftDir, unix.MNT_DETACH) })
 }

@@ -167,7 +167,7 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 	}
 	var steps []string
 	for _, function := range regexp.MustCompile(`(?m)^step_(\w+)\(\)`).FindAllStringSubmatch(string(script), -1) {
-		if step := function[1]; !slices.Contains([]string{"quick", "root", "scheduled", "mistakes", "fuzz", "releases", "peers", "years"}, step) {
+		if step := function[1]; !slices.Contains([]string{"quick", "cover", "root", "user", "scheduled", "mistakes", "fuzz", "releases", "peers", "years"}, step) {
 			steps = append(steps, step)
 		}
 	}

@@ -9,15 +9,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // fakeGo records its arguments instead of compiling. Only "go list" is real, and "go build" writes a program
 // that does nothing. "go test" prints the file test.out, and exits with the status in test.status.
 const fakeGo = `#!/bin/sh
+FAKES=${0%/*}
 echo "go $*" >>"$FAKES/calls"
 case " $* " in
 *" list -e "*) exec "$REAL_GO" "$@" ;;
 *" env CC "*) echo false ;;
+*" env GO"*) echo "$FAKES/$2" ;;
 *" test "*) cat "$FAKES/test.out"; exit "$(cat "$FAKES/test.status")" ;;
 *" build -o "*)
 	while [ "$1" != -o ]; do shift; done
@@ -36,14 +40,16 @@ func newCIProject(t *testing.T) *ciProject {
 	p := &ciProject{t: t, dir: t.TempDir(), fakes: t.TempDir()}
 	p.write(".ci/run", read(t, ".ci/run"))
 	p.write(".ci/tools", read(t, ".ci/tools"))
+	p.write(".ci/user", read(t, ".ci/user"))
 	p.write("go.mod", "module example.com/project\n")
+	p.write("mounts/testdata/a_test.go", "package a\n\n// privilege.NeedRoot(t)\n")
 	for _, module := range []string{"adapter/zitadel", "examples/fosite", "test/bench/compare"} {
 		p.write(module+"/go.mod", "module example.com/"+module+"\n")
 	}
 	p.fake("go", fakeGo)
 	p.fake("test.out", "--- PASS: TestA (0.00s)\n")
 	p.fake("test.status", "0")
-	for _, name := range []string{"apt-get", "micromamba", "python3"} {
+	for _, name := range []string{"apt-get", "micromamba", "python3", "setpriv", "unshare"} {
 		p.fake(name, "#!/bin/sh\nexit 1\n")
 	}
 	p.fake("git", "#!/bin/sh\n") // reports no differences
@@ -131,7 +137,7 @@ func TestCIRunsEveryStepAndFailsIfAnyFails(t *testing.T) {
 	checks := []string{
 		"go -C . vet -tags integration", "go build -gcflags", "go -C examples/fosite vet", "go -C tools run ./apicheck ../adapter",
 		"go test -tags integration ./test/", "go test ./...", "go test -tags cpctl_portable", "go -C examples/fosite test",
-		"go test -tags integration -count=1 -v -run ^TestOneTenantCannotHurtAnother",
+		"go test -tags integration -count=1 -v -run ^TestOneTenantCannotHurtAnother", "go test -count=1 -v ./...",
 	}
 	if _, output, err := p.run(); err != nil {
 		t.Fatalf("no step fails, but the script returns %v:\n%s", err, output)
@@ -155,6 +161,81 @@ func TestCIRunsEveryStepAndFailsIfAnyFails(t *testing.T) {
 	p.fake("go", fakeGo)
 	p.write("new/a.go", "package   a\n")
 	wantFailure("gofmt")
+}
+
+func TestCIRootStepSelectsPackagesByTheirSource(t *testing.T) {
+	t.Parallel()
+	p := newCIProject(t)
+	p.write("owners/a_test.go", "if os.Geteuid() == 0 {")
+	p.write("plain/a_test.go", "package a")
+	p.fake("go", strings.Replace(fakeGo, `"go $*"`, `"CPCTL_TEST_ROOT=$CPCTL_TEST_ROOT go $*"`, 1))
+	const want = "CPCTL_TEST_ROOT=1 go test -tags integration -count=1 ./mounts/testdata ./owners"
+	if calls, output, err := p.run("root"); err != nil || !slices.Contains(calls, want) {
+		t.Errorf("calls = %q, %v, want %q\n%s", calls, err, want, output)
+	}
+}
+
+func TestCIUserStepReportsFailuresAndSkips(t *testing.T) {
+	t.Parallel()
+	p := newCIProject(t)
+	p.fake("test.status", "1")
+	p.fake("test.out", `=== RUN   TestA
+    a_test.go:1: noise
+=== RUN   TestA/mount
+    a_test.go:2: needs root
+=== RUN   TestB
+    a_test.go:3: got 1, want 2
+--- PASS: TestA (0.00s)
+    --- SKIP: TestA/mount (0.00s)
+--- FAIL: TestB (0.00s)
+=== RUN   TestC
+panic: test timed out
+FAIL	example.com/project	1s
+`)
+	const want = `
+--- FAIL: TestB (0.00s)
+    a_test.go:3: got 1, want 2
+panic: test timed out
+FAIL	example.com/project	1s
+skipped: TestA/mount a_test.go:2: needs root
+tests: 1 passed, 1 failed, 0 skipped
+subtests: 0 passed, 0 failed, 1 skipped
+`
+	if _, output, err := p.run("user"); err == nil || !strings.HasSuffix(output, want) {
+		t.Errorf("got %v and:\n%s\nwant a failure and:%s", err, output, want)
+	}
+}
+
+// Go and its caches are in a directory that only root can enter.
+func TestCIUserStepDropsPrivilegesAndLendsTheCaches(t *testing.T) {
+	t.Parallel()
+	privilege.NeedRoot(t, "act as another user")
+	if out, err := exec.Command("setpriv", "--reuid", "54321", "true").CombinedOutput(); err != nil {
+		t.Skipf("setpriv does not work here: %v: %s", err, out)
+	}
+	p := newCIProject(t)
+	p.must(os.Remove(filepath.Join(p.fakes, "setpriv")))
+	p.write(".git/HEAD", "")
+	for _, dir := range []string{"GOROOT/bin", "GOCACHE", "GOMODCACHE"} {
+		p.must(os.MkdirAll(filepath.Join(p.fakes, dir), 0o700))
+	}
+	p.fake("GOCACHE/entry", "compiled")
+	p.fake("GOMODCACHE/entry", "downloaded")
+	p.must(os.Chmod(filepath.Join(p.fakes, "GOMODCACHE/entry"), 0o600))
+	p.fake("GOROOT/bin/go", `#!/bin/sh -e
+test -e go.mod -a ! -e .git -a -L "$TMPDIR"
+touch "$GOCACHE/new"
+echo "$(id -u) $(cat "$GOCACHE/entry") $(cat "$GOMODCACHE/entry")" >&2
+echo changed >"$GOCACHE/entry" || true
+`)
+
+	const want = "54321 compiled downloaded"
+	if _, output, err := p.run("user"); err != nil || !strings.Contains(output, want) {
+		t.Errorf("got %v, want %q in:\n%s", err, want, output)
+	}
+	if entry, err := os.ReadFile(filepath.Join(p.fakes, "GOCACHE/entry")); string(entry) != "compiled" {
+		t.Errorf("root's cache entry = %q, %v, want it unchanged", entry, err)
+	}
 }
 
 // Without its tag, a command for an integration suite passes and tests nothing.

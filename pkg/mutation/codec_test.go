@@ -282,3 +282,13 @@ func TestGatesRequireTheirLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestDecodeEntryRejectsARaiseToAnUnsupportedLevel(t *testing.T) {
+	raise := func(level uint32) []byte {
+		return encode([]Command{command("r1", Mutation{Kind: SysLevel, Payload: payload(t, Raise{Level: level})})})
+	}
+	if _, err := DecodeEntry(raise(Level)); err != nil {
+		t.Errorf("highest level: DecodeEntry = %v, want nil", err)
+	}
+	wantUnreadable(t, "next level", raise(Level+1), "raises the cluster level")
+}

@@ -2,8 +2,12 @@ package mutation
 
 import (
 	"bytes"
+	"compress/flate"
+	"errors"
+	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -61,4 +65,38 @@ func FuzzPacked(f *testing.F) {
 			t.Fatalf("%d documents came back as %d, %v", len(docs), len(again), err)
 		}
 	})
+}
+
+func TestStagePutDocuments(t *testing.T) {
+	// deflate compresses text and then calls end, which flushes or closes the stream.
+	deflate := func(text string, end func(*flate.Writer) error) StagePut {
+		var b bytes.Buffer
+		w, _ := flate.NewWriter(&b, flate.BestSpeed)
+		io.WriteString(w, text)
+		if err := end(w); err != nil {
+			t.Fatal(err)
+		}
+		return StagePut{Packed: b.Bytes()}
+	}
+	packed := func(text string) StagePut { return deflate(text, (*flate.Writer).Close) }
+	docs := []StageDoc{{Path: "a", Bytes: []byte("b")}}
+	for _, tt := range []struct {
+		name    string
+		put     StagePut
+		want    []StageDoc
+		wantErr error
+	}{
+		{"not packed", StagePut{Docs: docs}, docs, nil},
+		{"packed", packed("\x01a\x02b"), docs, nil},
+		{"stream ends between documents", deflate("\x01a\x02b", (*flate.Writer).Flush), nil, io.ErrUnexpectedEOF},
+		{"truncated path", packed("\x02a"), nil, errPackedTruncated},
+		{"no content", packed("\x01a"), nil, errPackedTruncated},
+		{"truncated content", packed("\x01a\x03b"), nil, errPackedTruncated},
+		{"length overflows", packed(strings.Repeat("\xff", 11)), nil, errPackedTruncated},
+		{"deletion with a padded length", packed("\x01a\x80\x00"), nil, errPackedTruncated},
+	} {
+		if got, err := tt.put.Documents(); !errors.Is(err, tt.wantErr) || !sameDocs(got, tt.want) {
+			t.Errorf("%s: Documents = %v, %v; want %v, %v", tt.name, got, err, tt.want, tt.wantErr)
+		}
+	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"weak"
+
+	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
 func TestClientDefaults(t *testing.T) {
@@ -363,4 +365,68 @@ func TestSettingRevisionsReleasesTheOriginalDoc(t *testing.T) {
 		t.Error("the old document is still in memory")
 	}
 	runtime.KeepAlive(stamped)
+}
+
+func TestStoredClientValidation(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		edit func(*Client)
+		want string
+	}{
+		{"valid", func(*Client) {}, ""},
+		{"token without registration", func(c *Client) { c.Registered = false }, "registration_token_hash: must be"},
+		{"malformed token hash", func(c *Client) { c.RegistrationTokenHash = "x" }, "registration_token_hash: must be"},
+		{"longest owner", func(c *Client) { c.Applied.Owner = strings.Repeat("a", maxOwner) }, ""},
+		{"owner too long", func(c *Client) { c.Applied.Owner = strings.Repeat("a", maxOwner+1) }, "applied.owner"},
+		{"owner with a space", func(c *Client) { c.Applied.Owner = "a b" }, "applied.owner"},
+		{"empty applied field", func(c *Client) { c.Applied.Fields[0] = "" }, "applied.fields[0]: must not be empty"},
+		{"unsorted applied fields", func(c *Client) { c.Applied.Fields[0] = "z" }, "applied.fields: must be sorted"},
+		{"most ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets) }, ""},
+		{"too many ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets+1) },
+			"ended_secrets: has"},
+		{"certificate with a subject", func(c *Client) { c.TokenEndpointAuthMethod = AuthTLS }, ""},
+		{"any certificate", func(c *Client) { c.TokenEndpointAuthMethod, c.TLSClientAuthSANIP = AuthTLS, "" },
+			"token_endpoint_auth_method: tls_client_auth requires"},
+		{"self-signed with keys", func(c *Client) { c.TokenEndpointAuthMethod = AuthSelfSignedTLS }, ""},
+		{"self-signed without keys", func(c *Client) { c.TokenEndpointAuthMethod, c.JWKS = AuthSelfSignedTLS, nil },
+			"token_endpoint_auth_method: self_signed_tls_client_auth requires"},
+		{"line separator", func(c *Client) { c.ClientName = "a\u2028b" }, "client_name: must not contain"},
+		{"paragraph separator", func(c *Client) { c.ClientName = "a\u2029b" }, "client_name: must not contain"},
+	} {
+		c := fullClient()
+		tt.edit(c)
+		_, err := DecodeDoc(ClientPath("acme", "web"), Encode(c))
+		wantFault(t, tt.name, err, tt.want)
+	}
+}
+
+func TestPatchCannotRemoveAFieldThatAnotherRequires(t *testing.T) {
+	current := patchedClient(t, nil, `{"redirect_uris": ["https://a.example/cb", "https://b.example/cb"],
+"subject_type": "pairwise", "sector_identifier_uri": "https://a.example/sector",
+"backchannel_token_delivery_mode": "push", "backchannel_client_notification_endpoint": "https://a.example/n"}`)
+	for _, field := range []string{"sector_identifier_uri", "backchannel_client_notification_endpoint"} {
+		_, err := CompleteClient(current, "acme", "app", fmt.Appendf(nil, `{%q: null}`, field))
+		wantFault(t, field, err, field+": is required")
+	}
+}
+
+func TestNewClientCannotBringItsSecrets(t *testing.T) {
+	for secrets, want := range map[string]string{
+		`null`:            "",
+		`[{"id": "s1"}]`:  "",
+		`["text"]`:        "secrets[0]: cannot be set",
+		`[{"hash": "a"}]`: "secrets[0].hash: a secret hash cannot be set",
+		`[{"mark": "a"}]`: "secrets[0].mark: cannot be set",
+	} {
+		_, err := CompleteClient(nil, "acme", "app", []byte(`{"grant_types": [], "secrets": `+secrets+`}`))
+		wantFault(t, secrets, err, want)
+	}
+}
+
+func TestSharedScheme(t *testing.T) {
+	for uri, want := range map[string]string{"app:/cb": "app", "com.Example.app:/cb": "", "https://a.example": ""} {
+		if got := (&Client{RedirectURIs: []string{uri}}).SharedScheme(); got != want {
+			t.Errorf("SharedScheme(%s) = %q, want %q", uri, got, want)
+		}
+	}
 }

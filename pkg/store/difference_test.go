@@ -47,3 +47,47 @@ func TestDifferenceListsEachFieldOfARotation(t *testing.T) {
 		t.Errorf("got %v, %v", fields, err)
 	}
 }
+
+func TestDifferenceShowsNoSecrets(t *testing.T) {
+	withSecret := func(sealed string) []byte {
+		c := sampleClient()
+		c.Settings["password"] = json.RawMessage(sealed)
+		return Encode(c)
+	}
+	moreKeys := sampleKeyset(t)
+	moreKeys.More = []Key{{KID: "k", State: KeyActive, PrivateKey: sampleSealed()}}
+	for _, tt := range []struct {
+		name         string
+		old, updated []byte
+		want         string
+	}{
+		{"new document", nil, withSecret(sealedA), `[{"path":"settings.password","new":{"sealed":true}}]`},
+		{"same secret", withSecret(sealedA), withSecret(sealedA), `null`},
+		{"other secret", withSecret(sealedA), withSecret(sealedB), `[{"path":"settings.password","note":"secret changed"}]`},
+		{"removed secret", withSecret(sealedA), Encode(sampleClient()), `[{"path":"settings.password","old":{"sealed":true}}]`},
+		{"new key", Encode(sampleKeyset(t)), Encode(moreKeys), `[{"path":"keys.k","new":"active"}]`},
+	} {
+		fields, err := DifferenceOf(tt.old, tt.updated, []string{"settings.password"})
+		if got, _ := json.Marshal(fields); err != nil || string(got) != tt.want {
+			t.Errorf("%s: DifferenceOf = %s, %v; want %s", tt.name, got, err, tt.want)
+		}
+	}
+}
+
+func TestDifferenceListsAddedAndRemovedItems(t *testing.T) {
+	old, updated := sampleScope(), sampleScope()
+	old.Claims, updated.Claims = []string{"a", "b"}, []string{"b", "c"}
+	const want = `[{"path":"claims","old":["a","b"],"new":["b","c"],"added":["c"],"removed":["a"]}]`
+	fields, err := Difference(Encode(old), Encode(updated))
+	if got, _ := json.Marshal(fields); err != nil || string(got) != want {
+		t.Errorf("Difference = %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestValueEnd(t *testing.T) {
+	for _, value := range []string{`12`, `null`, `"a\"}"`, `{"a": [1, {"b": "]"}]}`, `[[], []]`} {
+		if got := ValueEnd([]byte(value + `, "next": {}}`)); got != len(value) {
+			t.Errorf("ValueEnd(%s) = %d, want %d", value, got, len(value))
+		}
+	}
+}

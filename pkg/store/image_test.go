@@ -436,3 +436,82 @@ func TestFrozenStatesAndOverlaysAreConcurrencySafe(t *testing.T) {
 	close(done)
 	others.Wait()
 }
+
+// The applier relies on the observer to record revocations.
+func TestObserverSeesEveryWrite(t *testing.T) {
+	tx := NewImage().Begin()
+	var got [][2]*Doc
+	tx.Observe(func(old, next *Doc) { got = append(got, [2]*Doc{old, next}) })
+	first, second := &Doc{Path: ClientPath("acme", "web")}, &Doc{Path: ClientPath("acme", "web")}
+	tx.LoadDoc(first)
+	if err := errors.Join(tx.Clients("acme").Upsert(second), tx.Clients("acme").Delete("web")); err != nil {
+		t.Fatal(err)
+	}
+	if want := [][2]*Doc{{nil, first}, {first, second}, {second, nil}}; !slices.Equal(got, want) {
+		t.Errorf("observed %v, want %v", got, want)
+	}
+}
+
+func TestTrialDiscardsWrites(t *testing.T) {
+	img := NewImage()
+	tx := img.Trial()
+	put(t, tx, ClientPath("acme", "web"), sampleClient())
+	tx.Remember(Record{ID: "r1"})
+	if got, want := tx.StateDigest(), img.StateDigest(); got != want {
+		t.Errorf("StateDigest = %s, want %s", got, want)
+	}
+}
+
+func TestDigestOfCoversOnlyTheGivenPaths(t *testing.T) {
+	tx := populated(t)
+	path := ClientPath("acme", "web")
+	if got, want := tx.DigestOf([]string{path, ClientPath("acme", "missing")}), tx.Get(path).Sum.String(); got != want {
+		t.Errorf("DigestOf = %s, want %s", got, want)
+	}
+}
+
+func TestUsersOfListsTheDocumentsWithAScope(t *testing.T) {
+	want := []string{ClientPath("acme", "Web"), ClientPath("acme", "api"), ClientPath("acme", "web2")}
+	if got := slices.Collect(populated(t).UsersOf("acme", "orders:read")); !slices.Equal(got, want) {
+		t.Errorf("UsersOf = %v, want %v", got, want)
+	}
+}
+
+func TestCountSeparatesSelfRegisteredClients(t *testing.T) {
+	tx := populated(t)
+	put(t, tx, ClientPath("acme", "app"), selfRegistered(nil))
+	for kind, want := range map[string]int{"client": 5, "registered": 1, "scope": 1} {
+		if got := tx.Count("acme", kind); got != want {
+			t.Errorf("Count(%s) = %d, want %d", kind, got, want)
+		}
+	}
+}
+
+func TestLoadRejectsInvalidDocuments(t *testing.T) {
+	for _, tt := range []struct{ path, body, want string }{
+		{"system/a.json", "{}", "<nil>"},
+		{"system/a.json", "{", "not valid JSON"},
+		{"system/requests/a.json", "{}", "not a valid object path"},
+		{"system/stage/a.json", "{}", "not a valid object path"},
+		{"a.json", "{}", "not a valid object path"},
+		{ClientPath("acme", "web"), "{", "unexpected end"},
+		{ClientPath("acme", "web"), `{"require_pkce": 1}`, "require_pkce"},
+	} {
+		tx := NewImage().Begin()
+		err := tx.Load(tt.path, []byte(tt.body))
+		if stored := tx.Get(tt.path) != nil; !strings.Contains(fmt.Sprint(err), tt.want) || stored != (err == nil) {
+			t.Errorf("Load(%s, %s) = %v (stored: %t), want %s", tt.path, tt.body, err, stored, tt.want)
+		}
+	}
+}
+
+func TestDeletedSystemDocumentLeavesNoTraceInTheDigest(t *testing.T) {
+	tx := NewImage().Begin()
+	if err := errors.Join(tx.PutSystem("system/a.json", 1), tx.PutSystem("system/a.json", 2)); err != nil {
+		t.Fatal(err)
+	}
+	tx.DeleteSystem("system/a.json")
+	if got, want := tx.StateDigest(), NewImage().StateDigest(); got != want {
+		t.Errorf("StateDigest = %s, want %s", got, want)
+	}
+}

@@ -181,3 +181,27 @@ func TestJWKSFormat(t *testing.T) {
 		t.Errorf("JWKSOf = %s", got)
 	}
 }
+
+func TestKeysetOptionalFieldsAreValidated(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		edit func(*Keyset)
+		want string
+	}{
+		{"valid", func(*Keyset) {}, ""},
+		{"rotation to a revoked key", func(ks *Keyset) { ks.Rotation.KID = ks.Keys[3].KID }, "rotation.kid: must be"},
+		{"rotation to HS256", func(ks *Keyset) { ks.Rotation.Alg = "HS256" }, "rotation.alg: invalid value"},
+		{"two next keys", func(ks *Keyset) { ks.More[1] = signingKey(t, 8, KeyNext) }, "more[1].state: only one"},
+		{"chain is not base64", func(ks *Keyset) { ks.Keys[0].X5C = []string{"!"} }, "keys[0].x5c[0]: must be"},
+		{"chain is not DER", func(ks *Keyset) { ks.Keys[0].X5C = []string{"AAAA"} }, "keys[0].x5c[0]: must be"},
+		{"other imported kid", func(ks *Keyset) { ks.Keys[0].Imported, ks.Keys[0].KID = true, "x" }, "keys[0].kid: is"},
+		{"erased public key", func(ks *Keyset) { ks.Keys[3].PublicJWK = []byte("null") }, ""},
+		{"malformed kid", func(ks *Keyset) { ks.Keys[3].PublicJWK, ks.Keys[3].KID = nil, "/" }, "keys[3].kid: must be"},
+	} {
+		ks := sampleKeyset(t)
+		ks.Rotation = &Rotation{KID: ks.Keys[1].KID, EffectiveAt: 1, Alg: "ES256"}
+		ks.More = []Key{signingKey(t, 5, KeyNext), signingKey(t, 6, KeyRetiring), signingKey(t, 7, KeyRetiring)}
+		tt.edit(ks)
+		wantFault(t, tt.name, CheckKeyset(ks), tt.want)
+	}
+}

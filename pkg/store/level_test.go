@@ -398,3 +398,34 @@ func TestLocalhostSubdomainAsRedirectNeedsLevelSeven(t *testing.T) {
 		}
 	}
 }
+
+// A node of an earlier version would treat each of these documents as corrupt.
+func TestLevelOfNamesTheValueThatNeedsALevel(t *testing.T) {
+	for _, tt := range []struct {
+		doc   any
+		level uint32
+		field string
+	}{
+		{&Tenant{KeyPolicy: KeyPolicy{Alg: "RS256"}}, 1, ""},
+		{&Tenant{KeyPolicy: KeyPolicy{Alg: "RS512"}}, 2, "key_policy.alg"},
+		{&Tenant{
+			KeyPolicy:   KeyPolicy{Alg: "RS256"},
+			OAuthPolicy: OAuthPolicy{TokenEndpointAuthMethodsAllowed: []string{AuthTLS}},
+		}, 2, "oauth_policy.token_endpoint_auth_methods_allowed"},
+		{&Keyset{Keys: []Key{{Alg: "RS256"}, {Alg: "RS512"}}}, 2, "keys[1].alg"},
+		{&Client{TokenEndpointAuthMethod: AuthNone}, 1, ""},
+		{&Client{TokenEndpointAuthMethod: AuthSelfSignedTLS}, 2, "token_endpoint_auth_method"},
+		{&Client{RedirectURIs: []string{"app:/cb"}}, 2, "redirect_uris[0]"},
+		{&Client{PostLogoutRedirectURIs: []string{"app:/cb"}}, 2, "post_logout_redirect_uris[0]"},
+		{&Client{Secrets: []Secret{{Hash: "$2a$x"}}}, 2, "secrets[0].hash"},
+		{&Client{Settings: map[string]json.RawMessage{"token": []byte("1")}}, 2, "settings.token"},
+		{&Client{RedirectURIs: []string{"a.b:cb"}}, 4, "redirect_uris[0]"},
+		{&Client{PostLogoutRedirectURIs: []string{"a.b:cb"}}, 4, "post_logout_redirect_uris[0]"},
+		{&Client{AllowedCORSOrigins: []string{"capacitor://localhost"}}, 6, "allowed_cors_origins"},
+		{&Tenant{Issuer: "http://id.localhost", Gated: true}, 7, "gated"},
+	} {
+		if level, field := LevelOf(tt.doc); level != tt.level || field != tt.field {
+			t.Errorf("LevelOf(%T) = %d, %q; want %d, %q", tt.doc, level, field, tt.level, tt.field)
+		}
+	}
+}

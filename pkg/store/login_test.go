@@ -3,8 +3,11 @@ package store
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
 const (
@@ -212,5 +215,50 @@ func TestFieldOfLoginAtTheTopLevelNamesItsPlace(t *testing.T) {
 		if typed, ok := errors.AsType[*Error](err); !ok || typed.Fields[0].Message != "unknown field; indent it under login" {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestSetSessionRevocationsReportsWhetherTheyFit(t *testing.T) {
+	all := SessionRevocation{ID: "all"}
+	one := []SessionRevocation{{ID: "one", Claims: map[string]string{"sub": "ana"}}}
+	for _, tt := range []struct {
+		name    string
+		padding int
+		list    []SessionRevocation
+		want    bool
+	}{
+		{"longest list", 0, slices.Repeat(one, doclimit.SessionRevocations), true},
+		{"too many", 0, slices.Repeat(one, doclimit.SessionRevocations+1), false},
+		{"none in a full tenant", MaxDocument, nil, true},
+		{"everyone in a full tenant", MaxDocument, []SessionRevocation{all}, true},
+		{"one user in a full tenant", MaxDocument, one, false},
+		{"both in a full tenant", MaxDocument, []SessionRevocation{all, one[0]}, false},
+	} {
+		tenant := &Tenant{DisplayName: strings.Repeat("x", tt.padding)}
+		if got := tenant.SetSessionRevocations(tt.list); got != tt.want {
+			t.Errorf("%s: SetSessionRevocations = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+// An earlier provider would ignore the feature if it could find the upstream.
+func TestStoredLoginMustDeclareItsFeatures(t *testing.T) {
+	const patch = `{"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "subject_prefix": ""}}`
+	for _, tt := range []struct {
+		name string
+		edit func(*Login)
+		want string
+	}{
+		{"valid", func(*Login) {}, ""},
+		{"visible upstream", func(l *Login) { l.Upstream = "corp" }, "login.requires: does not match"},
+		{"undeclared feature", func(l *Login) { l.Requires = nil }, "login.requires: does not match"},
+	} {
+		tenant, err := CompleteTenant(sampleTenant(), []byte(patch))
+		if err != nil {
+			t.Fatal(err)
+		}
+		tt.edit(tenant.Login)
+		_, err = DecodeDoc(TenantPath("acme"), Encode(tenant))
+		wantFault(t, tt.name, err, tt.want)
 	}
 }

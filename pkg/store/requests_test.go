@@ -237,3 +237,14 @@ func TestRequestLinesMatchesTheRecords(t *testing.T) {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }
+
+func TestSetBackDropsAllRecords(t *testing.T) {
+	tx := NewImage().Begin()
+	tx.Remember(Record{ID: "r1", Time: 1000})
+	tx.SetBack(10)
+	want := NewImage().Begin()
+	want.SetCounters(Counters{Time: 10, Sequence: 1, Horizon: 10 + horizonMargin})
+	if tx.Request("r1") != nil || tx.StateSum() != want.StateSum() {
+		t.Errorf("got %+v with the records %v, want %+v with none", tx.StateSum(), remembered(tx), want.StateSum())
+	}
+}

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -35,5 +37,38 @@ func TestOnlySettingsMarkedSecretAreEncrypted(t *testing.T) {
 	long := `{"settings":{"a":{"sealed":"` + strings.Repeat("x", MaxSettingSecret+1) + `"}}}`
 	if _, err := SealSettings([]byte(long), nil, nil); !errors.Is(err, ErrInvalid) {
 		t.Errorf("a secret that is too long: %v", err)
+	}
+}
+
+func TestReplaceSettingSecrets(t *testing.T) {
+	withMail := func(mail string) []byte {
+		tenant := aTenant()
+		tenant.Settings["mail"] = json.RawMessage(mail)
+		return Encode(tenant)
+	}
+	doc := withMail(`{"host": "h", "password": ` + sealedA + `, "token": ` + sealedA + `}`)
+	got, err := ReplaceSettingSecrets(doc, func(s SettingSecret) *Sealed {
+		if s.Name() == "settings.mail.token" {
+			return nil
+		}
+		s.Value.KeyID = "other"
+		return &s.Value
+	})
+	if want := withMail(`{"host": "h", "password": ` + sealedB + `}`); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestSealSettingsFailsIfOneSecretCannotBeEncrypted(t *testing.T) {
+	want := errors.New("no stored secret to keep")
+	patch := []byte(`{"settings": {"a": {"sealed": ""}, "b": {"sealed": "text"}}}`)
+	_, err := SealSettings(patch, nil, func(_ []string, text string, _ *Sealed) (Sealed, error) {
+		if text == "" {
+			return Sealed{}, want
+		}
+		return *sampleSealed(), nil
+	})
+	if !errors.Is(err, want) {
+		t.Errorf("SealSettings = %v, want %v", err, want)
 	}
 }

@@ -294,3 +294,42 @@ func TestOpenRegistrationSetsADefaultQuota(t *testing.T) {
 		t.Errorf("%+v, %v", off, err)
 	}
 }
+
+func TestTenantPolicyKeepsTokensVerifiable(t *testing.T) {
+	for _, tt := range []struct{ name, patch, want string }{
+		{"maximum equals default", `{"token_policy": {"max_id_token_ttl": "1h"}}`, ""},
+		{"maximum below default", `{"token_policy": {"max_id_token_ttl": "59m"}}`, "token_policy.max_id_token_ttl: 59m is less"},
+		{"token outlives key", `{"token_policy": {"max_id_token_ttl": "25h"}}`, "key_policy.verification_ttl: 25h is less"},
+		{"most keys", `{"key_policy": {"auto_rotate": true, "prepublish": "15m", "rotation_period": "33m"}}`, ""},
+		{"too many keys", `{"key_policy": {"auto_rotate": true, "prepublish": "15m", "rotation_period": "32m"}}`,
+			"key_policy.rotation_period: 32m is too short"},
+		{"manual rotation", `{"key_policy": {"prepublish": "15m", "rotation_period": "32m"}}`, ""},
+	} {
+		_, err := CompleteTenant(aTenant(), []byte(tt.patch))
+		wantFault(t, tt.name, err, tt.want)
+	}
+}
+
+func TestAutoRotateOfAnEarlierVersionMustBeSetAgain(t *testing.T) {
+	for _, tt := range []struct {
+		rotates bool
+		patch   string
+		want    bool
+	}{
+		{false, `{}`, false},
+		{false, `{"key_policy": {"rotates": true}}`, false},
+		{false, `{"key_policy": {"auto_rotate": true}}`, true},
+		{true, `{}`, true},
+		{true, `{"key_policy": {"auto_rotate": false}}`, false},
+	} {
+		current := aTenant()
+		current.KeyPolicy.AutoRotate, current.KeyPolicy.Rotates = true, tt.rotates
+		got, err := CompleteTenant(current, []byte(tt.patch))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.KeyPolicy.Rotates != tt.want {
+			t.Errorf("%s with rotates=%t: got %t, want %t", tt.patch, tt.rotates, got.KeyPolicy.Rotates, tt.want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -158,5 +159,25 @@ func TestPlaintextSecretIsNotEchoedInErrors(t *testing.T) {
 	_, err := CompleteTenant(aTenant(), []byte(`{"settings": {"password": "hunter2", "a": [{"token": "hunter2"}]}}`))
 	if err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("err = %v", err)
+	}
+}
+
+// Each document has only one thing to hide, because any other could make View take its slow path.
+func TestViewHidesEachKindOfSecret(t *testing.T) {
+	const secret = "CONFIDENTIAL"
+	for name, doc := range map[string]any{
+		"hash":               &Client{Kind: "client", Secrets: []Secret{{Hash: secret}}},
+		"mark":               &Client{Kind: "client", Secrets: []Secret{{Mark: secret}}},
+		"revoked hash":       &Client{Kind: "client", EndedSecrets: []EndedSecret{{Hash: secret}}},
+		"revoked mark":       &Client{Kind: "client", EndedSecrets: []EndedSecret{{Mark: secret}}},
+		"registration token": &Client{Kind: "client", RegistrationTokenHash: secret},
+		"private key":        &Keyset{Kind: "keyset", Keys: []Key{{PrivateKey: &Sealed{Ciphertext: secret}}}},
+		"additional key":     &Keyset{Kind: "keyset", More: []Key{{PrivateKey: &Sealed{Ciphertext: secret}}}},
+	} {
+		for _, encoded := range [][]byte{Encode(doc), []byte(compactJSON(doc))} {
+			if got := mustView(t, encoded); bytes.Contains(got, []byte(secret)) {
+				t.Errorf("%s: View = %s, want it without %s", name, got, secret)
+			}
+		}
 	}
 }

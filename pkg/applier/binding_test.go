@@ -59,3 +59,49 @@ func TestCredentialsOfADeletedTenantGetNoCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestRaisingTheLevelBindsOnlyOpenTokens(t *testing.T) {
+	token, level := bound(oneUse("t1", "reader", "ci"), "acme"), mutation.Raise{Level: bindingLevel}
+	check(t, []rule{
+		accepts("open", after(level, token), TokenPath("t1")),
+		accepts("used", after(level, token, use("t1", "key", "c1", "reader", "ci"))),
+		accepts("revoked", after(level, token, mutation.TokenRevoke{ID: "t1"})),
+	})
+}
+
+func TestRemovingATenantRevokesOnlyItsCredentials(t *testing.T) {
+	for name, remove := range map[string]func(*world){
+		"deletion": func(w *world) { w.must(w.delete(mutation.TenantDelete, "acme", "", 0)) },
+		"apply":    func(w *world) { w.must(w.changing(nil, w.below("acme")...)) },
+		"restore of another tenant with that slug": func(w *world) {
+			w.stage("st1", mutation.StageDoc{Path: tenantAt("acme"), Bytes: w.createTenant("acme", `{}`)[0].Payload})
+			w.must(w.commit("st1", 0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mirrorWorld(t)
+			certificate := func(slug, serial, line string) mutation.Mutation {
+				c := person(serial, slug)
+				c.Tenant, c.Line = slug, line
+				return w.system(mutation.SysCert, c)
+			}
+			login := func(slug string) mutation.Mutation {
+				return w.system(mutation.SysLogin, mutation.Login{Trust: slug, Hash: slug, ExpiresAt: begin + hour})
+			}
+			redeem := func(slug string) mutation.Mutation {
+				return w.system(mutation.SysEnrol, use(slug, "key", "new-"+slug, "reader", slug))
+			}
+			for _, slug := range []string{"acme", "globex"} {
+				w.must(certificate(slug, slug, ""))
+				w.must(w.system(mutation.SysTrust, operatorTrust(slug, slug, slug)))
+				w.must(w.system(mutation.SysToken, bound(oneUse(slug, "reader", slug), slug)))
+			}
+
+			remove(w)
+			wantResult(t, "renewal", w.do(certificate("acme", "a2", "acme")), store.CodeDenied, "tenant acme was deleted")
+			wantResult(t, "trust", w.do(login("acme")), store.CodeDenied, "the trust was deleted")
+			wantResult(t, "token", w.do(redeem("acme")), store.CodeDenied, "was revoked")
+			w.must(certificate("globex", "g2", "globex"), login("globex"), redeem("globex"))
+		})
+	}
+}

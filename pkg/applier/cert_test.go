@@ -140,3 +140,14 @@ func TestCertificateRecordsArePrunedADayAfterExpiry(t *testing.T) {
 		t.Errorf("the records are %v, want %v", got, want)
 	}
 }
+
+func TestNewerComparesIssueTimesAndThenSerials(t *testing.T) {
+	ordered := []mutation.Certificate{{IssuedAt: 1, Serial: "c"}, {IssuedAt: 2, Serial: "a"}, {IssuedAt: 2, Serial: "b"}}
+	for i, a := range ordered {
+		for j, b := range ordered {
+			if got := Newer(a, b); got != (i > j) {
+				t.Errorf("Newer(%s, %s) = %t, want %t", a.Serial, b.Serial, got, i > j)
+			}
+		}
+	}
+}

@@ -266,3 +266,71 @@ func TestClusterSettingsAreMergedAndPersisted(t *testing.T) {
 		t.Errorf("settings are %v", got)
 	}
 }
+
+func TestChangeEnforcesQuotas(t *testing.T) {
+	// add sets a quota, and then adds one scope to the eight of acme, and its first self-registered client.
+	add := func(scopes, registered int) func(*world) []mutation.Mutation {
+		return func(w *world) []mutation.Mutation {
+			w.raise(3)
+			quotas := fmt.Sprintf(`{"quotas": {"max_scopes": %d, "max_registered_clients": %d}}`, scopes, registered)
+			w.must(w.updateTenant("acme", quotas))
+			return one(w.changing([]mutation.Mutation{w.createScope("acme", "new", `{}`), w.registerClient("acme", "new")}))
+		}
+	}
+	check(t, []rule{
+		accepts("at both quotas", add(9, 1), scopeAt("acme", "new"), clientAt("acme", "new")),
+		rejects("too many scopes", add(8, 1), store.CodeRefused, "quotas.max_scopes"),
+		rejects("too many registered clients", add(9, 0), store.CodeRefused, "quotas.max_registered_clients"),
+		accepts("update above the quotas", func(w *world) []mutation.Mutation {
+			w.must(add(9, 1)(w)...)
+			lower := w.updateTenant("acme", `{"quotas": {"max_scopes": 1, "max_clients": 1, "max_registered_clients": 0}}`)
+			return one(w.changing(one(lower)))
+		}, tenantAt("acme")),
+	})
+}
+
+func TestChangeCannotBypassTheRulesOfSingleMutations(t *testing.T) {
+	atLevel4 := func(change func(*world) mutation.Mutation) func(*world) []mutation.Mutation {
+		return func(w *world) []mutation.Mutation {
+			w.raise(4)
+			return one(change(w))
+		}
+	}
+	setSystem := func(scope string, system bool) func(*world) []mutation.Mutation {
+		return atLevel4(func(w *world) mutation.Mutation {
+			return w.changing(one(edited(w, w.replaceScope("acme", scope, `{}`), func(s *store.Scope) { s.System = system })))
+		})
+	}
+	useKey := func(n int) func(*world) []mutation.Mutation {
+		return atLevel4(func(w *world) mutation.Mutation {
+			w.must(w.rotate("global", signingKey(10, store.KeyActive), signingKey(9, store.KeyRevoked)))
+			return w.changing(one(w.rotate("globex", signingKey(n, store.KeyActive))))
+		})
+	}
+	check(t, []rule{
+		accepts("system scope stays one", setSystem("openid", true), scopeAt("acme", "openid")),
+		rejects("system flag removed", setSystem("openid", false), store.CodeRefused, "cannot change whether"),
+		rejects("system flag added", setSystem("orders:read", true), store.CodeRefused, "cannot change whether"),
+		accepts("new key", useKey(11), keysAt("globex")),
+		rejects("revoked key", useKey(9), store.CodeRefused, "revoked"),
+		rejects("JWKS without its keyset", atLevel4(func(w *world) mutation.Mutation {
+			return w.changing(nil, store.JWKSPath("acme"))
+		}), store.CodeInternal, "is generated from its keyset"),
+		rejects("tenant got keys after its deletion was planned", atLevel4(func(w *world) mutation.Mutation {
+			deletion := w.changing(nil, w.below("globex")...)
+			w.must(w.rotate("globex", signingKey(11, store.KeyActive)))
+			return deletion
+		}), stale, "was modified"),
+	})
+}
+
+func TestChangeCountsTheErrorsThatItDoesNotList(t *testing.T) {
+	const n = 60
+	w := atLevel2(t)
+	res := w.do(w.scopeGraph(n, func(i int) []int { return []int{(i + 1) % n, n, n + 1} })) // a cycle and two missing scopes
+	wantResult(t, "count", res, store.CodeInvalid, "the change has 180 errors")
+	wantResult(t, "long cycle", res, store.CodeInvalid, "s0 -> ... -> s50 ->")
+	if got := len(res.Refusal.Fields); got != maxFieldErrors {
+		t.Errorf("got %d listed errors, want %d", got, maxFieldErrors)
+	}
+}

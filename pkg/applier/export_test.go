@@ -47,3 +47,10 @@ func TestKeyExportHistoryIsBounded(t *testing.T) {
 		t.Errorf("the oldest one is of node %s, want n5", got)
 	}
 }
+
+func TestExportableDefaultsToTheActiveKey(t *testing.T) {
+	ks := &store.Keyset{Keys: []store.Key{signingKey(1, store.KeyNext), signingKey(2, store.KeyActive)}}
+	if got, err := Exportable(ks, ""); got != &ks.Keys[1] {
+		t.Errorf("Exportable = %+v, %v; want the active key", got, err)
+	}
+}

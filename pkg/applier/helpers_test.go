@@ -248,3 +248,19 @@ func populated(t testing.TB) *world {
 	w.must(w.rotate("global", signingKey(9, store.KeyActive)))
 	return w
 }
+
+// raise raises the cluster level.
+func (w *world) raise(level uint32) {
+	w.t.Helper()
+	w.must(w.system(mutation.SysLevel, mutation.Raise{Level: level}))
+}
+
+// edited changes the payload of m, which is a T, in ways that a patch cannot.
+func edited[T any](w *world, m mutation.Mutation, edit func(*T)) mutation.Mutation {
+	w.t.Helper()
+	doc := new(T)
+	w.fatal(json.Unmarshal(m.Payload, doc))
+	edit(doc)
+	m.Payload = store.Encode(doc)
+	return m
+}

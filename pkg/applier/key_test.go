@@ -131,3 +131,15 @@ func TestKeyWithZeroGraceExpiresImmediately(t *testing.T) {
 		t.Errorf("a retiring key without an end: %v, want it refused", res.Refusal)
 	}
 }
+
+func TestRetiringKeyCannotExpireEarlier(t *testing.T) {
+	moved := func(by store.Time) func(*world) []mutation.Mutation {
+		retiring := signingKey(3, store.KeyRetiring)
+		retiring.VerifyUntil += by
+		return keys(signingKey(1, store.KeyActive), signingKey(2, store.KeyNext), retiring)
+	}
+	check(t, []rule{
+		accepts("later", moved(1), store.KeysetPath("acme")),
+		rejects("earlier", moved(-1), store.CodeRefused, "must stay published"),
+	})
+}

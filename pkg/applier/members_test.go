@@ -85,3 +85,15 @@ func TestCertRecordShowsIfANodeLeftOrWasRemoved(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaveAffectsOnlyItsNode(t *testing.T) {
+	w := populated(t)
+	for _, c := range []mutation.Certificate{cert("a1", "n1", "id1"), cert("a2", "n2", "id2"), person("c1", "ana")} {
+		w.must(w.system(mutation.SysCert, c))
+	}
+	w.must(w.system(mutation.SysLeave, mutation.Leave{NodeID: "id1", Name: "n1"}))
+	vote := func(id string) Result { return w.do(w.system(mutation.SysVote, mutation.Vote{NodeID: id})) }
+	wantResult(t, "leaving node", vote("id1"), store.CodeRefused, "about to be removed")
+	wantResult(t, "other node", vote("id2"), "", "")
+	wantResult(t, "certificate without a node", vote(""), store.CodeNotFound, "is not a member")
+}

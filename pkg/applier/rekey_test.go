@@ -255,3 +255,74 @@ func TestRekeyHistoryIsBounded(t *testing.T) {
 		t.Error("the first key is remembered, or the last old one is not, or the one that seals counts as past")
 	}
 }
+
+func TestRekeyNeverReturnsToARetiredKey(t *testing.T) {
+	afterRotation := func(kind mutation.Kind, payload any) func(*world) []mutation.Mutation {
+		return func(w *world) []mutation.Mutation {
+			w.rewrapAll()
+			w.must(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
+			return one(w.system(kind, payload))
+		}
+	}
+	step := func(step, id, check string) func(*world) []mutation.Mutation {
+		key := mutation.KeyName{ID: id, Check: check}
+		return afterRotation(mutation.SysRekey, mutation.Rekey{Step: step, Roll: "r2", Key: key})
+	}
+	announceCA := func(key mutation.KeyName) func(*world) []mutation.Mutation {
+		ca := mutation.Succession{Step: mutation.CAAnnounce, CA: "next", CAKey: new(sealedUnderKey(1, key))}
+		return afterRotation(mutation.SysCA, ca)
+	}
+	const reused = "cannot be reused"
+	check(t, []rule{
+		accepts("third key", step(mutation.RekeyBegin, "third", "check"), RekeyPath),
+		rejects("no ID", step(mutation.RekeyBegin, "", "check"), store.CodeConflict, reused),
+		rejects("ID of the current key", step(mutation.RekeyBegin, newKey.ID, "check"), store.CodeConflict, reused),
+		rejects("current key", step(mutation.RekeyBegin, "third", newKey.Check), store.CodeConflict, reused),
+		rejects("retired key", step(mutation.RekeyBegin, "third", oldKey.Check), store.CodeConflict, reused),
+		rejects("keeping the retired key", step(mutation.RekeyKeep, oldKey.ID, oldKey.Check),
+			store.CodeConflict, "no cluster key rotation"),
+		accepts("CA under the current key", announceCA(newKey), ClusterPath),
+		rejects("CA under the retired key", announceCA(oldKey), store.CodeConflict, "has since been retired"),
+	})
+}
+
+// rewrapAll advances the rollover r1 until only the retirement of the old key remains.
+func (w *world) rewrapAll() {
+	w.t.Helper()
+	w.atPhase(mutation.RollSwitched)
+	w.must(w.system(mutation.SysRewrap, w.rewrap(ClusterPath, store.KeysetPath("acme"), store.KeysetPath("global"))))
+}
+
+func TestRekeyStepMustMatchTheRotation(t *testing.T) {
+	const other = "another cluster key rotation"
+	retire := func(roll string) func(*world) []mutation.Mutation {
+		return func(w *world) []mutation.Mutation {
+			w.rewrapAll()
+			// A restore without values under the old key does not delay the retirement.
+			w.stage("st1", doc(w.tx.Get(store.KeysetPath("acme"))), mutation.StageDoc{Path: clientAt("acme", "web")})
+			return one(w.rekeyStep(mutation.RekeyRetire, roll, oldKey))
+		}
+	}
+	check(t, []rule{
+		accepts("retirement", retire("r1"), RekeyPath),
+		rejects("retirement in another rotation", retire("r2"), store.CodeConflict, other),
+		rejects("retirement before the switch", func(w *world) []mutation.Mutation {
+			w.atPhase(mutation.RollBegun)
+			return one(w.rekeyStep(mutation.RekeyRetire, "r1", mutation.KeyName{}))
+		}, store.CodeConflict, other),
+		rejects("keeping the current key as an old one", func(w *world) []mutation.Mutation {
+			w.sealWorld()
+			return one(w.rekeyStep(mutation.RekeyKeep, "r1", oldKey))
+		}, store.CodeConflict, "no cluster key rotation"),
+		rejects("values of another rotation", func(w *world) []mutation.Mutation {
+			w.atPhase(mutation.RollSwitched)
+			values := w.rewrap(ClusterPath)
+			values.Roll = "r2"
+			return one(w.system(mutation.SysRewrap, values))
+		}, store.CodeConflict, other),
+		rejects("values that are already re-encrypted", func(w *world) []mutation.Mutation {
+			w.rewrapAll()
+			return one(w.system(mutation.SysRewrap, w.rewrap(ClusterPath)))
+		}, store.CodeInternal, "has no value with nonce"),
+	})
+}

@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -149,5 +150,33 @@ func tenantPaths(w *world, slug string) string {
 func manyClients(w *world, slug string, n int) {
 	for i := range n {
 		w.must(w.createClient(slug, fmt.Sprintf("c%d", i), `{"grant_types":["client_credentials"]}`))
+	}
+}
+
+// accepts returns a rule for a command that changes exactly the given paths.
+func accepts(fact string, command func(*world) []mutation.Mutation, paths ...string) rule {
+	return rule{fact: fact, command: command, changes: strings.Join(paths, " ")}
+}
+
+// rejects returns a rule for a command that fails with the given code and reason.
+func rejects(fact string, command func(*world) []mutation.Mutation, code store.Code, reason string) rule {
+	return rule{fact: fact, command: command, code: code, says: reason}
+}
+
+// wantResult checks the code and the reason of a rejection. The empty code means success.
+func wantResult(t *testing.T, name string, res Result, code store.Code, reason string) {
+	t.Helper()
+	got := cmp.Or(res.Refusal, new(store.Error))
+	if got.Code != code || !strings.Contains(got.Error(), reason) {
+		t.Errorf("%s: got code %q and %q, want code %q and %q", name, got.Code, got, code, reason)
+	}
+}
+
+// at sets the time of a rule's command.
+func at(when store.Time, command func(*world) []mutation.Mutation) func(*world) []mutation.Mutation {
+	return func(w *world) []mutation.Mutation {
+		ms := command(w)
+		w.now = when - second
+		return ms
 	}
 }

@@ -163,3 +163,41 @@ func TestDetachingAScopeUpdatesDocumentMetadata(t *testing.T) {
 		t.Errorf("the other tenant's scope has the users %v", strings.Join(users, ", "))
 	}
 }
+
+func TestScopePayloadMustBelongToItsTenant(t *testing.T) {
+	w := populated(t)
+	m := w.createScope("globex", "new", `{}`)
+	w.must(m)
+	m.Tenant = "acme"
+	wantResult(t, "other tenant", w.do(m), store.CodeInternal, "describes a different scope")
+}
+
+func TestDetachingAScopeKeepsTheRegistrarFromLevel7(t *testing.T) {
+	for _, tt := range []struct {
+		level        uint32
+		before, want string
+	}{
+		{7, "registrar/open", "registrar/open"},
+		{6, "registrar/open", actor},
+		{7, "operator/bob", actor},
+	} {
+		w := populated(t)
+		w.raise(tt.level)
+		w.must(edited(w, w.updateClient("acme", "api", `{}`), func(c *store.Client) { c.UpdatedBy = tt.before }))
+		w.must(w.delete(mutation.ScopeDelete, "acme", "orders:write", mutation.Detach))
+		c, err := store.Stored[store.Client](w.tx.Get(clientAt("acme", "api")))
+		w.fatal(err)
+		if c.UpdatedBy != tt.want {
+			t.Errorf("%s at level %d: updated_by = %s, want %s", tt.before, tt.level, c.UpdatedBy, tt.want)
+		}
+	}
+}
+
+func TestLookUsesTheFullNameOfAnAmbiguousScope(t *testing.T) {
+	for name, argument := range map[string]string{"a": "a", "-a": "scope/acme/-a", "scope/a": "scope/acme/scope/a"} {
+		want := "cpctl scope get " + argument + " -t acme"
+		if got := Look(store.Ref{Kind: "scope", Tenant: "acme", Name: name}); got != want {
+			t.Errorf("Look(%s) = %q, want %q", name, got, want)
+		}
+	}
+}

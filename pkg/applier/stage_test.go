@@ -241,3 +241,66 @@ func restoredTogether(t *testing.T) (stays *store.Doc, goes weak.Pointer[byte]) 
 	w.must(w.commit("s", 0))
 	return w.tx.Get(docs[0].Path), weak.Make(&w.tx.Get(docs[1].Path).Bytes[0])
 }
+
+// An archived document may break a rule that was added later, but it must belong at its path.
+func TestStageValidatesArchivedDocuments(t *testing.T) {
+	upload := func(level uint32, from, to string, replacements ...string) func(*world) []mutation.Mutation {
+		return func(w *world) []mutation.Mutation {
+			w.raise(level)
+			w.stage("st1")
+			text := strings.NewReplacer(replacements...).Replace(string(w.tx.Get(from).Bytes))
+			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: to, Bytes: []byte(text)})))
+		}
+	}
+	web, tenant := clientAt("acme", "web"), tenantAt("acme")
+	const revision = `"create_revision"`
+	const gated = "\"gated\": true,\n  " + revision
+	rules := []rule{
+		rejects("invalid below level 3", upload(2, web, web, actor, "nobody"), store.CodeInvalid, "updated_by"),
+		rejects("newer format", upload(3, web, web, `"1.0"`, `"1.1"`), store.CodeNewer, "format version"),
+		rejects("undecodable", upload(3, web, web, "true", "1"), store.CodeInvalid, "must be true or false"),
+		rejects("system path", upload(3, web, ClusterPath), store.CodeInvalid, "not a valid object path"),
+		accepts("field of this level", upload(7, tenant, tenant, revision, gated)),
+		rejects("field of a higher level", upload(6, tenant, tenant, revision, gated), store.CodeRefused, "cluster level 7"),
+	}
+	for _, path := range []string{tenant, web, scopeAt("acme", "openid"), store.KeysetPath("acme")} {
+		elsewhere := strings.Replace(path, "acme", "globex", 1)
+		rules = append(rules,
+			accepts("invalid "+path, upload(3, path, path, actor, "nobody")),
+			rejects("misplaced "+path, upload(3, path, elsewhere, actor, "nobody"), store.CodeInvalid, `must be "globex"`))
+	}
+	check(t, rules)
+}
+
+func TestStageRejectsDamagedPackedDocuments(t *testing.T) {
+	w := atLevel2(t)
+	w.stage("st1")
+	upload := mutation.StagePut{Stage: "st1", Packed: mutation.PackDocs([]mutation.StageDoc{{Path: tenantAt("acme")}})}
+	w.must(w.system(mutation.SysStagePut, upload))
+	upload.Packed = upload.Packed[:len(upload.Packed)/2]
+	wantResult(t, "truncated", w.do(w.system(mutation.SysStagePut, upload)), store.CodeInvalid, "unpack documents")
+}
+
+func TestStageCommitChecksRevisionsAndLevel(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		level     uint32
+		revision  uint64 // of the archive
+		reinstate bool
+		code      store.Code
+		reason    string
+	}{
+		{"valid", 3, 100, false, "", ""},
+		{"document newer than its archive", 3, 99, false, store.CodeIntegrity, "higher than the archive's revision"},
+		{"reinstate", 4, 100, true, "", ""},
+		{"reinstate below level 4", 3, 100, true, store.CodeRefused, "requires cluster level 4"},
+	} {
+		w := populated(t)
+		w.raise(tt.level)
+		client, err := store.Stamp(w.createClient("acme", "new", machine).Payload, 100, 100)
+		w.fatal(err)
+		w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "new"), Bytes: client})
+		commit := edited(w, w.commit("st1", tt.revision), func(c *mutation.StageCommit) { c.Reinstate = tt.reinstate })
+		wantResult(t, tt.name, w.do(commit), tt.code, tt.reason)
+	}
+}

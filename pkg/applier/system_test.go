@@ -1,6 +1,9 @@
 package applier
 
 import (
+	"encoding/json"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -87,4 +90,40 @@ func TestRevokedCertificateKeepsItsFirstReason(t *testing.T) {
 	if !w.tx.System(CertPath("a1"), &c) || c != want {
 		t.Errorf("the record is %+v, want %+v", c, want)
 	}
+}
+
+func TestSetTimeIsValidated(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		to        store.Time
+		mutations int
+		staging   bool
+		code      store.Code
+		reason    string
+	}{
+		{"valid", begin, 1, false, "", ""},
+		{"zero", 0, 1, false, store.CodeRefused, "cannot change the cluster time"},
+		{"second mutation", begin, 2, false, store.CodeInternal, "must be the only mutation"},
+		{"during a restore", begin, 1, true, store.CodeRefused, "is in progress"},
+	} {
+		w := populated(t)
+		w.raise(3)
+		if tt.staging {
+			w.stage("st1")
+		}
+		c := w.command(slices.Repeat(one(w.system(mutation.SysTime, mutation.TimeSet{Time: tt.to})), tt.mutations)...)
+		c.ID = ""
+		wantResult(t, tt.name, w.apply(c), tt.code, tt.reason)
+	}
+}
+
+func TestClusterSettingsAreBounded(t *testing.T) {
+	w := atLevel2(t)
+	settings := mutation.Settings{Set: map[string]json.RawMessage{}}
+	for i := range maxSettings {
+		settings.Set[fmt.Sprint(i)] = []byte("1")
+	}
+	w.must(w.system(mutation.SysSettings, settings))
+	settings.Set["more"] = []byte("1")
+	wantResult(t, "one more", w.do(w.system(mutation.SysSettings, settings)), store.CodeRefused, "more than 100 settings")
 }

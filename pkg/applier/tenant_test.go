@@ -190,3 +190,11 @@ func TestDocumentsCarryTheirRevisions(t *testing.T) {
 		t.Errorf("the document says %d and %d, %v", c.CreateRevision, c.Revision, err)
 	}
 }
+
+func TestTenantDeleteHonorsProtection(t *testing.T) {
+	w := atLevel2(t)
+	w.must(w.updateTenant("acme", `{"protected": true}`))
+	wantResult(t, "protected", w.do(w.delete(mutation.TenantDelete, "acme", "", 0)), store.CodeRefused, "is protected")
+	w.must(w.updateTenant("acme", `{"protected": false}`))
+	w.must(w.delete(mutation.TenantDelete, "acme", "", 0))
+}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // oneUse returns a single-use token that expires an hour after begin.
@@ -41,6 +40,18 @@ func after(last any, before ...any) func(w *world) []mutation.Mutation {
 			return w.system(mutation.SysCert, v)
 		case mutation.Revoke:
 			return w.system(mutation.SysRevoke, v)
+		case mutation.Raise:
+			return w.system(mutation.SysLevel, v)
+		case mutation.MirrorToken:
+			return w.system(mutation.SysTokenMirror, v)
+		case mutation.Trust:
+			return w.system(mutation.SysTrust, v)
+		case mutation.TrustDelete:
+			return w.system(mutation.SysTrustDelete, v)
+		case mutation.Login:
+			return w.system(mutation.SysLogin, v)
+		case mutation.LoginExpiry:
+			return w.system(mutation.SysLoginExpire, v)
 		}
 		w.t.Fatalf("unsupported payload %T", v)
 		return mutation.Mutation{}
@@ -121,13 +132,12 @@ func TestTokens(t *testing.T) {
 }
 
 func TestEnrollmentTokenCountIsBounded(t *testing.T) {
-	long.Test(t) // each new token scans all existing ones
 	w := populated(t)
-	for i := range MaxTokens {
-		w.now = begin // keep the clock from advancing
-		w.must(w.system(mutation.SysToken, oneUse(fmt.Sprint("x", i), "operator", fmt.Sprint("o", i))))
+	for i := range MaxTokens - 1 { // stored directly, because each new token scans all existing ones
+		id := fmt.Sprint("x", i)
+		w.fatal(w.tx.PutSystem(TokenPath(id), mutation.TokenRecord{Token: oneUse(id, "operator", id)}))
 	}
-	w.now = begin
+	w.must(w.system(mutation.SysToken, oneUse("last", "operator", "last")))
 	more := w.system(mutation.SysToken, func() mutation.Token { v := oneUse("more", "operator", "more"); v.ExpiresAt += 48 * hour; return v }())
 	res := w.do(more)
 	if res.Refusal == nil || res.Refusal.Code != store.CodeRefused || !strings.Contains(res.Refusal.Message, "reached its limit of 1000 tokens") {
@@ -162,4 +172,30 @@ func TestUsedTokenRecordsTheIssuedCertificate(t *testing.T) {
 			t.Errorf("at %s it is %s since %s", now, state, since)
 		}
 	}
+}
+
+func TestTokenRetryMustComeFromItsCreator(t *testing.T) {
+	w := mirrorWorld(t)
+	for _, m := range []mutation.Mutation{
+		w.system(mutation.SysToken, oneUse("t1", "reader", "ci")),
+		w.system(mutation.SysTokenMirror, mirrorToken("m1")),
+	} {
+		w.must(m)
+		w.must(m)
+		retry := w.command(m)
+		retry.Actor = "operator/bob"
+		wantResult(t, string(m.Kind), w.apply(retry), store.CodeExists, "already exists")
+	}
+}
+
+func TestTokenMustOutliveItsCreation(t *testing.T) {
+	level := mutation.Raise{Level: mutation.MirrorLevel}
+	login, mirror := oneUse("t1", "reader", "ci"), mirrorToken("m1")
+	mirror.ExpiresAt = login.ExpiresAt
+	check(t, []rule{
+		accepts("valid login token", at(login.ExpiresAt-1, after(login)), TokenPath("t1")),
+		rejects("expired login token", at(login.ExpiresAt, after(login)), store.CodeInvalid, "would expire"),
+		accepts("valid mirror token", at(mirror.ExpiresAt-1, after(mirror, level)), MirrorPath("m1")),
+		rejects("expired mirror token", at(mirror.ExpiresAt, after(mirror, level)), store.CodeInvalid, "would expire"),
+	})
 }

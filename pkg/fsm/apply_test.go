@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -140,5 +142,28 @@ func TestWaitReturnsAtTheIndexOrOnCancel(t *testing.T) {
 	end()
 	if err := f.Wait(over, 9); !errors.Is(err, context.Canceled) {
 		t.Errorf("waiting with a context that is over: %v", err)
+	}
+}
+
+// A node closes the connections of revoked certificates when Config.Trust is called.
+func TestObserveAndTrustAreNotified(t *testing.T) {
+	var got []string
+	f := New(Config{
+		Observe: func(img *store.Image, changed []string, replaced bool) {
+			got = append(got, fmt.Sprint(img.Index, changed, replaced))
+		},
+		Trust: func() { got = append(got, "trust") },
+	})
+	revoke := mutation.Mutation{Kind: mutation.SysRevoke, Payload: []byte(`{"line": "a1"}`)}
+	f.Apply(tenantEntry(t, 1, "acme"))
+	f.ApplyBatch([]*raft.Log{entry(2, mutation.Command{Level: 1, Mutations: []mutation.Mutation{revoke}}), epochEntry(t, 3)})
+	f.Apply(epochEntry(t, 4))
+	if err := f.Adopt(f.Image()); err != nil {
+		t.Fatal(err)
+	}
+
+	want := []string{"1 [tenants/acme/tenant.json] false", "3 [] false", "trust", "4 [] false", "4 [] true", "trust"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the calls %q, want %q", got, want)
 	}
 }

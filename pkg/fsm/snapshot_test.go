@@ -216,3 +216,16 @@ func TestIdleSnapshotThresholdGrowsWithTheState(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldPreventsSnapshots(t *testing.T) {
+	for _, want := range []error{nil, errors.New("the state has diverged")} {
+		f := New(Config{Replayed: 1, Hold: func() error { return want }})
+		f.ApplyBatch([]*raft.Log{tenantEntry(t, 1, "acme"), tenantEntry(t, 2, "globex")})
+		if _, err := f.Snapshot(); err != want {
+			t.Errorf("Snapshot = %v, want %v", err, want)
+		}
+		if got := f.SnapshotDue(false); got != (want == nil) {
+			t.Errorf("Hold returns %v: SnapshotDue = %t, want %t", want, got, want == nil)
+		}
+	}
+}

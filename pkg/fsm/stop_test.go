@@ -152,3 +152,25 @@ func TestStopPanicsByDefault(t *testing.T) {
 	}()
 	New(Config{}).Apply(&raft.Log{Index: 1, Term: 1, Data: []byte("unreadable")})
 }
+
+func TestAdoptFailsIfTheStateCannotBecomeVisible(t *testing.T) {
+	img, _ := store.NewImage().Begin().Freeze(5, 2)
+	f, o := start(t, store.NewImage())
+	shown := f.Image()
+	full := errors.New("no space left on device")
+	for _, commitErr := range []error{full, nil} { // the state machine stays stopped when the disk recovers
+		o.commitFail = commitErr
+		if err := f.Adopt(img); !errors.Is(err, ErrStopped) {
+			t.Errorf("Commit returns %v: Adopt = %v, want %v", commitErr, err, ErrStopped)
+		}
+	}
+	wantStopped(t, f, o, shown, full, ErrMarker.Error())
+}
+
+func TestApplyReportsNoSuccessIfTheCommitIndexIsNotSaved(t *testing.T) {
+	f, o := start(t, store.NewImage())
+	o.commitFail = errors.New("no space left on device")
+	if got := f.Apply(tenantEntry(t, 1, "acme")); got != ErrStopped {
+		t.Errorf("Apply = %v, want %v", got, ErrStopped)
+	}
+}

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // A program that reads only the changed documents ends up with the same clients as one
@@ -77,5 +80,25 @@ func TestChangesSupportsIncrementalReads(t *testing.T) {
 	}
 	if missed > 15 { // a full read is expected at first and after each restore
 		t.Errorf("everything was read %d times", missed)
+	}
+}
+
+func TestCacheSeesAChangeWhoseListIsLost(t *testing.T) {
+	for name, lose := range map[string]func(path string) error{
+		"removed":    os.Remove,
+		"other size": func(path string) error { return os.WriteFile(path, make([]byte, 128<<10), 0o600) },
+	} {
+		w := newWorld(t)
+		w.acme()
+		w.start("")
+		c := reader.NewCache(w.reader())
+		_, _, err := c.Usable("acme", "web")
+		w.fatal(err)
+		w.client("acme", "web", 2, func(c *store.Client) { c.Enabled = false })
+		w.publish()
+		w.fatal(lose(filepath.Join(w.dir, "data.changes")))
+		if _, _, err := c.Usable("acme", "web"); err != reader.ErrDisabled {
+			t.Errorf("%s: Usable = %v, want ErrDisabled", name, err)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -42,6 +43,18 @@ func TestNameEscapingMatchesTheNode(t *testing.T) {
 	for _, bound := range []int{store.MaxDocument, store.MaxKeyset} {
 		if bound > maxFile {
 			t.Errorf("a file of the node may have %d bytes, more than %d", bound, maxFile)
+		}
+	}
+}
+
+func TestSlugRulesMatchTheNode(t *testing.T) {
+	slugs := []string{"", strings.Repeat("a", 63), strings.Repeat("a", 64)}
+	for c := range rune(128) {
+		slugs = append(slugs, string(c)+"a", "a"+string(c), "a"+string(c)+"a")
+	}
+	for _, slug := range slugs {
+		if got, want := isSlug(slug), store.CheckKeysetOwner(slug) == nil; got != want {
+			t.Errorf("isSlug(%q) = %t, want %t", slug, got, want)
 		}
 	}
 }

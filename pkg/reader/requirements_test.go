@@ -1,7 +1,10 @@
 package reader
 
 import (
+	"encoding/json"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -76,6 +79,32 @@ func TestWorkloadMatchesIssuerSubjectAndClaims(t *testing.T) {
 	} {
 		if got := w.Matches([]byte(payload)); got != want {
 			t.Errorf("%s: got %v, want %v", payload, got, want)
+		}
+	}
+}
+
+func TestEachRequirementIsReportedAlone(t *testing.T) {
+	for value, fields := range map[string]string{
+		`true`: `dpop_bound_access_tokens tls_client_certificate_bound_access_tokens
+			require_pushed_authorization_requests require_signed_request_object`,
+		`["x"]`: `identity_providers`,
+		`"x"`: `subject_type frontchannel_logout_uri backchannel_logout_uri
+			tls_client_auth_subject_dn tls_client_auth_san_dns tls_client_auth_san_uri
+			tls_client_auth_san_ip tls_client_auth_san_email
+			request_object_signing_alg request_object_encryption_alg request_object_encryption_enc
+			id_token_encrypted_response_alg id_token_encrypted_response_enc
+			userinfo_signed_response_alg userinfo_encrypted_response_alg userinfo_encrypted_response_enc
+			introspection_signed_response_alg introspection_encrypted_response_alg introspection_encrypted_response_enc
+			authorization_signed_response_alg authorization_encrypted_response_alg authorization_encrypted_response_enc`,
+	} {
+		for field := range strings.FieldsSeq(fields) {
+			var c Client
+			if err := json.Unmarshal(fmt.Appendf(nil, `{%q: %s}`, field, value), &c); err != nil {
+				t.Fatal(err)
+			}
+			if got := c.Requirements(); len(got) != 1 || got[0].Field != field {
+				t.Errorf("Requirements = %v, want only %s", got, field)
+			}
 		}
 	}
 }

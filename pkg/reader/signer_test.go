@@ -3,10 +3,12 @@ package reader_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func TestSigningKeyChecksTheFileOnlyAfterAChangeOrASecond(t *testing.T) {
@@ -79,4 +82,54 @@ func TestSigningKeyChecksTheFileOnlyAfterAChangeOrASecond(t *testing.T) {
 		}
 		runtime.KeepAlive(c)
 	})
+}
+
+func TestSigningKeyMustBeAllowedToSign(t *testing.T) {
+	kid, _, private, err := pki.GenerateKey("EdDSA")
+	if err != nil {
+		t.Fatal(err)
+	}
+	jwk, err := pki.PrivateJWK(kid, "EdDSA", private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rotated := func(state string, ago time.Duration) []store.Key {
+		return []store.Key{
+			{KID: "other", State: "active"},
+			{KID: kid, State: state, RetiringAt: store.TimeOf(time.Now().Add(-ago))},
+		}
+	}
+	active := []store.Key{{KID: kid, State: "active"}}
+	for _, tt := range []struct {
+		name string
+		keys []store.Key
+		file []byte
+		want string
+	}{
+		{"active", active, jwk, "<nil>"},
+		{"retiring within jwks_max_age", rotated("retiring", time.Minute), jwk, "<nil>"},
+		{"retiring after jwks_max_age", rotated("retiring", 61*time.Minute), jwk, "is outdated"},
+		{"revoked", rotated("revoked", 0), jwk, "is outdated"},
+		{"next", rotated("next", 0), jwk, "is outdated"},
+		{"no active key", rotated("revoked", 0)[1:], jwk, "has no signing key"},
+		{"no keyset", nil, jwk, "has no signing key"},
+		{"no file", active, nil, "is missing"},
+		{"truncated file", active, jwk[:20], "is unreadable"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.tenant("acme", 1)
+			if tt.keys != nil {
+				w.load(store.KeysetPath("acme"), &store.Keyset{Kind: "keyset", Tenant: "acme", Keys: tt.keys})
+			}
+			w.start("")
+			file := filepath.Join(w.dir, "acme.jwk")
+			if tt.file != nil {
+				w.fatal(os.WriteFile(file, tt.file, 0o600))
+			}
+			if _, err := reader.NewCache(w.reader()).SigningKey("acme", file); !strings.Contains(fmt.Sprint(err), tt.want) {
+				t.Errorf("SigningKey = %v, want %s", err, tt.want)
+			}
+		})
+	}
 }

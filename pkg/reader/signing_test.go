@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -81,5 +82,30 @@ func TestMissingSigningKeyFileIsNotReady(t *testing.T) {
 	_, err = NewCache(files).SigningKey("acme", filepath.Join(t.TempDir(), "acme.jwk"))
 	if !errors.Is(err, ErrNotReady) || !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestParseSigningKeyNamesTheProblem(t *testing.T) {
+	for _, tt := range []struct{ name, alg, fields, want string }{
+		{"valid", "ES512", `"use": "sig"`, "<nil>"},
+		{"other EC curve", "ES256", `"crv": "P-384"`, "does not match"},
+		{"other OKP curve", "EdDSA", `"crv": "X25519"`, "not an Ed25519 key"},
+		{"number", "EdDSA", `"x": 1`, "not a valid JWK"},
+		{"line break", "EdDSA", `"x": "AA\nAA"`, "not a valid JWK"},
+		{"no exponent", "EdDSA", `"kty": "RSA", "alg": "RS256"`, "public exponent"},
+		{"huge exponent", "EdDSA", `"kty": "RSA", "alg": "RS256", "e": "AQABAQAB"`, "public exponent"},
+	} {
+		kid, _, private, err := pki.GenerateKey(tt.alg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		jwk, err := pki.PrivateJWK(kid, tt.alg, private)
+		if err != nil {
+			t.Fatal(err)
+		}
+		jwk = fmt.Appendf(bytes.TrimRight(jwk, "}\n"), ", %s}", tt.fields) // the last field with a name takes precedence
+		if _, err := ParseSigningKey(jwk); !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%s: ParseSigningKey = %v, want %s", tt.name, err, tt.want)
+		}
 	}
 }

@@ -64,3 +64,11 @@ func TestLoginScopesAddRegistrationScopesUnlessAnOperatorDecides(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginSubject(t *testing.T) {
+	for want, prefix := range map[string]*string{"corp|ana": nil, "ana": new(""), "x:ana": new("x:")} {
+		if got := (&reader.Login{Upstream: "corp", SubjectPrefix: prefix}).Subject("ana"); got != want {
+			t.Errorf("Subject = %q, want %q", got, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package reader_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,5 +66,38 @@ func TestFilesOfADivergedNodeAreNotRead(t *testing.T) {
 	w.fatal(<-changed)
 	if a, err := r.Tenant("acme"); err != nil || a.Revision != 2 {
 		t.Errorf("after the repair: %+v, %v", a, err)
+	}
+}
+
+func TestEveryLookupFailsAfterAMirrorsTokenIsRevoked(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.start("")
+	w.stop()
+	r := w.reader()
+	first, err := r.Marker()
+	w.fatal(err)
+	lookups := map[string]func(*reader.Cache) error{
+		"Marker":  func(c *reader.Cache) error { _, err := c.Marker(); return err },
+		"Issuer":  func(c *reader.Cache) error { _, _, err := c.Issuer("acme.example", "/"); return err },
+		"Usable":  func(c *reader.Cache) error { _, _, err := c.Usable("acme", "web"); return err },
+		"JWKS":    func(c *reader.Cache) error { _, err := c.JWKS("acme"); return err },
+		"Changes": func(*reader.Cache) error { _, _, err := r.Changes(first); return err },
+	}
+	caches := map[string]*reader.Cache{}
+	for name, lookup := range lookups {
+		caches[name] = reader.NewCache(r)
+		w.fatal(lookup(caches[name]))
+	}
+
+	w.mark(map[string]string{"state": `"withdrawn"`, "revoked": "true"})
+	for name, lookup := range lookups {
+		err := lookup(caches[name])
+		if !errors.Is(err, reader.ErrWithdrawn) || !strings.Contains(err.Error(), "cpctl token create") {
+			t.Errorf("%s = %v, want ErrWithdrawn with a hint to replace the token", name, err)
+		}
+	}
+	if _, err := r.Age(); !errors.Is(err, reader.ErrWithdrawn) {
+		t.Errorf("Age = %v, want ErrWithdrawn", err)
 	}
 }

@@ -271,3 +271,34 @@ func (endless) Read(p []byte) (int, error) {
 	}
 	return len(p), nil
 }
+
+func TestWriteReportsAFullDiskInTheMiddleOfAnArchive(t *testing.T) {
+	const n = 3000 // enough lines to fill the compressor's buffers
+	for name, fill := range map[string]func(*store.Tx){
+		"requests": func(tx *store.Tx) { remember(tx, n) },
+		"deletions": func(tx *store.Tx) {
+			for i := range n {
+				tx.Stage(store.Staged{Path: store.ClientPath("acme", uid(fmt.Sprint(i)))})
+			}
+		},
+	} {
+		tx := build(t)
+		fill(tx)
+		img, _ := tx.Freeze(1, 1)
+		if err := Write(&fullDisk{}, img, testCluster); !errors.Is(err, errDisk) {
+			t.Errorf("%s: Write = %v, want %v", name, err, errDisk)
+		}
+	}
+}
+
+func TestReadNamesDamagedCompression(t *testing.T) {
+	valid := stored(tarOf(parts(t, pack(t, small(t)))))
+	for want, offset := range map[string]int{
+		"gzip checksum mismatch":  len(valid) - 8,
+		"invalid compressed data": len(gzipHeader) + 1, // the length of the first block
+	} {
+		b := bytes.Clone(valid)
+		b[offset] ^= 1
+		wantRefused(t, b, store.CodeIntegrity, want)
+	}
+}

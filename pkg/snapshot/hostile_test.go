@@ -479,3 +479,72 @@ func TestWriteRejectsWhatReadWouldReject(t *testing.T) {
 		unpack(t, pack(t, img))
 	})
 }
+
+func TestReadRejectsMalformedSizesAndNames(t *testing.T) {
+	head := parts(t, pack(t, small(t)))[0]
+	pax := func(record string) part {
+		return part{header: appendBlock(nil, paxName, int64(len(record)), 'x'), body: []byte(record)}
+	}
+	long := strings.Repeat("a", shortName+1)
+	for _, tt := range []struct {
+		name string
+		file part
+		want string
+	}{
+		{"negative size", part{header: appendHeader(nil, "system/a.json", -1)}, "invalid size"},
+		{"size with twelve digits", part{header: appendHeader(nil, "system/a.json", maxSize+1)}, "invalid size"},
+		{"negative PAX size", part{header: appendBlock(nil, paxName, -1, 'x')}, "a PAX header"},
+		{"huge PAX size", part{header: appendBlock(nil, paxName, 1<<30, 'x')}, "a PAX header"},
+		{"PAX record for a short name", pax(paxRecord(long[1:])), "PAX record"},
+		{"PAX record with a wrong length", pax("1" + paxRecord(long)), "PAX record"},
+		{"name too long", pax(paxRecord(strings.Repeat("a", maxName+1))), "PAX record"},
+		{"name with a pipe", part{name: "system/a|b.json"}, "unsafe name"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			wantRefused(t, tarOf([]part{head, tt.file}), store.CodeIntegrity, tt.want)
+		})
+	}
+}
+
+func TestReadNamesTheReasonForAMalformedFile(t *testing.T) {
+	var valid bytes.Buffer
+	m, err := WriteAuthenticated(&valid, sample(t), testCluster, ownKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const tenant = "tenants/globex/tenant.json"
+	for _, tt := range []struct{ name, file, old, new, want string }{
+		{"HMAC removed", headName, m.HMAC, "", "malformed hmac"},
+		{"HMAC is not hex", headName, m.HMAC, "x" + m.HMAC[1:], "malformed hmac"},
+		{"negative version", headName, `"1.1"`, `"1.-1"`, "invalid format version"},
+		{"field of another type", headName, `"term": 4`, `"term": "4"`, "cannot unmarshal"},
+		{"cluster ID too long", headName, testCluster, strings.Repeat("a", 129), "cluster ID is too long"},
+		{"cluster ID is not ASCII", headName, testCluster, "é", "visible ASCII"},
+		{"created after its last change", tenant, `"create_revision": 1`, `"create_revision": 3`, "inconsistent revisions"},
+		{"system document is not JSON", "system/cluster.json", "{", "x", "invalid character"},
+		{"duplicate deletion", deletionsName, tenant, tenant + "\n" + tenant, "duplicated"},
+		{"deletion without a newline", deletionsName, tenant + "\n", tenant, "does not end with a newline"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			list := edit(t, parts(t, valid.Bytes()), tt.file, tt.old, tt.new)
+			wantRefused(t, tarOf(resum(list)), store.CodeIntegrity, tt.file, tt.want)
+		})
+	}
+}
+
+// Documents and records are checked in batches, so an error surfaces while a later batch is being read.
+func TestReadReportsAnInvalidRecordOfAnyBatch(t *testing.T) {
+	tx := build(t)
+	remember(tx, 2*batchItems+1)
+	img, _ := tx.Freeze(1, 1)
+	valid := pack(t, img)
+	for _, n := range []int{1, batchItems + 1, 2 * batchItems} {
+		list := edit(t, parts(t, valid), requestsName, fmt.Sprintf("req-%06d", n), "req-000000")
+		wantRefused(t, tarOf(resum(list)), store.CodeIntegrity, `duplicate request "req-000000"`)
+	}
+}
+
+func TestReadRejectsAStagedDocumentOfANewerFormat(t *testing.T) {
+	list := edit(t, parts(t, pack(t, sample(t))), stagePrefix+store.TenantPath("initech"), `"1.0"`, `"1.1"`)
+	wantRefused(t, tarOf(resum(list)), store.CodeNewer, "1.1")
+}

@@ -211,3 +211,15 @@ func TestKeyIDsOfEncryptedValuesAreListed(t *testing.T) {
 		t.Errorf("a staged keyset: %s", got)
 	}
 }
+
+func TestDiffStopsWhenTheCallerDoes(t *testing.T) {
+	changed, _ := build(t, tenantDoc(t, "acme", `{"slug":"acme"}`, 8)).Freeze(1, 1)
+	for name, other := range map[string]*store.Image{"removals": store.NewImage(), "changes": changed} {
+		both, _ := build(t, sampleDocs(t)[:2]...).Freeze(1, 1)
+		calls := 0
+		Diff(both, other)(func(Change) bool { calls++; return false })
+		if calls != 1 {
+			t.Errorf("%s: yield was called %d times, want 1", name, calls)
+		}
+	}
+}

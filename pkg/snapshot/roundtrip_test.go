@@ -248,3 +248,64 @@ func TestSourceWriteToReturnsTheByteCount(t *testing.T) {
 		t.Errorf("n = %d of %d, err = %v", n, b.Len(), err)
 	}
 }
+
+// A node verifies a snapshot against documents that may have changed since it was taken.
+func TestReadSharesOnlyUnchangedDocuments(t *testing.T) {
+	current := build(t,
+		tenantDoc(t, "acme", `{"slug": "acme", "display_name": "Changed"}`, 8),
+		tenantDoc(t, "globex", `{"slug": "globex"}`, 2))
+	source := struct {
+		io.Reader
+		*store.Tx
+	}{bytes.NewReader(pack(t, sample(t))), current}
+	c, err := Read(source, Limits{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{store.TenantPath("acme"): false, store.TenantPath("globex"): true} {
+		if got := c.Image.Get(path) == current.Get(path); got != want {
+			t.Errorf("%s: shared = %t, want %t", path, got, want)
+		}
+	}
+}
+
+// Whatever Write accepts must be readable, because the log is compacted afterward.
+func TestWriteAndReadAgreeOnLimits(t *testing.T) {
+	named := func(length int) func(*store.Tx) error {
+		name := "system/" + strings.Repeat("Z", length-len("system/.json")) + ".json"
+		return func(tx *store.Tx) error { return tx.PutSystem(name, 1) }
+	}
+	staged := func(size int) func(*store.Tx) error { // the content is not decoded before the commit
+		return func(tx *store.Tx) error {
+			tx.Stage(store.Staged{Path: store.TenantPath("acme"), Doc: &store.Doc{Bytes: make([]byte, size)}})
+			return tx.BeginStage(store.Stage{ID: "st1"})
+		}
+	}
+	for _, tt := range []struct {
+		name string
+		add  func(*store.Tx) error
+		want string
+	}{
+		{"longest name without a PAX record", named(shortName), "<nil>"},
+		{"longest name", named(maxName), "<nil>"},
+		{"name too long", named(maxName + 1), "unsupported path"},
+		{"largest document", staged(maxDoc), "<nil>"},
+		{"document too large", staged(maxDoc + 1), "is too large"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			tx := build(t)
+			if err := tt.add(tx); err != nil {
+				t.Fatal(err)
+			}
+			img, _ := tx.Freeze(1, 1)
+			var b bytes.Buffer
+			err := Write(&b, img, testCluster)
+			if !strings.Contains(fmt.Sprint(err), tt.want) {
+				t.Fatalf("Write = %v, want %s", err, tt.want)
+			}
+			if err == nil {
+				unpack(t, b.Bytes())
+			}
+		})
+	}
+}

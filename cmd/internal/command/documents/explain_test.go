@@ -16,6 +16,7 @@ func TestExplain(t *testing.T) {
 		{"the kinds", "explain", "client   an application"},
 		{"a kind", "explain client", "redirect_uris                URIs that"},
 		{"a kind in the plural", "explain tenants", "token_policy"},
+		{"a server's field below a user's", "explain tenant", "\nkey_policy.rotates "},
 		{"a field with its flag", "explain client.redirect_uris", "--redirect-uri\n"},
 		{"what a field takes", "explain tenant.state", "active, suspended"},
 		{"a field without a flag", "explain tenant.token_policy.access_token_ttl", "--set token_policy.access_token_ttl=VALUE"},

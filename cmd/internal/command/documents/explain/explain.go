@@ -189,12 +189,17 @@ const nameRoom = 26
 // fields lists the user-settable fields, followed by the fields that the server sets.
 func (v View) fields(all []fields.Field, below string) string {
 	var own, server []output.Pair
+	serverSet := map[string]bool{} // by path
 	for _, f := range all {
 		if !f.IsBelow(below) {
 			continue
 		}
 		name := strings.TrimPrefix(f.Path, below+".")
-		line := output.Pair{strings.Repeat("  ", strings.Count(name, ".")) + f.Last(), f.Summary}
+		if parent := strings.TrimSuffix(f.Path, "."+f.Last()); serverSet[parent] == f.ServerSet { // it is listed under its parent
+			name = strings.Repeat("  ", strings.Count(name, ".")) + f.Last()
+		}
+		serverSet[f.Path] = f.ServerSet
+		line := output.Pair{name, f.Summary}
 		if f.ServerSet {
 			server = append(server, line)
 		} else {

@@ -95,6 +95,15 @@ func record(t *testing.T, name string, redis *redistest.Server, keycloakMode boo
 		browser.get(issuer+"/end_session?id_token_hint="+ended.field("id_token")).want(http.StatusOK, "You are logged out")
 		r.Values["refresh token before a logout"] = ended.field("refresh_token")
 		r.Values["refresh token after a logout"] = logIn(newUser(t, p), "u3", "scope=openid+api").field("refresh_token")
+
+		// Two sessions of one browser form a chain. A server's logout has already ended the second chain.
+		for _, chain := range []string{"chain", "ended chain"} {
+			browser := newUser(t, p)
+			r.Values["first ID token of the "+chain] = logIn(browser, "u4", "scope=openid+api&prompt=consent").field("id_token")
+			last := logIn(browser, "u4", "scope=openid+api&prompt=consent&kc_action=CONFIGURE_TOTP")
+			r.Values["last refresh token of the "+chain] = last.field("refresh_token")
+		}
+		newUser(t, p).get(issuer + "/end_session?id_token_hint=" + r.Values["first ID token of the ended chain"]).want(http.StatusOK)
 	}
 	for _, client := range []string{"app", "batch"} {
 		w.cpctl("client", "update", client, "-t", "acme", "--set", "access_token_format=opaque", "--wait")
@@ -246,6 +255,17 @@ func (r recording) check(t *testing.T, provider http.RoundTripper) {
 	if r.Values["refresh token before a logout"] != "" { // in Keycloak mode
 		refresh("refresh token before a logout").want(http.StatusBadRequest, "invalid_grant")
 		refresh("refresh token after a logout").want(http.StatusOK)
+	}
+	if hint := r.Values["first ID token of the chain"]; hint != "" { // in Keycloak mode, since 1.0.0
+		refresh("last refresh token of the ended chain").want(http.StatusBadRequest, "invalid_grant")
+		tokens := refresh("last refresh token of the chain").want(http.StatusOK)
+		newUser(t, provider).get(issuer + "/end_session?id_token_hint=" + hint).want(http.StatusOK)
+		u.refresh(tokens).want(http.StatusBadRequest, "invalid_grant")
+
+		const derivedAudience = `,"app"]`
+		for _, name := range []string{"machine JWT", "opaque machine token"} {
+			u.asBatch(r.Values["secret"], "/oauth/introspect", "token", r.Values[name]).want(http.StatusOK, derivedAudience)
+		}
 	}
 
 	// Reuse is still detected, and revokes the tokens of that login.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 )
@@ -16,15 +17,18 @@ type dialer = func(ctx context.Context, network, address string) (net.Conn, erro
 // command instead would not be safe; see [New].
 //
 // The pool checks a connection through its socket, which TLS would hide. Connections can also die silently, and
-// usually all together, as when a firewall restarts. After a timeout, the others therefore fail the check too.
-// Otherwise each of them would cost another request.
+// usually all together, as when a firewall restarts. After a timeout, the others to the same address therefore
+// fail the check too. Otherwise each of them would cost another request. Connections to other addresses are kept:
+// sentinels share this dialer, and while they are silent, no new connection to the master can be opened.
 func checkable(dial dialer) dialer {
-	current := new(atomic.Uint64)
+	var generations sync.Map // maps each address to its *atomic.Uint64
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
+		entry, _ := generations.LoadOrStore(address, new(atomic.Uint64))
+		current := entry.(*atomic.Uint64)
 		return &checkableConn{Conn: conn, generation: current.Load(), current: current}, nil
 	}
 }
@@ -32,7 +36,7 @@ func checkable(dial dialer) dialer {
 type checkableConn struct {
 	net.Conn
 	generation uint64         // in which the connection was opened
-	current    *atomic.Uint64 // the store's generation, which ends when one of its connections times out
+	current    *atomic.Uint64 // the address's generation, which ends when one of its connections times out
 }
 
 func (c *checkableConn) Read(p []byte) (int, error) {

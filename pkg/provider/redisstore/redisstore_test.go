@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -58,6 +59,54 @@ func TestSentinelFailover(t *testing.T) {
 			wantValue(t, s, "key", []byte("value"))
 		})
 	}
+}
+
+func TestSilentServerDoesNotAffectTheMastersConnections(t *testing.T) {
+	t.Parallel()
+	for name, silent := range map[string]func(*redistest.Group) []*redistest.Server{
+		"the replica":         func(g *redistest.Group) []*redistest.Server { return g.Servers[1:] },
+		"the sentinel in use": func(g *redistest.Group) []*redistest.Server { return g.Sentinels[:1] },
+		"all sentinels":       func(g *redistest.Group) []*redistest.Server { return g.Sentinels },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := redistest.StartGroup(t, "")
+			s := open(t, "redis://"+g.Sentinels[0].Address+"?master_name=main", "")
+			client := s.client.(*redis.Client)
+			before, err := client.ClientID(t.Context()).Result()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, server := range silent(g) {
+				server.Signal(syscall.SIGSTOP)
+			}
+
+			// Like the store's periodic search for the master, this runs into the timeout of a silent sentinel.
+			ctx, cancel := context.WithTimeout(t.Context(), defaultTimeout)
+			defer cancel()
+			if conn, err := client.Options().Dialer(ctx, "tcp", ""); err == nil {
+				conn.Close()
+			}
+
+			put(t, s, "key", []byte("value"), inAnHour())
+			if after := client.ClientID(t.Context()).Val(); after != before {
+				t.Errorf("the store uses connection %d, want %d as before", after, before)
+			}
+		})
+	}
+}
+
+func TestSilentMasterIsReplaced(t *testing.T) {
+	t.Parallel()
+	g := redistest.StartGroup(t, "")
+	s := open(t, g.URL, "")
+	put(t, s, "key", []byte("value"), inAnHour())
+	g.AwaitReplica(t)
+	g.Servers[0].Signal(syscall.SIGSTOP)
+	if err := poll.Retry(2*time.Minute, func() error { return s.Check(t.Context()) }); err != nil {
+		t.Fatal(err)
+	}
+	wantValue(t, s, "key", []byte("value"))
 }
 
 func TestSentinelFailoverIsNoticedAfterTheStoresSentinelHasDied(t *testing.T) {

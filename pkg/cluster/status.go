@@ -18,7 +18,7 @@ type Status struct {
 	Nodes         []NodeStatus `json:"nodes"` // sorted by name
 
 	NoBackup bool       `json:"no_backup,omitempty"`           // no member has automatic backups, and the cluster is older than a day
-	Ending   []CertInfo `json:"ending_certificates,omitempty"` // certificates that are about to expire and were not renewed; shown only to admins
+	Ending   []CertInfo `json:"ending_certificates,omitempty"` // certificates that are about to expire and may still be in use; shown only to admins
 
 	// EndingOmitted counts the certificates that do not fit into Ending. They expire later than those in it.
 	EndingOmitted int `json:"ending_certificates_omitted,omitempty"`

@@ -2,6 +2,7 @@ package members
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -163,4 +164,34 @@ func TestRetireCAWarnsTheCallerOfLosingAccess(t *testing.T) {
 	w.Authorities = []cluster.Authorities{{Phase: "switched", Signs: "bbbbbbbbbbbbbbbb", Other: "aaaaaaaaaaaaaaaa", Waiting: []string{}}}
 	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "CA bbbbbbbbbbbb now issues certificates; the previous CA aaaaaaaaaaaa is still trusted\n",
 		"these users will lose access until they log in again with a new token: operator/ana (you)\n")
+}
+
+func TestRotateCAWarnsAboutAHolderThatRenewsRepeatedly(t *testing.T) {
+	cert := func(name string, issued int, state string) cluster.CertInfo {
+		day := func(n int) store.Time { return store.TimeOf(clitest.Noon.AddDate(0, 0, n)) }
+		return cluster.CertInfo{Role: "operator", Name: name, Line: name, State: state, Authority: "a", Issued: day(issued), NotAfter: day(issued + 90)}
+	}
+	for _, c := range []struct {
+		name  string
+		flags string
+		cas   cluster.Authorities
+		want  bool
+	}{
+		{"first step", "", cluster.Authorities{Phase: cluster.CAOne, Signs: "a"}, true},
+		{"retirement", "--retire", cluster.Authorities{Phase: cluster.CASwitched, Signs: "b", Other: "a"}, true},
+		{"retirement with JSON", "--retire -o json", cluster.Authorities{Phase: cluster.CASwitched, Signs: "b", Other: "a"}, true},
+		{"retirement of another CA", "--retire", cluster.Authorities{Phase: cluster.CASwitched, Signs: "a", Other: "b"}, false},
+		{"nothing to retire", "--retire", cluster.Authorities{Phase: cluster.CAOne, Signs: "a"}, false},
+	} {
+		w := clitest.NewWorld()
+		w.Authorities = []cluster.Authorities{c.cas}
+		w.CertInfos = []cluster.CertInfo{
+			cert("ci", -70, cluster.CertRenewed), cert("ci", -8, cluster.CertRenewed), cert("ci", -1, cluster.CertGood),
+			cert("laptop", -70, cluster.CertRenewed), cert("laptop", -8, cluster.CertGood),
+		}
+		r := w.Run(strings.Fields("cluster rotate-ca " + c.flags)...)
+		if r.Code != 0 || strings.Contains(r.Err, "locks them out: operator/ci;") != c.want {
+			t.Errorf("%s: exit %d with %q, want exit 0 and a warning: %t", c.name, r.Code, r.Err, c.want)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -32,7 +34,8 @@ the new CA when their certificate is renewed. The first step continues automatic
 the leader changes. Run the command again to see which members it is waiting for.
 
 The second step fails while anyone's newest certificate was issued by the old CA. --force
-retires the CA anyway and lists the people who must log in again with a new token.
+retires the CA anyway and lists the people who must log in again with a new token. Both steps
+warn about users who seem to discard their renewed certificates, as a CI job may do.
 
 A mirror or gate token pins the CA that was active when it was created. --retire also fails
 while a valid one pins the old CA: replace it with a new token, then revoke the old one.
@@ -57,17 +60,57 @@ func runRotateCA(ctx context.Context, env *cli.Env, args cluster.RotateRequest, 
 	if args.Force && !args.Retire {
 		return cli.Usagef("--force requires --retire")
 	}
-	var err error
-	switch {
-	case args.Force:
-		err = confirmRetirement(ctx, env, yes)
-	case args.Retire && !yes:
-		err = confirmOutdatedTrusts(ctx, env)
+	err := env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		return warnOfRepeatedRenewals(ctx, env, c, args.Retire)
+	})
+	if err != nil && !errors.Is(err, store.ErrDenied) { // the rotation reports a denial in its own terms
+		return err
 	}
-	if err != nil {
+	if err := confirmRotation(ctx, env, args, yes); err != nil {
 		return err
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return rotateCA(ctx, env, c, args, wait) })
+}
+
+func confirmRotation(ctx context.Context, env *cli.Env, args cluster.RotateRequest, yes bool) error {
+	switch {
+	case args.Force:
+		return confirmRetirement(ctx, env, yes)
+	case args.Retire && !yes:
+		return confirmOutdatedTrusts(ctx, env)
+	}
+	return nil
+}
+
+// warnOfRepeatedRenewals names the holders that may still depend on the outgoing CA although their certificates
+// were renewed. That is a guess, so it does not block the retirement.
+func warnOfRepeatedRenewals(ctx context.Context, e *cli.Env, c cli.Cluster, retire bool) error {
+	certs, err := c.Certs(ctx, cluster.ReadOptions{})
+	if err != nil {
+		return err
+	}
+	repeated := query.RepeatedRenewals(certs.Items)
+	if len(repeated) == 0 {
+		return nil
+	}
+	a, err := c.Rotate(ctx, cluster.RotateRequest{Look: true})
+	if err != nil {
+		return err
+	}
+
+	keepsActiveCA := retire || a.Phase == cluster.CASwitched
+	var holders []string
+	for _, r := range repeated {
+		if r.Authority != a.Signs || !keepsActiveCA {
+			holders = append(holders, access.Actor{Role: access.Role(r.Role), Name: r.Name, Tenant: r.Tenant}.String())
+		}
+	}
+	if len(holders) > 0 {
+		e.Note("warning: these users seem to discard their renewed certificates, so retiring the old CA locks them out: %s; "+
+			"once the new CA issues certificates, give each a login under another name: cpctl token create --help",
+			strings.Join(holders, ", "))
+	}
+	return nil
 }
 
 // confirmOutdatedTrusts asks for confirmation if the callers of some trusts may lack the new CA's

@@ -150,6 +150,9 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 func expiringCertsText(e *cli.Env, st *cluster.Status) string {
 	first := slices.MinFunc(st.Ending, func(a, b cluster.CertInfo) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
 	text := fmt.Sprintf("%s/%s expires in %s", first.Role, first.Name, output.Span(max(first.NotAfter.Std().Sub(e.CurrentTime()), 0)))
+	if first.State == cluster.CertRenewed {
+		text += " (its holder seems to discard renewals)"
+	}
 	if more := len(st.Ending) + st.EndingOmitted - 1; more > 0 {
 		text += fmt.Sprintf(", and %d more will expire soon", more)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/parallel"
+	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -109,11 +110,22 @@ func addWarnings(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, 
 	if access.Check(by, access.Certs, "") != nil {
 		return
 	}
+	notice := func(c cluster.CertInfo) store.Time { return (c.NotAfter - c.Issued) / 6 }
 	for _, c := range certs {
-		if c.State == cluster.CertGood && c.NotAfter-now < (c.NotAfter-c.Issued)/6 {
+		if c.State == cluster.CertGood && c.NotAfter-now < notice(c) {
 			st.Ending = append(st.Ending, c)
 		}
 	}
+
+	// 3. A holder that discards its renewals still depends on the original certificate. One that has stopped
+	// renewing has probably saved the latest.
+	for _, r := range query.RepeatedRenewals(certs) {
+		stillRenewing := now-r.Latest < notice(r.CertInfo)
+		if stillRenewing && r.NotAfter-now < notice(r.CertInfo) {
+			st.Ending = append(st.Ending, r.CertInfo)
+		}
+	}
+
 	if len(st.Ending) > maxEnding {
 		slices.SortStableFunc(st.Ending, func(a, b cluster.CertInfo) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
 		st.Ending, st.EndingOmitted = st.Ending[:maxEnding], len(st.Ending)-maxEnding

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,6 +53,45 @@ func TestStatusWarnsOfMissingBackupsAndExpiringCerts(t *testing.T) {
 		addWarnings(st, c.certs, access.Actor{Role: c.role}, at(0))
 		if st.NoBackup != c.noBackup || len(st.Ending) != c.ending {
 			t.Errorf("%s: no backup %t, %d certificates end; want %t and %d", c.fact, st.NoBackup, len(st.Ending), c.noBackup, c.ending)
+		}
+	}
+}
+
+func TestStatusWarnsAboutAHolderThatRenewsRepeatedly(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		renewals []int // days after the first certificate, which expires on day 90
+		today    int
+		change   func(*cluster.CertInfo)
+		want     bool
+	}{
+		{"weekly job", []int{63, 70}, 76, nil, true},
+		{"too early to warn", []int{63, 70}, 74, nil, false},
+		{"one renewal", []int{70}, 76, nil, false},
+		{"a lost renewal and its retry", []int{60, 60}, 76, nil, false},
+		{"node", []int{63, 70}, 76, func(c *cluster.CertInfo) { c.NodeID = "id1" }, false},
+		{"revoked", []int{63, 70}, 76, func(c *cluster.CertInfo) { c.State = cluster.CertRevoked }, false},
+		{"lifetimes shortened by an expiring CA", []int{61, 81}, 82, func(c *cluster.CertInfo) { c.NotAfter = onDay(90) }, false},
+	} {
+		var certs []cluster.CertInfo
+		for i, day := range append([]int{0}, c.renewals...) {
+			cert := cluster.CertInfo{Name: "ci", Line: "01", State: cluster.CertRenewed, Issued: onDay(day), NotAfter: onDay(day + 90)}
+			if i == len(c.renewals) {
+				cert.State = cluster.CertGood
+			}
+			if c.change != nil {
+				c.change(&cert)
+			}
+			certs = append(certs, cert)
+		}
+		var want []cluster.CertInfo
+		if c.want {
+			want = certs[:1]
+		}
+		var st cluster.Status
+		addWarnings(&st, certs, access.Actor{Role: access.Admin}, onDay(c.today))
+		if !slices.Equal(st.Ending, want) {
+			t.Errorf("%s: Ending = %v, want %v", c.name, st.Ending, want)
 		}
 	}
 }

@@ -9,7 +9,16 @@ tests:
       - {series: 'cpctl_up{instance="n1"}', values: "1x150"}
       - {series: 'cpctl_certificate_ending_timestamp_seconds{instance="n1",role="operator",name="ci"}', values: "180000x150"}
       - {series: 'cpctl_keys_due{instance="n1"}', values: "2x150"}
+      - {series: 'cpctl_retiring_secrets_in_use{instance="n1"}', values: "0 1 0"}
     alert_rule_test:
+      - eval_time: 10m
+        alertname: CpctlRetiringSecretInUse
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Client secrets that will expire, but are still in use: 1"
+              description: "Run cpctl client secret list -A --expiring 30d, which names the clients. Deploy each new secret, and then revoke the old one, which ends this alert; see docs/reference/keys.md#a-retiring-secret-is-still-in-use."
+      - {eval_time: 20m, alertname: CpctlRetiringSecretInUse, exp_alerts: []}
       - {eval_time: 59m, alertname: CpctlKeysDue, exp_alerts: []}
       - eval_time: 2h
         alertname: CpctlKeysDue
@@ -23,8 +32,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, role: operator, name: ci}
             exp_annotations:
-              summary: The certificate of operator/ci expires in 2d 0h 0m 0s and has not been renewed.
-              description: "For a node, check its log. For a user or CI job, log in again with a new token; see cpctl token create --help. If the certificate is unused, run: cpctl cert revoke"
+              summary: The certificate of operator/ci expires in 2d 0h 0m 0s, and its holder may have no newer one.
+              description: "For a node, check its log. A person renews it by running any command. For a CI job with a stored context, run cpctl token create with another --name, log in with that token, and store the new context. Once the certificate is unused, run: cpctl cert revoke NAME"
       - {eval_time: 23h, alertname: CpctlNoBackup, exp_alerts: []}
       - eval_time: 24h30m
         alertname: CpctlNoBackup

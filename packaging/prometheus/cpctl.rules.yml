@@ -63,8 +63,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.role }}/{{ $labels.name }} expires in {{ humanizeDuration $value }} and has not been renewed."
-          description: "For a node, check its log. For a user or CI job, log in again with a new token; see cpctl token create --help. If the certificate is unused, run: cpctl cert revoke"
+          summary: "The certificate of {{ $labels.role }}/{{ $labels.name }} expires in {{ humanizeDuration $value }}, and its holder may have no newer one."
+          description: "For a node, check its log. A person renews it by running any command. For a CI job with a stored context, run cpctl token create with another --name, log in with that token, and store the new context. Once the certificate is unused, run: cpctl cert revoke NAME"
       - alert: CpctlCAExpires
         expr: min by (job) (cpctl_ca_ending_timestamp_seconds)
         for: 5m
@@ -79,6 +79,12 @@ groups:
         annotations:
           summary: "A {{ $labels.role }} token expires at {{ humanizeTimestamp $value }}."
           description: "Run cpctl cluster status as an admin, which names the token and the cpctl token create command that replaces it. If the token is unused, run: cpctl token revoke"
+      - alert: CpctlRetiringSecretInUse
+        expr: max by (job) (cpctl_retiring_secrets_in_use) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Client secrets that will expire, but are still in use: {{ $value }}"
+          description: "Run cpctl client secret list -A --expiring 30d, which names the clients. Deploy each new secret, and then revoke the old one, which ends this alert; see docs/reference/keys.md#a-retiring-secret-is-still-in-use."
       - alert: CpctlKeysDue
         expr: max by (job) (cpctl_keys_due) > 0
         for: 1h

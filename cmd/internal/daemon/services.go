@@ -126,8 +126,16 @@ func (t *sideTasks) run(ctx context.Context, m *member.Member, socket string) {
 	n, s := m.Node, m.Server
 	show := monitor.Running{Name: n.Name(), Figures: func() monitor.Figures {
 		appends, took := n.LogAppends()
-		return monitor.Figures{LogAppends: appends, LogAppendTime: took, CertificateEnd: n.CertificateEnd(), AuditLost: m.Audit.Lost(),
-			HistoryLost: m.HistoryLost(), KeysDue: keysDue(n.Image(), store.TimeOf(time.Now())), RegistrationQuotaUse: registrationQuotaUse(n.Image())}
+		return monitor.Figures{
+			LogAppends:           appends,
+			LogAppendTime:        took,
+			CertificateEnd:       n.CertificateEnd(),
+			AuditLost:            m.Audit.Lost(),
+			HistoryLost:          m.HistoryLost(),
+			KeysDue:              keysDue(n.Image(), store.TimeOf(time.Now())),
+			RetiringSecretsInUse: s.RetiringSecretsInUse(),
+			RegistrationQuotaUse: registrationQuotaUse(n.Image()),
+		}
 	}}
 	if t.backups != nil {
 		s.ShowBackups(t.backups.Last)

@@ -95,7 +95,7 @@ func noteOldSecrets(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
 	}
 	for _, s := range client.Secrets {
 		if s.State == store.SecretRetiring {
-			e.Note("the old secret %s is valid until %s; to revoke it now: cpctl client secret revoke %s %s -t %s",
+			e.Note("the old secret %s is valid until %s, so deploy the new one by then; to revoke the old one now: cpctl client secret revoke %s %s -t %s",
 				s.ID, s.ExpiresAt.Std().Format(time.RFC3339), store.ShellWord(ref.Name), store.ShellWord(s.ID), store.ShellWord(ref.Tenant))
 		}
 	}
@@ -107,7 +107,8 @@ func newSecretList(env *cli.Env) *cobra.Command {
 		Long: "List the secrets of a client, without their values. To list the secrets of all clients, use\n" +
 			"--all-tenants and omit ID.\n\n" +
 			"LAST REPORTED USE is best effort and can be a few minutes behind. It is \"unknown\" if no\n" +
-			"authorization server reports for the tenant.\n\n" +
+			"authorization server reports for the tenant. A warning names each retiring secret that was used\n" +
+			"in the second half of its overlap.\n\n" +
 			"ORIGIN (-o wide) is \"generated\" for a random secret. It is \"chosen\" for one that might be\n" +
 			"guessed from its hash: an imported secret that does not look random, or another server's hash.",
 		Example: "  cpctl client secret list web -t acme\n" +
@@ -152,7 +153,7 @@ func newSecretList(env *cli.Env) *cobra.Command {
 
 			usage := reading.ReadUsage(ctx, env, c, ref.Tenant, ref.Name)
 
-			var secrets []listedSecret
+			var secrets, stillUsed []listedSecret
 			for _, doc := range docs {
 				var client clientSecrets
 				if err := json.Unmarshal(doc, &client); err != nil {
@@ -164,11 +165,16 @@ func newSecretList(env *cli.Env) *cobra.Command {
 					}
 					secrets = append(secrets, listedSecret{s, usage.Secret(client.Tenant, client.UID, s.ID, s.CreatedAt)})
 				}
+				stillUsed = append(stillUsed, client.stillUsed(usage, store.TimeOf(env.CurrentTime()))...)
 			}
 			if !arrange.All && len(secrets) > 0 {
 				noteLastReport(env, ref.Tenant, secrets[0].TenantTime)
 			}
-			return listSecrets(env, secrets, info, arrange)
+			if err := listSecrets(env, secrets, info, arrange); err != nil {
+				return err
+			}
+			warnOfExpiry(env, stillUsed) // also those that --expiring omits, because the alert counts them
+			return nil
 		})
 	}
 	return cmd

@@ -31,7 +31,7 @@ func TestSecretRotateReportsWhenTheOldSecretExpires(t *testing.T) {
 	}
 	rotate := []string{"client", "secret", "rotate", "batch", "-t", "acme"}
 	w.Run(rotate...).Want(t, 0, "client/acme/batch updated\n",
-		"the old secret s1 is valid until 2026-02-12T00:00:00Z; to revoke it now: cpctl client secret revoke batch s1 -t acme\n")
+		"the old secret s1 is valid until 2026-02-12T00:00:00Z, so deploy the new one by then; to revoke the old one now: cpctl client secret revoke batch s1 -t acme\n")
 	if r := w.Run(append(rotate, "-o", "json")...); r.Err != "" || !strings.Contains(r.Out, `"expires_at": "2026-02-12T00:00:00Z"`) {
 		t.Errorf("in JSON: %+v", r)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/listing"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -48,14 +50,14 @@ func noteLastReport(e *cli.Env, tenant string, arrived store.Time) {
 
 // orderWithLastUse sorts clients after adding the fields of [reading.LastUse] to their documents. Only
 // tables keep those fields, because JSON and YAML output must remain valid input for apply.
-func orderWithLastUse(e *cli.Env, usage reading.Usage, clients []reading.Listed, arrange *reading.ListFlags) ([]reading.Listed, error) {
+func orderWithLastUse(e *cli.Env, uses reading.Usage, clients []reading.Listed, arrange *reading.ListFlags) ([]reading.Listed, error) {
 	original := map[string]json.RawMessage{}
 	for i, c := range clients {
 		var client clientSecrets
 		if err := json.Unmarshal(c.Document, &client); err != nil {
 			return nil, err
 		}
-		use, _ := json.Marshal(usage.Client(client.Tenant, client.UID, client.CreatedAt)) // it has only times
+		use, _ := json.Marshal(uses.Client(client.Tenant, client.UID, client.CreatedAt)) // it has only times
 		_, fields, _ := bytes.Cut(c.Document, []byte("{"))
 		original[c.Name], clients[i].Document = c.Document, slices.Concat(use[:len(use)-1], []byte(","), fields)
 	}
@@ -80,4 +82,35 @@ func warnIfInUse(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, 
 			e.Note("warning: the last reported use of secret %s was %s ago; applications that still use it will fail", secretID, output.Span(age))
 		}
 	}
+}
+
+// stillUsed returns the client's retiring secrets that an application probably still needs.
+func (c *clientSecrets) stillUsed(uses reading.Usage, now store.Time) (secrets []listedSecret) {
+	rotation := usage.Rotation{UpdatedAt: c.UpdatedAt}
+	for _, s := range c.Secrets {
+		rotation.Secrets = append(rotation.Secrets, store.Secret{ID: s.ID, State: s.State, CreatedAt: s.CreatedAt, ExpiresAt: s.ExpiresAt})
+	}
+	for _, s := range c.Secrets {
+		if last := uses.Secret(c.Tenant, c.UID, s.ID, s.CreatedAt); rotation.StillUsed(s.ID, last.Time, now) {
+			s.Tenant, s.ClientID = c.Tenant, c.ClientID
+			secrets = append(secrets, listedSecret{s, last})
+		}
+	}
+	return secrets
+}
+
+// warnOfExpiry names the retiring secrets that are still used, even with --quiet, and says what to do.
+func warnOfExpiry(e *cli.Env, stillUsed []listedSecret) {
+	if len(stillUsed) == 0 {
+		return
+	}
+	now := e.CurrentTime()
+	for _, s := range stillUsed {
+		cli.Warn(e, fmt.Sprintf("warning: secret %s of client/%s/%s expires in %s, but was used %s ago",
+			s.ID, s.Tenant, s.ClientID, output.Span(s.ExpiresAt.Std().Sub(now)), output.Span(max(now.Sub(s.Time.Std()), 0))))
+	}
+	first := stillUsed[0]
+	e.Note("deploy the new secret before the expiry, and then revoke the old one, as in: cpctl client secret revoke %s %s -t %s",
+		store.ShellWord(first.ClientID), store.ShellWord(first.ID), store.ShellWord(first.Tenant))
+	e.Note("only if the new secret is deployed nowhere and the old one has not leaked, revoke the new one before the expiry, and rotate again")
 }

@@ -50,3 +50,34 @@ func TestLastUseTimeDistinguishesUnknownFromUnused(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretListWarnsAboutARetiringSecretThatIsStillUsed(t *testing.T) {
+	t.Parallel()
+	const warning = "warning: secret s0 of client/acme/batch expires in 4h, but was used 1h ago\n"
+	for _, c := range []struct {
+		args    string
+		usedAgo time.Duration // the overlap began 24 hours ago
+		want    bool
+	}{
+		{"batch -t acme", time.Hour, true},
+		{"batch -t acme -o json --quiet", time.Hour, true},
+		{"-A --expiring 30d", time.Hour, true},
+		{"-A --expiring 1h", time.Hour, true},
+		{"-A --expiring 30d", 11 * time.Hour, false},
+	} {
+		w := clitest.NewWorld()
+		w.Docs["client/acme/batch"] = strings.Replace(w.Docs["client/acme/batch"], `"secrets":[`,
+			`"uid":"u1","secrets":[{"id":"s0","state":"retiring","created_at":"2026-01-01T00:00:00Z","expires_at":"2026-02-11T04:00:00Z"},`, 1)
+		w.Uses = []cluster.Use{{Tenant: "acme", ClientID: "batch", UID: "u1", SecretID: "s0", Time: store.TimeOf(clitest.Noon.Add(-c.usedAgo))}}
+		r := w.Run(strings.Fields("client secret list " + c.args)...)
+		if r.Code != 0 {
+			t.Errorf("%s: exit %d, want 0", c.args, r.Code)
+		}
+		if c.want && !strings.Contains(r.Err, warning) {
+			t.Errorf("%s: stderr = %q, want it to contain %q", c.args, r.Err, warning)
+		}
+		if !c.want && r.Err != "" {
+			t.Errorf("%s, used %s ago: stderr = %q, want nothing", c.args, c.usedAgo, r.Err)
+		}
+	}
+}

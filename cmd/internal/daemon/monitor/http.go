@@ -49,6 +49,9 @@ type Figures struct {
 	HistoryLost    uint64 // commands that could not be written to the history
 	KeysDue        int    // tenants whose signing keys need to be generated or rotated
 
+	// RetiringSecretsInUse counts the client secrets that were used in the second half of their overlap.
+	RetiringSecretsInUse int
+
 	// RegistrationQuotaUse is the highest share of max_registered_clients that any tenant has used.
 	RegistrationQuotaUse float64
 }

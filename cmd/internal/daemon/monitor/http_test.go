@@ -62,7 +62,7 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 		}
 	}
 
-	s.Show(Running{Name: "n1", Node: n, Every: time.Hour, Figures: func() Figures { return Figures{KeysDue: 3} }, Backup: func() (time.Time, string) { return backup, "no room" }})
+	s.Show(Running{Name: "n1", Node: n, Every: time.Hour, Figures: func() Figures { return Figures{KeysDue: 3, RetiringSecretsInUse: 2} }, Backup: func() (time.Time, string) { return backup, "no room" }})
 
 	if code, body := get(t, s, "/readyz"); code != 200 || body != "ready: leader n2, index 7\n" {
 		t.Errorf("/readyz: %d %q", code, body)
@@ -73,6 +73,7 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 		"cpctl_ca_ending_timestamp_seconds 8", `cpctl_token_ending_timestamp_seconds{role="gate"} 5` + "\n" + `cpctl_token_ending_timestamp_seconds{role="registrar"} 7`,
 		`cpctl_objects{kind="client"} 5`, `cpctl_member_state{member="n3",state="degraded",reason="disk_full"} 1`, `cpctl_member_lag_entries{member="n3"} 9`,
 		"cpctl_backup_last_success_timestamp_seconds 1.7676072e+09", "cpctl_backup_failing 1", "cpctl_backup_interval_seconds 3600", "cpctl_keys_due 3", "cpctl_revocations_evicted_total 10000", "go_goroutines ",
+		"cpctl_retiring_secrets_in_use 2",
 	} {
 		if code != 200 || !strings.Contains(body, "\n"+line) {
 			t.Errorf("/metrics has no %s", line)

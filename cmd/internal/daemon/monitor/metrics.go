@@ -91,6 +91,8 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 		one("certificate_expiry_timestamp_seconds", "Expiry time of this node's certificate, which is renewed automatically.", float64(own.CertificateEnd.Unix()))
 		one("keys_due", "Number of tenants whose signing key is overdue for rotation, or is missing although automatic rotation is enabled.",
 			float64(own.KeysDue))
+		one("retiring_secrets_in_use", "Number of retiring client secrets that were used in the second half of their overlap. It is updated each minute.",
+			float64(own.RetiringSecretsInUse))
 		one("registration_quota_used_ratio", "Highest share of quotas.max_registered_clients that is used, among the tenants that allow registration.",
 			own.RegistrationQuotaUse)
 		g.sample(g.begin("audit_lines_lost_total", "counter", "Number of audit records that could not be written."), float64(own.AuditLost), nil)
@@ -118,7 +120,7 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 	objects(float64(s.Counts.Keys), "kind", kinds.Key)
 	g.members(s.Nodes)
 	ending := g.gauge("certificate_ending_timestamp_seconds",
-		"Expiry time of each node or user certificate that is overdue for renewal. Normally there are no samples.")
+		"Expiry time of each node or user certificate that is overdue for renewal, or whose renewals seem to be discarded. Normally there are no samples.")
 	for _, c := range s.Ending {
 		ending(float64(c.NotAfter.Std().Unix()), "role", c.Role, "name", c.Name)
 	}

@@ -128,7 +128,7 @@ func (r *PendingRequest) revokeSecret(client *store.Client) error {
 	}
 	if len(left) == 0 {
 		return store.Errorf(store.CodeRefused, "cannot revoke secret %s: it is the only secret of client %q", id, client.ClientID).
-			WithHint("replace it instead: cpctl client secret rotate %s -t %s --overlap 0s", store.ShellWord(client.ClientID), store.ShellWord(client.Tenant))
+			WithHint("replace it instead, and deploy the new secret immediately: cpctl client secret rotate %s -t %s --overlap 0s", store.ShellWord(client.ClientID), store.ShellWord(client.Tenant))
 	}
 
 	if !slices.ContainsFunc(left, func(s store.Secret) bool { return s.State == "active" }) {

@@ -84,7 +84,7 @@ func (c *Checks) Find(ctx context.Context, ref store.Ref, secrets []store.Secret
 			return nil, err
 		case limited:
 			return nil, store.Errorf(store.CodeUnavailable, "too many wrong secrets for %s: try again shortly", client).
-				WithHint("secrets that cpctl generates are not rate limited; to generate one, run: cpctl client secret rotate")
+				WithHint("secrets that cpctl generates are not rate limited; generate one, and deploy it within 24 hours: cpctl client secret rotate")
 		case matches:
 			c.remember(secret.Hash, text)
 			return secret, nil

@@ -44,8 +44,9 @@ type Server struct {
 	newcomers *newcomers
 	mirrors   *feed.Feed // nil if the node cannot serve mirrors
 
-	secrets *secretcheck.Checks
-	uses    usage.Table
+	secrets       *secretcheck.Checks
+	uses          usage.Table
+	retiringInUse atomic.Int64 // see [Server.RetiringSecretsInUse]
 
 	changes  history.Source // nil if history is disabled
 	watchers quota.Pool     // calls that wait for changes

@@ -30,6 +30,10 @@ func (s *Server) ReportUses(uses []cluster.Use) int {
 	return s.uses.Report(s.node.Image(), uses, s.now())
 }
 
+// RetiringSecretsInUse returns the number of client secrets that are about to expire although they are still
+// used. [Server.KeepUsage] updates it once a minute.
+func (s *Server) RetiringSecretsInUse() int { return int(s.retiringInUse.Load()) }
+
 // KeepUsage loads the table of uses from a file. Until stop is called, it then fetches the
 // reports that other members have received, and passes the table to write, which saves it and returns
 // the number of entries written.
@@ -76,6 +80,7 @@ func (s *Server) KeepUsage(path string, write func(*usage.Table) (int, error)) (
 
 			delay = usage.Interval
 			cursors = s.fetchUsage(ctx, cursors)
+			s.retiringInUse.Store(int64(s.uses.CountStillUsed(s.node.Image(), s.now())))
 			if time.Since(pruned) >= usagePruneInterval {
 				s.uses.Prune(s.node.Image(), s.now())
 				pruned = time.Now()

@@ -1,27 +1,68 @@
+//go:build !cpctl_portable
+
 package datadir
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
+// withoutSources makes the first n sources of mount IDs fail, as on an old kernel.
+func withoutSources(t *testing.T, n int) {
+	for i, source := range mountIDSources[:n] {
+		t.Cleanup(func() { mountIDSources[i] = source })
+		mountIDSources[i] = func(int, string) (uint64, bool) { return 0, false }
+	}
+}
+
+func isMounted(path string) (bool, error) {
+	parent, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return false, err
+	}
+	defer parent.Close()
+	return IsMountPoint(int(parent.Fd()), filepath.Base(path))
+}
+
 func TestIsMountPoint(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "plain"), 0o700); err != nil {
+	if err := os.Symlink("/proc", dir+"/link"); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]bool{"/proc": true, dir + "/plain": false} {
-		parent, err := unix.Open(filepath.Dir(name), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			t.Fatal(err)
+	for n, method := range []string{"statx", "fdinfo", "device numbers"} {
+		withoutSources(t, n)
+		for path, want := range map[string]bool{"/proc": true, dir: false, dir + "/link": false} {
+			if got, err := isMounted(path); err != nil || got != want {
+				t.Errorf("with %s, IsMountPoint(%s) = %t, %v; want %t", method, path, got, err, want)
+			}
 		}
-		if got, err := IsMountPoint(parent, filepath.Base(name)); err != nil || got != want {
-			t.Errorf("%s is a mount point: %v, %v, want %v", name, got, err, want)
+		if _, err := isMounted(dir + "/missing"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("with %s, IsMountPoint(missing) = %v, want ErrNotExist", method, err)
 		}
-		unix.Close(parent)
+	}
+}
+
+func TestIsMountPointFindsABindMountWithoutStatx(t *testing.T) {
+	runtime.LockOSThread() // never unlocked, so no other test runs in this namespace
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skipf("needs root for a mount namespace: %v", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		t.Skipf("needs root for a private mount: %v", err)
+	}
+	dir := t.TempDir()
+	if err := unix.Mount(t.TempDir(), dir, "", unix.MS_BIND, ""); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Unmount(dir, unix.MNT_DETACH)
+
+	withoutSources(t, 1)
+	if got, err := isMounted(dir); err != nil || !got {
+		t.Errorf("IsMountPoint = %t, %v; want true", got, err)
 	}
 }

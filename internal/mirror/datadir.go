@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -83,14 +84,16 @@ type dataDir struct {
 
 // openDataDir creates or opens a data directory, and locks it. If shared is set, the directory's
 // group may traverse it to reach data/.
-func openDataDir(fsys disk.FS, path string, shared bool) (_ *dataDir, err error) {
+func openDataDir(fsys disk.FS, path string, shared bool, log *slog.Logger) (_ *dataDir, err error) {
 	if err := refuseNodeDir(path); err != nil {
 		return nil, err
 	}
 	if err := disk.MakeAll(fsys, path); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "--data-dir: %v", err)
 	}
-	if err := makePrivate(path, shared); err != nil {
+	if err := makePrivate(path, shared); errors.Is(err, datadir.ErrChmodIgnored) {
+		log.Warn("the data directory is accessible to other users", "path", path, "reason", err)
+	} else if err != nil {
 		return nil, err
 	}
 
@@ -146,7 +149,8 @@ func makePrivate(path string, shared bool) error {
 		return nil
 	case owner != me:
 		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
-			WithHint("nothing was changed; run cpctl as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
+			WithHint("nothing was changed; run cpctl as the owner, or change the owner: sudo chown -R %d %s\n"+
+				"if the owner does not change, "+datadir.Advice, me, store.ShellWord(path))
 	}
 
 	want := fs.FileMode(0o700)
@@ -156,7 +160,7 @@ func makePrivate(path string, shared bool) error {
 	if info.Mode().Perm() == want {
 		return nil
 	}
-	return os.Chmod(path, want)
+	return datadir.Restrict(path, want)
 }
 
 // readRecord reads mirror.json, or starts a new record without saving it.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -115,6 +116,9 @@ func lockFilesDir(dir string) (*os.File, error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
+		if err != unix.EWOULDBLOCK {
+			return nil, fmt.Errorf("lock %s: %w", dir, datadir.ExplainLock(err))
+		}
 		return nil, store.Errorf(store.CodeConflict, "a node or another mirror publishes its files in %s", dir).
 			WithHint("give the mirror its own --files-dir")
 	}

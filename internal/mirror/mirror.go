@@ -151,7 +151,7 @@ func Open(cfg Config) (_ *Mirror, err error) {
 		}
 	}
 
-	if m.dir, err = openDataDir(cfg.Disk, cfg.DataDir, cfg.FilesGroup != 0); err != nil {
+	if m.dir, err = openDataDir(cfg.Disk, cfg.DataDir, cfg.FilesGroup != 0, m.log); err != nil {
 		return nil, err
 	}
 	if err := m.dir.claim(cfg.Gate); err != nil {

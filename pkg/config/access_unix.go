@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -59,7 +60,7 @@ func tryLock(f *os.File) (taken bool, err error) {
 		case errors.Is(err, unix.EWOULDBLOCK):
 			return false, nil
 		case !errors.Is(err, unix.EINTR):
-			return false, err
+			return false, datadir.ExplainLock(err)
 		}
 	}
 }

@@ -1,5 +1,6 @@
 // Package datadir has the parts of a data directory that several packages share: the lock, which
-// keeps a second node or mirror out, and the names of the subdirectories that commands read offline.
+// keeps a second node or mirror out, the names of the subdirectories that commands read offline, and
+// the checks of its file system.
 package datadir
 
 // Names in a data directory.

@@ -51,5 +51,5 @@ func TryLock(lock *os.File) (holder string, err error) {
 	}
 	pid, _ := io.ReadAll(io.LimitReader(lock, 20))
 	lock.Close()
-	return string(pid), err
+	return string(pid), ExplainLock(err)
 }

@@ -37,10 +37,14 @@ func Advice(path, quoted string, info fs.FileInfo) string {
 	if readOnly, _ := mountOf(path); readOnly {
 		return fmt.Sprintf("change the source of this read-only mount, so that the file belongs to user %d and has mode 0600", me)
 	}
+	advice := "run: chmod 600 " + quoted
 	if me != 0 && owner(info) != me {
-		return fmt.Sprintf("run: sudo chown %d %s && chmod 600 %[2]s", me, quoted)
+		advice = fmt.Sprintf("run: sudo chown %d %s && chmod 600 %[2]s", me, quoted)
 	}
-	return "run: chmod 600 " + quoted
+	if info.Mode()&0o100 != 0 { // file systems without permissions usually show every file as executable
+		advice += " (if that does not work, as in a shared folder, move the file to a Linux file system or a named volume)"
+	}
+	return advice
 }
 
 func owner(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }

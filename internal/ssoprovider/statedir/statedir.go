@@ -106,7 +106,8 @@ func CheckModes(dir string) error {
 	for _, name := range []string{".", storeFile, keyFile} {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err == nil && info.Mode()&0o022 != 0 {
-			return fmt.Errorf("%s has mode %04o, so other users can log in as anybody; make it writable only by its owner", path, info.Mode().Perm())
+			return fmt.Errorf("%s has mode %04o, so other users can log in as anybody; make it writable only by its owner; "+
+				"if that does not work, "+datadir.Advice, path, info.Mode().Perm())
 		}
 	}
 	return nil

@@ -67,6 +67,10 @@ func open(fs disk.FS, path string, group bool) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+	// makePrivate cannot try chmod on a group's volume, but the lock file should be private there too.
+	if info, err := lock.Stat(); warning != "" && err == nil && info.Mode()&0o077 != 0 {
+		warning = chmodIgnoredWarning
+	}
 	return &Dir{Path: path, Disk: fs, Warning: warning, lock: lock}, nil
 }
 

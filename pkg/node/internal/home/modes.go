@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -51,6 +52,7 @@ func (d *Dir) TooOpen(each func(name string, is, want fs.FileMode) error) error 
 func (d *Dir) CheckModes() error {
 	return d.TooOpen(func(name string, is, want fs.FileMode) error {
 		return store.Errorf(store.CodeRefused, "%s has mode %04o: other users could read or change it", d.File(name), is).
-			WithHint("if nobody has accessed it, run: chmod %04o %s; otherwise see \"cpctl cluster rekey --help\" and \"cpctl cert revoke --help\"", want, store.ShellWord(d.File(name)))
+			WithHint("if nobody has accessed it, run: chmod %04o %s; otherwise see \"cpctl cluster rekey --help\" and \"cpctl cert revoke --help\"\n"+
+				"if the mode does not change, "+datadir.Advice, want, store.ShellWord(d.File(name)))
 	})
 }

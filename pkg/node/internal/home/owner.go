@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -31,7 +32,8 @@ func CheckOwner(path string) error {
 	me, owner := os.Geteuid(), ownerOf(info)
 	if owner != me && !isGroupVolume(info) && !hasNodeOf(path, me) {
 		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
-			WithHint("nothing was changed; run cpctl as the owner: sudo -u '#%d' cpctl ...\nor change the owner: sudo chown -R %d %s", owner, me, store.ShellWord(path))
+			WithHint("nothing was changed; run cpctl as the owner: sudo -u '#%d' cpctl ...\nor change the owner: sudo chown -R %d %s\n"+
+				"if the owner does not change, "+datadir.Advice, owner, me, store.ShellWord(path))
 	}
 	if me == 0 {
 		return nil // root may use everything in it

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
+
+// chmodIgnoredWarning is for the first start, which succeeds only because the directory is still empty.
+var chmodIgnoredWarning = "the node will refuse its next start, because " + datadir.ErrChmodIgnored.Error()
 
 // makePrivate sets the mode of the data directory so that other users cannot read or change its
 // contents. If the directory is not empty and its mode is too permissive, other users may already
@@ -27,7 +31,11 @@ func makePrivate(path string, want os.FileMode) (warning string, err error) {
 		return "", nil
 	}
 	if owned && (extra == 0 || isEmptyDir(path)) {
-		return "", os.Chmod(path, want)
+		err := datadir.Restrict(path, want)
+		if errors.Is(err, datadir.ErrChmodIgnored) {
+			return chmodIgnoredWarning, nil
+		}
+		return "", err
 	}
 
 	volume := isGroupVolume(info) || (info.Mode()&os.ModeSetgid != 0 && mode&0o007 == 0)
@@ -40,7 +48,8 @@ func makePrivate(path string, want os.FileMode) (warning string, err error) {
 		if !owned {
 			fix = fmt.Sprintf("give it to user %d with chown, and %s", os.Geteuid(), fix)
 		}
-		return "", fmt.Errorf("the data directory %s has mode %04o: other users could read or change its contents; %s", path, mode, fix)
+		return "", fmt.Errorf("the data directory %s has mode %04o: other users could read or change its contents; %s; if that does not work, %s",
+			path, mode, fix, datadir.Advice)
 	}
 	return fmt.Sprintf("it has mode %04o: members of its group could replace its contents", mode), nil
 }
@@ -87,7 +96,7 @@ func openEntries(path string, fixGroup bool) (open string, err error) {
 				return name, nil
 			}
 			if err := os.Chmod(name, info.Mode().Perm()&0o700); err != nil {
-				return "", store.Errorf(store.CodeRefused, "%s has mode %04o and cannot be made private: %v", name, info.Mode().Perm(), err)
+				return "", store.Errorf(store.CodeRefused, "%s has mode %04o and cannot be made private: %v", name, info.Mode().Perm(), datadir.ExplainChmod(err))
 			}
 		}
 	}

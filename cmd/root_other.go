@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package cmd
 
@@ -9,12 +9,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Nodes, and the commands that work on their data directories, run only on Linux. This file has
-// placeholders for them. All other commands are portable.
+// Nodes, and the commands that work on their data directories, run only on Linux and macOS. This
+// file has placeholders for them. All other commands are portable.
 
 func onLinux(use, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short + " (needs Linux)", DisableFlagParsing: true,
+		Use: use, Short: short + " (needs Linux or macOS)", DisableFlagParsing: true,
 		RunE: func(*cobra.Command, []string) error { return cli.NeedsLinux("cpctl " + use) },
 	}
 }
@@ -32,8 +32,8 @@ func newGate(*cli.Env) *cobra.Command {
 func newDev(*cli.Env) *cobra.Command {
 	cmd := onLinux("dev", "Issue tokens for development and tests, from one process")
 	cmd.RunE = func(*cobra.Command, []string) error {
-		return store.Errorf(store.CodeRefused, "cpctl dev requires Linux").
-			WithHint("build the image with packaging/build image, and run it: docker run --pull never --rm -p 127.0.0.1:8080:8080 ghcr.io/cpctl/cpctl dev --listen :8080 --url http://127.0.0.1:8080")
+		return store.Errorf(store.CodeRefused, "cpctl dev requires Linux or macOS").
+			WithHint("on Windows, run it in WSL 2\nor build the image with packaging/build image, and run it: docker run --pull never --rm -p 127.0.0.1:8080:8080 ghcr.io/cpctl/cpctl dev --listen :8080 --url http://127.0.0.1:8080")
 	}
 	return cmd
 }

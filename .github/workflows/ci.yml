@@ -30,3 +30,23 @@ jobs:
         with: {go-version: 1.26.x, check-latest: true}
       - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH
+  user: # root sets up the environment, and then runs the tests without privileges
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: 1.26.x, check-latest: true}
+      - run: sudo env "PATH=$PATH" bash .ci/run user
+  macos: # .ci/run and the other tests need Linux
+    runs-on: macos-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: 1.26.x, check-latest: true}
+      - run: go vet ./...
+      - run: go run . demo --once
+      - run: go test ./pkg/mutation ./pkg/fsm ./pkg/applier ./pkg/snapshot ./pkg/rpc ./test/portable

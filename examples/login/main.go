@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Example is an OpenID provider with its own users, for all tenants of a mirror. The pages and sessions
 // come from package server. If your users are in an SSO, run cpctl-provider instead.

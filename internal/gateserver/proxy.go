@@ -19,17 +19,15 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/httperror"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/gate"
 )
-
-// maxSocketPath is Linux's limit for the path of a Unix socket.
-const maxSocketPath = 107
 
 // ParseTarget parses an origin or unix:PATH, and returns the values for [API.To] and [API.Socket].
 func ParseTarget(text string) (to *url.URL, socket string, _ error) {
 	if socket, ok := strings.CutPrefix(text, "unix:"); ok {
-		if socket == "" || len(socket) > maxSocketPath {
-			return nil, "", fmt.Errorf("want a path of 1 to %d bytes, such as unix:/run/ledger/api.sock", maxSocketPath)
+		if socket == "" || len(socket) > platform.MaxSocketPath {
+			return nil, "", fmt.Errorf("want a path of 1 to %d bytes, such as unix:/run/ledger/api.sock", platform.MaxSocketPath)
 		}
 		return &url.URL{Scheme: "http", Host: "localhost"}, socket, nil
 	}
@@ -47,6 +45,8 @@ func ParseTarget(text string) (to *url.URL, socket string, _ error) {
 const (
 	// dialTimeout limits the time for connecting to the API, and again for the TLS handshake.
 	dialTimeout = 10 * time.Second
+	// deadTimeout is how long the API's host may acknowledge nothing.
+	deadTimeout = 20 * time.Second
 	// redialDelay is the delay between attempts to connect to a Unix socket whose queue is full.
 	redialDelay = 10 * time.Millisecond
 	// apiIdleTimeout is below that of common servers, such as gunicorn's two seconds. If the API closed a connection

@@ -108,7 +108,7 @@ func (Real) Chown(fd int, gid int) error {
 
 // Sync flushes an open file or directory to disk.
 func (Real) Sync(fd int) error {
-	return retryInterrupted(func() error { return unix.Fsync(fd) })
+	return retryInterrupted(func() error { return fsync(fd) })
 }
 
 // Datasync flushes the content of an open file to disk.

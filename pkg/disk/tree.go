@@ -87,7 +87,8 @@ func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) 
 
 	f := os.NewFile(uintptr(fd), name)
 	defer f.Close()
-	for {
+	batches := 0
+	for ; ; batches++ {
 		names, err := f.Readdirnames(1024)
 		if err != nil && err != io.EOF {
 			return false, err
@@ -102,7 +103,11 @@ func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) 
 		}
 	}
 
-	if err := fs.Rmdir(dir, name); err != nil && err != unix.ENOENT {
+	err = fs.Rmdir(dir, name)
+	if err == unix.ENOTEMPTY && batches > 1 { // on macOS, a listing can skip entries after others were removed
+		return RemoveAll(fs, dir, name, budget)
+	}
+	if err != nil && err != unix.ENOENT {
 		return false, err
 	}
 	return true, nil

@@ -51,7 +51,7 @@ func (p *Publisher) probeExchange() error {
 // mayHaveReaders reports whether other programs may be reading data/. That is the case if data/ is
 // the directory that this node publishes and its files have been verified since the machine booted.
 func (p *Publisher) mayHaveReaders() bool {
-	current := p.verified || (p.appliedKnown && p.foundApplied.State != StateWithdrawn && p.foundApplied.BootID == p.cfg.BootID)
+	current := p.verified || (p.readersAcceptFoundBoot() && p.foundApplied.State != StateWithdrawn)
 	return current && sameFile(p.dir, dataName, p.root.fd)
 }
 

@@ -19,12 +19,24 @@ const dataName = "data"
 // bootID returns the ID of the current boot. If the ID cannot be read, as in a systemd service with
 // ProcSubset=pid, it returns a random ID along with the error. Readers, and the node at its next
 // start, then treat the files as left over from an earlier boot.
+//
+// On a system without boot IDs, file is empty. The ID is random there too, because any start may
+// follow a power loss, so the files must be verified.
 func bootID(file string) (id string, err error) {
+	if file == "" {
+		return "none-" + rand.Text(), nil
+	}
 	id, err = freshness.ReadBootID(file)
 	if err != nil {
 		return "unknown-" + rand.Text(), err
 	}
 	return id, nil
+}
+
+// readersAcceptFoundBoot reports whether readers accept the boot ID of the files that were found at startup.
+func (p *Publisher) readersAcceptFoundBoot() bool {
+	acceptAny := freshness.BootIDFile() == "" && p.foundApplied.State != StateWithdrawn
+	return p.appliedKnown && (acceptAny || p.foundApplied.BootID == p.cfg.BootID)
 }
 
 // openData prepares the data directory. It removes leftovers from a crash, makes sure that data/
@@ -58,7 +70,7 @@ func (p *Publisher) openData() error {
 
 	p.root = newTree(p.sys, p.perm, fd, p.work)
 	if err := p.perm.apply(p.sys, fd, p.perm.dir); err != nil {
-		return fmt.Errorf("change group of %s/%s to %d: %w", p.cfg.Dir, dataName, p.perm.gid, err)
+		return fmt.Errorf("set the group and mode of %s/%s: %w", p.cfg.Dir, dataName, err)
 	}
 	if mounted, err := datadir.IsMountPoint(p.dir, dataName); err != nil {
 		return fmt.Errorf("%s: %w", p.cfg.Dir, err)

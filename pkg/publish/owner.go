@@ -3,6 +3,7 @@ package publish
 import (
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
@@ -23,7 +24,7 @@ func newPermissions(group int) permissions {
 
 // differ reports whether a file's mode or group differs from the expected one.
 func (o permissions) differ(st *unix.Stat_t, mode uint32) bool {
-	return st.Mode&0o7777 != mode || (o.gid >= 0 && st.Gid != uint32(o.gid))
+	return uint32(st.Mode)&0o7777 != mode || (o.gid >= 0 && st.Gid != uint32(o.gid))
 }
 
 // apply sets a file's group and mode, regardless of the umask. It sets the group first, so that the
@@ -38,8 +39,8 @@ func (o permissions) apply(s disk.FS, fd int, mode uint32) error {
 			return err
 		}
 	}
-	if st.Mode&0o7777 != mode {
-		return s.Chmod(fd, mode)
+	if uint32(st.Mode)&0o7777 != mode {
+		return datadir.ExplainChmod(s.Chmod(fd, mode))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 		return p.writeApplied(done)
 	}
 	changes, skipped := p.recordChanges(paths)
-	if p.verified || (p.appliedKnown && p.foundApplied.BootID == p.cfg.BootID) {
+	if p.verified || p.readersAcceptFoundBoot() {
 		if err := p.writeIntent(p.newApplied(StateIntent, img, done.Index), paths); err != nil {
 			// On a full copy-on-write file system, even this write keeps failing. Revocations then take
 			// precedence over announcing the change.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/poll"
@@ -37,8 +38,10 @@ func TestStalenessOfFilesIsReportedOrUnknown(t *testing.T) {
 		}
 	}
 	wantUnknown("before the first confirmation")
-	w.confirm(0, "earlier-boot")
-	wantUnknown("after a reboot")
+	if platform.Linux {
+		w.confirm(0, "earlier-boot")
+		wantUnknown("after a reboot")
+	}
 	w.fatal(os.WriteFile(filepath.Join(w.dir, freshness.Name), []byte("garbage"), 0o600))
 	wantUnknown("with a corrupt file")
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -149,10 +150,10 @@ func TestChangedReportsAStuckChange(t *testing.T) {
 	r := w.reader()
 	m, err := r.Marker()
 	w.fatal(err)
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := freshness.CurrentBoot()
 	w.fatal(err)
 	write := func(state string, sequence int) {
-		text := fmt.Sprintf(`%d {"state":%q,"index":9,"boot_id":%q}`, sequence, state, strings.TrimSpace(string(boot)))
+		text := fmt.Sprintf(`%d {"state":%q,"index":9,"boot_id":%q}`, sequence, state, boot.ID)
 		text += strings.Repeat(" ", 502-len(text)) + "\n"
 		f, err := os.OpenFile(w.data(".applied"), os.O_WRONLY, 0)
 		w.fatal(err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -17,9 +18,13 @@ import (
 // that reads everything, even after the change list wraps around, a restart or a
 // restore.
 func TestChangesSupportsIncrementalReads(t *testing.T) {
+	boot := ""
+	if !platform.Linux {
+		boot = "one-boot" // otherwise, each start counts as a reboot and causes a full read
+	}
 	w := newWorld(t)
 	w.acme()
-	w.start("")
+	w.start(boot)
 	r := w.reader()
 	random := rand.New(rand.NewPCG(3, 4))
 	name := func(n int) string { return fmt.Sprint(n, strings.Repeat("X", 70)) } // 212 bytes as a file name
@@ -67,7 +72,7 @@ func TestChangesSupportsIncrementalReads(t *testing.T) {
 		}
 		if random.IntN(20) == 0 {
 			w.stop()
-			w.start("")
+			w.start(boot)
 		}
 		if random.IntN(3) > 0 {
 			continue

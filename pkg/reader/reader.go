@@ -64,7 +64,8 @@ type Reader struct {
 // Files are valid only during the boot in which they were verified. In a container that has its own
 // boot ID, set the environment variable CPCTL_BOOT_ID_FILE to a file that contains the ID that the
 // node uses, such as a bind mount of the host's /proc/sys/kernel/random/boot_id. Systems other than
-// Linux have no boot ID, and there Open accepts a copy of the files from any boot.
+// Linux have no boot ID, and there Open accepts a copy of the files from any boot, whose age is
+// measured on the wall clock.
 func Open(dataDir string) (*Reader, error) {
 	boot, err := freshness.CurrentBoot()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -136,7 +137,7 @@ func TestReadsFailUntilTheNodeHasVerifiedItsFiles(t *testing.T) {
 	want("before the node was started", false)
 	w.acme()
 	w.start("the-boot-before")
-	want("after a boot", false)
+	want("after a boot", !platform.Linux)
 	w.stop()
 	w.start("")
 	want("when the node has verified them", true)

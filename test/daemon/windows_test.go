@@ -45,6 +45,7 @@ func TestWindowsClient(t *testing.T) {
 		{"tenant delete acme --yes", "tenant/acme deleted"},
 		{"restore backup.tgz --yes", "tenant acme       added"},
 		{"node", "requires Linux"},
+		{"demo", "WSL"},
 	} {
 		command := exec.Command(wine, append([]string{"cpctl.exe"}, strings.Fields(step.command)...)...)
 		command.Dir = dir

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Package node is the former import path of package provider/node.
 //

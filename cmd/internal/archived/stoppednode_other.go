@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package archived
 
@@ -7,7 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// WithStoppedNode always returns an error, because nodes run only on Linux.
+// WithStoppedNode always returns an error, because nodes run only on Linux and macOS.
 func WithStoppedNode(string, func(*store.Image) error) error {
 	return cli.NeedsLinux("reading a node's data directory")
 }

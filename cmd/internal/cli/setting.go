@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -76,10 +78,19 @@ func (e *Env) serverList() ([]string, Setting, error) {
 		return c.Servers, Setting{"server", strings.Join(c.Servers, ","), FromContext, c.Name}, nil
 	}
 
-	if runtime.GOOS != "linux" && dir.Value == "" { // nodes run only on Linux
+	if !platform.Linux && dir.Value == "" && !e.hasLocalNode() { // other systems are mostly clients of a remote cluster
 		return nil, s, Usagef("no cluster is configured").WithHint("log in: cpctl login HOST:PORT --token-file FILE --name NAME")
 	}
 	return e.localServer()
+}
+
+// hasLocalNode reports whether a node has ever been started in the data directory.
+func (e *Env) hasLocalNode() bool {
+	dir, err := e.DataDir()
+	if err == nil {
+		_, err = os.Lstat(filepath.Join(dir, datadir.LockFile))
+	}
+	return err == nil
 }
 
 // localServer returns the socket of the local node. Its source is that of the data directory.

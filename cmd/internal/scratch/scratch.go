@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Package scratch creates the temporary directory of "cpctl dev" and "cpctl demo", which is removed even if
 // the process is killed.
@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -28,8 +29,8 @@ type Dir struct {
 }
 
 // maxTemp is the maximum length of the parent directory's path, in bytes. It keeps socket paths within
-// Linux's limit of 107 bytes.
-const maxTemp = 75
+// the system's limit.
+const maxTemp = platform.MaxSocketPath - 32
 
 // New creates a directory. Its name is short, because users have to read and type it: a number is
 // added only if the name is taken.

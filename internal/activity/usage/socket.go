@@ -12,7 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/base/network"
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -20,7 +22,6 @@ import (
 const SocketName = "data.usage"
 
 const (
-	maxPath        = 107              // the kernel's limit
 	maxConnections = 16               // further ones wait in the kernel's queue
 	connectionTime = 30 * time.Second // for all reports of one connection
 )
@@ -80,12 +81,12 @@ func (s *Socket) listen(path string) (net.Listener, error) {
 	if path[0] == '@' { // package net would create an abstract socket, which anyone can use
 		path = "./" + path
 	}
-	if len(path) > maxPath {
-		return nil, fmt.Errorf("a socket's path can have at most %d bytes; use a shorter --files-dir", maxPath)
+	if len(path) > platform.MaxSocketPath {
+		return nil, fmt.Errorf("a socket's path can have at most %d bytes; use a shorter --files-dir", platform.MaxSocketPath)
 	}
 	listener, err := s.Network.Listen("unix", path)
 	if err != nil {
-		return nil, err
+		return nil, datadir.ExplainSocket(err)
 	}
 
 	mode := fs.FileMode(0o600)
@@ -93,7 +94,7 @@ func (s *Socket) listen(path string) (net.Listener, error) {
 		mode, err = 0o660, os.Lchown(path, -1, s.Group)
 	}
 	if err == nil {
-		err = os.Chmod(path, mode)
+		err = datadir.Restrict(path, mode) // the mode is this socket's only access control
 	}
 	if err != nil {
 		listener.Close()

@@ -1,15 +1,14 @@
-//go:build linux
+//go:build linux || darwin
 
-// Package gorun works around the signal handling of "go run" for programs started that way.
+// Package gorun works around the signal handling of "go run" for programs started that way, and
+// keeps their children from outliving them.
 package gorun
 
 import (
-	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,14 +17,12 @@ import (
 // or "go run .". It detects "go run" from the parent's command line. In that case it also arranges
 // for this process to get SIGTERM when the parent exits, because "go run" does not forward signals.
 func Command() (words []string, byGoRun bool) {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", os.Getppid()))
-	words = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	words = words[:max(0, len(words)-len(os.Args)+1)] // drop this program's own arguments
-	if err != nil || len(words) < 3 || filepath.Base(words[0]) != "go" || !slices.Contains(words, "run") {
+	words = parentCommand()
+	if len(words) < 3 || filepath.Base(words[0]) != "go" || !slices.Contains(words, "run") {
 		return os.Args[:1:1], false
 	}
 
-	unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM), 0, 0, 0) // fails for invalid signals only
+	stopWithParent()
 	words[0] = "go"
 	return words, true
 }

@@ -6,7 +6,7 @@
 // The time is on the boot clock, which cannot be set and which keeps running while the machine is
 // suspended. It is stored with the boot ID, so the age is unknown after a reboot, and the file does
 // not need to be synced. The time is not in data/.applied, because each write to that file sends
-// caching readers to the disk.
+// caching readers to the disk. Systems other than Linux use the wall clock and no boot ID.
 //
 // The package imports only the standard library, because pkg/reader uses it on every platform.
 // Start reading at [Writer] and [Read].

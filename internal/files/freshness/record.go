@@ -68,12 +68,13 @@ func (r record) age(boot Boot) (time.Duration, error) {
 	if r.BootID == "" {
 		return 0, errors.New("the files have not been confirmed as current")
 	}
-	if r.BootID != boot.ID {
+	anyBoot := kernelBootIDFile == "" && !boot.Borrowed
+	if r.BootID != boot.ID && !anyBoot {
 		return 0, errors.New("the files have not been confirmed as current since the machine started")
 	}
 
 	age := uptime() - time.Duration(r.UptimeMS)*time.Millisecond
-	if boot.Borrowed || r.UptimeMS == 0 {
+	if anyBoot || boot.Borrowed || r.UptimeMS == 0 {
 		age = time.Since(time.UnixMilli(r.UnixMS))
 	}
 	if age < 0 {

@@ -1,3 +1,5 @@
+//go:build !cpctl_portable
+
 package freshness
 
 import (
@@ -11,9 +13,6 @@ import (
 )
 
 const kernelBootIDFile = "/proc/sys/kernel/random/boot_id"
-
-// openFlags keep an open from following a symbolic link or blocking on a named pipe.
-const openFlags = syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
 // clockBoottime is CLOCK_BOOTTIME, which package syscall does not define.
 const clockBoottime = 7

@@ -56,6 +56,8 @@ func NewWriter(cfg Config) *Writer {
 	w.boot, _ = CurrentBoot() // without an ID, readers see an unknown age; the publisher logs the error
 	if cfg.BootID != "" {
 		w.boot.ID = cfg.BootID
+	} else if BootIDFile() == "" {
+		w.boot.ID = "none" // a record without an ID means that the age is unknown
 	}
 
 	if _, err := os.Lstat(filepath.Join(cfg.Dir, "data", ".applied")); err != nil {

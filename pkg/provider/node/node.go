@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 // Package node runs a temporary cpctl node, for demos and for the tests of a provider. It starts
 // cpctl processes by re-executing the current program under the name "cpctl"; see [Main].
@@ -17,10 +17,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/internal/base/gorun"
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -58,8 +58,8 @@ func (p process) kill() {
 }
 
 // tempMax is the maximum length of the temporary directory's path. It keeps the socket path within
-// Linux's limit of 107 bytes.
-const tempMax = 70
+// the system's limit.
+const tempMax = platform.MaxSocketPath - 37
 
 // Start creates a single-node cluster that listens only on the loopback interface. The flags are
 // passed to "cpctl node".
@@ -188,6 +188,6 @@ func (n *Node) command(args ...string) *exec.Cmd {
 	c.Env = []string{"GORACE=atexit_sleep_ms=0"} // the race detector would otherwise delay each exit by a second
 	c.Env = append(c.Env, slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "CPCTL_") })...)
 	c.Env = append(c.Env, "CPCTL_SERVER="+n.Server(), "CPCTL_CONFIG="+filepath.Join(n.Dir, "config.yaml"), "CPCTL_TIMEOUT=2m")
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // keep Ctrl-C from reaching the child
+	c.SysProcAttr = gorun.ChildAttr()
 	return c
 }

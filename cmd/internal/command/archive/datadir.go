@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package archive
 
@@ -21,7 +21,7 @@ import (
 )
 
 // This file has the operations that use a node's data directory directly, without a cluster. Nodes
-// run only on Linux; see datadir_other.go.
+// run only on Linux and macOS; see datadir_other.go.
 
 // foundedFrom is the JSON output of "restore --offline".
 type foundedFrom struct {

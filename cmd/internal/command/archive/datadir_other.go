@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package archive
 
@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
-// Data directories exist only on Linux, where nodes run.
+// Data directories exist only on Linux and macOS, where nodes run.
 
 func restoreOffline(context.Context, *cli.Env, string, *offlineFlags, *archived.Origin, bool) error {
 	return cli.NeedsLinux("cpctl restore --offline")

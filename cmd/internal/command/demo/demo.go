@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package demo
 
@@ -46,7 +46,7 @@ func NewDemo(env *cli.Env) *cobra.Command {
 }
 
 func runDemo(ctx context.Context, env *cli.Env, once bool, every time.Duration) error {
-	runtime.LockOSThread() // Pdeathsig kills the nodes when the thread that started them exits
+	runtime.LockOSThread() // Linux kills the nodes when the thread that started them exits
 	defer runtime.UnlockOSThread()
 
 	d := &demo{env: env}

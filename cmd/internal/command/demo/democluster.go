@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package demo
 
@@ -20,12 +20,13 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/scratch"
+	"github.com/cpctl/cpctl/internal/base/gorun"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// demoCluster manages the demo's processes and directory. The processes are killed when the
-// OS thread that started them exits.
+// demoCluster manages the demo's processes and directory. The processes do not outlive the demo; see
+// [gorun.ChildAttr].
 type demoCluster struct {
 	scratch   *scratch.Dir
 	dir       string // its path
@@ -118,7 +119,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 
 	c := exec.CommandContext(ctx, self, args...)
 	c.Args[0] = "cpctl"
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // Setpgid keeps Ctrl-C from reaching the child
+	c.SysProcAttr = gorun.ChildAttr()
 	c.Env = os.Environ()
 	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames, daemon.GateFlagNames) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package keys
 
@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// keyWatch polls for key changes. Nodes run only on Linux, so there are no published files to watch
+// keyWatch polls for key changes. Nodes run only on Linux and macOS, so there are no published files to watch
 // on this machine.
 type keyWatch struct{}
 

@@ -1,13 +1,10 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package wire
 
-import (
-	"errors"
-	"net"
-)
+import "errors"
 
-// PeerUID always returns an error. Nodes run only on Linux.
-func PeerUID(net.Conn) (uint32, error) {
+// peerUID always returns an error. Nodes run only on Linux and macOS.
+func peerUID(int) (uint32, error) {
 	return 0, errors.New("socket peer credentials are not supported on this system")
 }

@@ -1,3 +1,5 @@
+//go:build !cpctl_portable
+
 package gateserver
 
 import (
@@ -14,9 +16,6 @@ import (
 // The gate therefore watches TCP's acknowledgments, which the API's kernel sends however quiet or slow the API is.
 // HTTP/2 pings would not work, because gRPC servers reject frequent ones. TCP_USER_TIMEOUT would also close the
 // connection of an API that is only slow to read an upload.
-
-// deadTimeout is how long the API's host may acknowledge nothing.
-const deadTimeout = 20 * time.Second
 
 // A watchedConn closes itself if its peer stops acknowledging.
 type watchedConn struct {

@@ -1,3 +1,5 @@
+//go:build linux || darwin
+
 package cmd
 
 import (
@@ -10,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
 )
 
-// These commands need Linux. root_other.go has their placeholders for other systems.
+// These commands need Linux or macOS. root_other.go has their placeholders for other systems.
 
 func newNode(env *cli.Env) *cobra.Command { return daemon.NewNode(env, versionText) }
 

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package freshness
+
+const openFlags = 0

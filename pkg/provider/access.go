@@ -54,7 +54,7 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 		if t.grant, err = p.exchangedGrant(ctx, &claims); err != nil {
 			return t, err
 		}
-	case wellFormed && claims.ClientUID != "" && claims.ID != "" && claims.Subject == claims.ClientID:
+	case wellFormed && claims.isStatelessMachineToken():
 		t.grant = claims.grant(claims.ClientUID, claims.SecretRef)
 	default:
 		t.grant, err = p.read(ctx, kindAccess, t.id)
@@ -68,6 +68,12 @@ func (p *Provider) readAccessToken(ctx context.Context, token string) (t accessT
 		err = because(oauth.InvalidGrant, "the access token was issued before the store was replaced")
 	}
 	return t, err
+}
+
+// isStatelessMachineToken reports whether the claims are those of a service's own token that is not stored.
+func (claims *accessClaims) isStatelessMachineToken() bool {
+	isForItself := claims.Subject == claims.ClientID
+	return isForItself && claims.ClientUID != "" && claims.ID != ""
 }
 
 // grant returns the grant of a token that is not stored.
@@ -121,10 +127,10 @@ func (c client) checkOrigin(g *grant) (err error) {
 
 // userinfo serves the UserInfo endpoint (OpenID Connect Core section 5.3).
 func (p *Provider) userinfo(w http.ResponseWriter, r *http.Request) {
-	ctx := r.Context()
 	form, err := p.credentialsForm(r)
 	token := form.Get("access_token")
-	if scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, oauth.BearerToken) {
+	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if strings.EqualFold(scheme, oauth.BearerToken) {
 		token = strings.TrimSpace(value)
 	}
 	if err != nil {
@@ -136,31 +142,43 @@ func (p *Provider) userinfo(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	var u account
-	var claims map[string]any
-	t, err := p.lookUpAccessToken(ctx, token)
-	if err == nil {
-		p.allowOrigin(w, r, t.owner)
-	}
-	if err == nil && !t.isMachine() {
-		u, err = p.account(ctx, t.owner, t.grant, false)
-	}
-	if err == nil && (t.isMachine() || !slices.Contains(t.Scopes, oauth.ScopeOpenID)) {
-		p.challenge(w, r, http.StatusForbidden, errNoOpenID)
-		return
-	}
-	if err == nil {
-		claims, err = p.userClaims(ctx, u, t.Scopes)
-	}
+	claims, err := p.userinfoClaims(w, r, token)
 	switch {
+	case errors.Is(err, errNoOpenID):
+		p.challenge(w, r, http.StatusForbidden, err)
 	case errors.Is(err, errUnavailable):
 		p.writeError(w, r, err)
 	case err != nil:
 		p.challenge(w, r, http.StatusUnauthorized, because(&oauth.Error{Code: "invalid_token"}, "%s", reason(err)))
 	default:
-		claims["sub"] = t.Subject
 		writeJSON(w, http.StatusOK, claims)
 	}
+}
+
+// userinfoClaims returns the claims of an access token's user. It sets the CORS headers once it knows the client.
+func (p *Provider) userinfoClaims(w http.ResponseWriter, r *http.Request, token string) (map[string]any, error) {
+	ctx := r.Context()
+	t, err := p.lookUpAccessToken(ctx, token)
+	if err != nil {
+		return nil, err
+	}
+	p.allowOrigin(w, r, t.owner)
+	if t.isMachine() {
+		return nil, errNoOpenID
+	}
+	u, err := p.account(ctx, t.owner, t.grant, false)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(t.Scopes, oauth.ScopeOpenID) { // account has removed the restricted scopes
+		return nil, errNoOpenID
+	}
+	claims, err := p.userClaims(ctx, u, t.Scopes)
+	if err != nil {
+		return nil, err
+	}
+	claims["sub"] = t.Subject
+	return claims, nil
 }
 
 var (
@@ -244,7 +262,8 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	}
 	t.RoleAudience = intersect(t.RoleAudience, remaining)
 	strict := p.options.Strict || p.options.Restrict != nil // a restricted service must not see the token as active
-	if !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) && !slices.Contains(t.RoleAudience, caller.ClientID) {
+	isRoleAudience := slices.Contains(t.RoleAudience, caller.ClientID)
+	if !isRoleAudience && !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) {
 		return nil, because(oauth.UnauthorizedClient, "the caller is neither in the token's audience %q, nor the introspection_client of such a resource", t.owner.audience(t.grant))
 	}
 	response := map[string]any{

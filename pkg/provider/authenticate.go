@@ -72,8 +72,11 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 func (c client) accepts(method oauth.AuthMethod) bool {
 	usesSecret := func(m oauth.AuthMethod) bool { return m == oauth.AuthMethodBasic || m == oauth.AuthMethodPost }
 	registered := oauth.AuthMethod(c.TokenEndpointAuthMethod)
-	isAlternative := usesSecret(registered) && usesSecret(method) && slices.Contains(c.tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed, string(method))
-	return method == registered || isAlternative
+	if method == registered {
+		return true
+	}
+	bothUseSecret := usesSecret(registered) && usesSecret(method)
+	return bothUseSecret && slices.Contains(c.tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed, string(method))
 }
 
 // credentials are what a request presents to authenticate a client. They have not been verified.
@@ -203,7 +206,11 @@ func (p *Provider) presentsUserGrant(ctx context.Context, c client, form url.Val
 	if errors.Is(err, errUnavailable) {
 		return false, err
 	}
-	return err == nil && c.owns(g) && g.Subject != "", nil
+	if err != nil { // there is no such grant
+		return false, nil
+	}
+	isApproved := g.Subject != ""
+	return c.owns(g) && isApproved, nil
 }
 
 var errAssertionUsed = invalidAssertion("has already been used")
@@ -261,11 +268,12 @@ var errWrongKey = invalidAssertion("is not signed with one of the client's keys"
 // verifyAssertion checks an assertion's times and signature.
 func (p *Provider) verifyAssertion(ctx context.Context, c client, a *assertion) error {
 	now, until := time.Now(), a.until()
+	isTooOld := !now.Before(until)
 	header := a.jws.Signatures[0].Header
 	switch {
-	case !now.Before(until) && now.Before(a.Expiry.Time()):
+	case isTooOld && now.Before(a.Expiry.Time()):
 		return invalidAssertion("was issued more than an hour ago")
-	case !now.Before(until):
+	case isTooOld:
 		return invalidAssertion("has expired or has no exp")
 	case a.NotBefore.Time().After(now.Add(clockSkew)), a.IssuedAt.Time().After(now.Add(clockSkew)):
 		return invalidAssertion("is not valid yet")

@@ -29,7 +29,8 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	form, formErr := parseForm(r)
 	const invalid = "The application sent an invalid login request."
 	if len(form["client_id"]) != 1 || len(form["redirect_uri"]) > 1 {
-		p.showError(w, r, cmp.Or(formErr, invalidRequest("client_id is missing, or client_id or redirect_uri is repeated")), http.StatusBadRequest, invalid)
+		err := cmp.Or(formErr, invalidRequest("client_id is missing, or client_id or redirect_uri is repeated"))
+		p.showError(w, r, err, http.StatusBadRequest, invalid)
 		return
 	}
 	c, err := p.client(r.Context(), form.Get("client_id"))
@@ -76,7 +77,8 @@ func copyResponseParameters(form url.Values) {
 		return
 	}
 	var object map[string]any
-	if payload, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || json.Unmarshal(payload, &object) != nil {
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err != nil || json.Unmarshal(payload, &object) != nil {
 		return
 	}
 	for _, name := range []string{"state", "response_mode"} {
@@ -162,6 +164,7 @@ func (p *Provider) startLogin(ctx context.Context, c client, id string, request 
 // checkCodeRequest checks that a request is for the authorization code flow, with PKCE where required.
 func checkCodeRequest(c client, form url.Values) error {
 	responseType, challenge := form.Get("response_type"), form.Get("code_challenge")
+	needsPKCE := c.RequirePKCE || c.isPublic()
 	switch {
 	case form.Get("request") != "":
 		return oauth.RequestNotSupported
@@ -173,7 +176,7 @@ func checkCodeRequest(c client, form url.Values) error {
 		return &oauth.Error{Code: "unsupported_response_type"}
 	case !slices.Contains(c.ResponseTypes, responseType) || !c.hasGrantType(oauth.GrantTypeCode):
 		return oauth.UnauthorizedClient.Describe("the client may not use authorization codes")
-	case challenge == "" && (c.RequirePKCE || c.isPublic()):
+	case challenge == "" && needsPKCE:
 		return errNoChallenge(c)
 	case challenge != "" && form.Get("code_challenge_method") != string(oauth.CodeChallengeMethodS256):
 		return invalidRequest("code_challenge_method must be S256")
@@ -198,7 +201,8 @@ func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequ
 	named := slices.DeleteFunc(slices.Clone(requested), func(s string) bool { return s == oauth.ScopeOfflineAccess })
 	onlyOffline := len(requested) > 0 && len(named) == 0
 	onlyOpenID := hasOpenID(scope) && len(c.allowed(named)) == 0
-	if isMCP && (onlyOffline || onlyOpenID) {
+	lacksAPIScopes := onlyOffline || onlyOpenID
+	if isMCP && lacksAPIScopes {
 		defaults, err := p.defaultScopes(ctx, c, true)
 		if err != nil {
 			return nil, err
@@ -213,8 +217,9 @@ func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequ
 
 	// offline_access is defined by OpenID Connect, so a plain OAuth client does not know to request it, and
 	// neither does an MCP client. If the scope is there anyway, the user's consent to it decides.
-	isOpenID := !isMCP && hasOpenID(g.Requested) && slices.Contains(g.Scopes, oauth.ScopeOpenID)
-	request.Offline = !isOpenID && !slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
+	isOpenID := hasOpenID(g.Requested) && slices.Contains(g.Scopes, oauth.ScopeOpenID)
+	knowsOfflineAccess := isOpenID && !isMCP
+	request.Offline = !knowsOfflineAccess && !slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
 
 	if request.ACRValues = strings.Fields(form.Get("acr_values")); len(request.ACRValues) == 0 {
 		request.ACRValues = c.DefaultACRValues
@@ -234,7 +239,8 @@ func hasOpenID(scope string) bool { return slices.Contains(strings.Fields(scope)
 // isOpenRedirect reports whether a client's URI needs a page that names it. Anyone can register a client for
 // any site, so redirecting to it would make the issuer an open redirector (RFC 9700 section 4.11.2).
 func (p *Provider) isOpenRedirect(c client, uri string) bool {
-	return p.options.Strict && c.Registered && !c.FirstParty && oauth.LeavesDevice(uri)
+	isUnverified := c.Registered && !c.FirstParty
+	return p.options.Strict && isUnverified && oauth.LeavesDevice(uri)
 }
 
 // respondErrorUnseen is respondError for a request for which the user has not seen a page.

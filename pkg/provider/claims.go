@@ -56,7 +56,8 @@ func (p *Provider) account(ctx context.Context, c client, g *grant, issuing bool
 	} else {
 		u.claims, err = p.options.Claims(ctx, c.tenant.Slug, g.Subject)
 	}
-	if err == nil && issuing && p.options.SessionClaims != nil {
+	mayHaveWaited := issuing && p.options.SessionClaims != nil
+	if err == nil && mayHaveWaited {
 		// The application may have waited for another provider, and a revocation during that time must apply.
 		current, err := p.client(ctx, c.ClientID)
 		if err != nil {
@@ -70,7 +71,8 @@ func (p *Provider) account(ctx context.Context, c client, g *grant, issuing bool
 		}
 	}
 	// Some clients take an expires_in of 0 to mean that a token never expires.
-	if err == nil && !u.until.IsZero() && time.Until(u.until) < time.Second {
+	endsWithinSecond := !u.until.IsZero() && time.Until(u.until) < time.Second
+	if err == nil && endsWithinSecond {
 		err = fmt.Errorf("the session has ended: %w", ErrNoUser)
 	}
 	switch {
@@ -138,7 +140,8 @@ func copyClaim(dst, src map[string]any, name string) {
 	}
 	for i, r := range name {
 		object, isObject := src[name[:i]].(map[string]any)
-		if !isObject || (r != '.' && r != '/') {
+		isSeparator := r == '.' || r == '/'
+		if !isObject || !isSeparator {
 			continue
 		}
 		copied, _ := dst[name[:i]].(map[string]any)

@@ -84,7 +84,11 @@ const (
 func (p *Provider) awaitClient(ctx context.Context, id string) (*reader.Client, *reader.Tenant, error) {
 	t := tenantOf(ctx)
 	doc, tenant, err := p.files.Usable(t.Slug, id)
-	if !errors.Is(err, reader.ErrNotFound) || !allowsRegistration(t) || isHTTPS(id) {
+	if !errors.Is(err, reader.ErrNotFound) {
+		return doc, tenant, err
+	}
+	mayBeNew := allowsRegistration(t) && !isHTTPS(id) // a URL names a metadata document
+	if !mayBeNew {
 		return doc, tenant, err
 	}
 	select {
@@ -168,7 +172,8 @@ func (w *warnings) once(ctx context.Context, c client, field, message string) {
 	key := [4]string{c.tenant.UID, c.UID, field, message}
 	w.mu.Lock()
 	logged := w.logged[key]
-	if !logged && (w.logged == nil || len(w.logged) >= maxWarnings) {
+	needsNewMap := w.logged == nil || len(w.logged) >= maxWarnings
+	if !logged && needsNewMap {
 		w.logged = map[[4]string]bool{}
 	}
 	w.logged[key] = true
@@ -228,8 +233,9 @@ func (p *Provider) defaultScopes(ctx context.Context, c client, allByDefault boo
 		}
 	}
 	// No operator chooses defaults for a self-registered client, and openid alone opens no API.
-	useless := c.Registered && slices.Equal(defaults, []string{oauth.ScopeOpenID})
-	if allByDefault && (len(defaults) == 0 || useless) {
+	onlyOpenID := c.Registered && slices.Equal(defaults, []string{oauth.ScopeOpenID})
+	lacksDefaults := len(defaults) == 0 || onlyOpenID
+	if allByDefault && lacksDefaults {
 		return c.allowed(c.Scopes), nil
 	}
 	return defaults, nil

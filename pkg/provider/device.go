@@ -98,10 +98,11 @@ type deviceResponse struct {
 
 // newUserCode returns random consonants, in two groups (RFC 8628 section 6.1).
 func newUserCode() string {
+	const consonants = "BCDFGHJKLMNPQRSTVWXZ"
 	var code []byte
 	for len(code) < userCodeLength {
 		code = append(code, rand.Text()...)
-		code = slices.DeleteFunc(code, func(b byte) bool { return !strings.ContainsRune("BCDFGHJKLMNPQRSTVWXZ", rune(b)) })
+		code = slices.DeleteFunc(code, func(b byte) bool { return !strings.ContainsRune(consonants, rune(b)) })
 	}
 	return string(code[:userCodeLength/2]) + "-" + string(code[userCodeLength/2:userCodeLength])
 }
@@ -190,7 +191,9 @@ func (p *Provider) decideDevice(ctx context.Context, decision *grant) error {
 	if err != nil {
 		return err
 	}
-	if isRepeated := decision.SessionID != "" && earlier.SessionID == decision.SessionID && earlier.Subject == decision.Subject; !isRepeated {
+	isSameSession := decision.SessionID != "" && earlier.SessionID == decision.SessionID
+	isRepeated := isSameSession && earlier.Subject == decision.Subject
+	if !isRepeated {
 		return because(oauth.InvalidGrant, "the device login has already finished")
 	}
 	return nil

@@ -71,7 +71,9 @@ func trustsDocument(t *reader.Tenant, id string) bool {
 	}
 	u, _ := url.Parse(id)
 	segments := strings.Split(u.Path, "/")
-	if u.Path == "" || u.Path == "/" || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
+	hasPath := u.Path != "" && u.Path != "/"
+	hasDotSegment := slices.Contains(segments, ".") || slices.Contains(segments, "..")
+	if !hasPath || hasDotSegment {
 		return false
 	}
 	return loginrules.TrustsHost(t, u.Hostname())
@@ -79,11 +81,18 @@ func trustsDocument(t *reader.Tenant, id string) bool {
 
 // parseURI returns an absolute ASCII URI that has no credentials and no fragment, or else nil.
 func parseURI(uri string) *url.URL {
-	if len(uri) > maxURLLength || strings.ContainsFunc(uri, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' || r == '\\' }) {
+	isForbidden := func(r rune) bool {
+		isVisibleASCII := r > ' ' && r <= '~'
+		return !isVisibleASCII || r == '#' || r == '\\'
+	}
+	if len(uri) > maxURLLength || strings.ContainsFunc(uri, isForbidden) {
 		return nil
 	}
 	u, err := url.Parse(uri)
-	if err != nil || u.Scheme == "" || u.User != nil {
+	if err != nil {
+		return nil
+	}
+	if !u.IsAbs() || u.User != nil {
 		return nil
 	}
 	return u
@@ -123,7 +132,8 @@ func parseDocument(address string, text []byte) (*reader.Client, error) {
 		return nil, errors.New("default_max_age must not be negative")
 	}
 
-	c.UID, c.Enabled, c.Registered, c.RequirePKCE = documentUIDPrefix+hash(address), true, true, true
+	c.UID = documentUIDPrefix + hash(address)
+	c.Enabled, c.Registered, c.RequirePKCE = true, true, true
 	c.ResponseTypes = []string{string(oauth.ResponseTypeCode)}
 	if len(c.GrantTypes) == 0 {
 		c.GrantTypes = []string{string(oauth.GrantTypeCode)}

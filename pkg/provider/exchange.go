@@ -45,7 +45,8 @@ func (p *Provider) exchangeAccessToken(ctx context.Context, c client, form url.V
 		return nil, err
 	}
 
-	if g.Resources, err = p.selectResources(ctx, c, slices.Concat(form["resource"], form["audience"]), c.Audience); err != nil {
+	targets := slices.Concat(form["resource"], form["audience"])
+	if g.Resources, err = p.selectResources(ctx, c, targets, c.Audience); err != nil {
 		return nil, err
 	}
 	if len(g.Resources) == 0 {
@@ -150,7 +151,8 @@ func (p *Provider) checkStep(ctx context.Context, c client, g *grant) (u account
 // checkEarlierSteps checks the tokens from which t comes, and removes from t the scopes that they have lost.
 func (p *Provider) checkEarlierSteps(ctx context.Context, t accessToken) error {
 	for i, step := range t.earlier {
-		if step.KeyID != "" && !slices.ContainsFunc(t.signed.keys, func(k jose.JSONWebKey) bool { return k.KeyID == step.KeyID }) {
+		isStepKey := func(k jose.JSONWebKey) bool { return k.KeyID == step.KeyID }
+		if step.KeyID != "" && !slices.ContainsFunc(t.signed.keys, isStepKey) {
 			return because(oauth.InvalidGrant, "an earlier token of the chain is not signed with one of the tenant's keys")
 		}
 		if !step.Stored {
@@ -161,7 +163,8 @@ func (p *Provider) checkEarlierSteps(ctx context.Context, t accessToken) error {
 		c, err := p.client(ctx, step.Client)
 		if err == nil {
 			g := *t.grant
-			g.Client, g.UID, g.SecretRef, g.Resources, g.earlier = step.Client, step.ClientUID, step.Secret, step.Audience, t.earlier[:i]
+			g.Client, g.UID, g.SecretRef = step.Client, step.ClientUID, step.Secret
+			g.Resources, g.earlier = step.Audience, t.earlier[:i]
 			_, err = p.checkStep(ctx, c, &g)
 			t.Scopes, t.revision = g.Scopes, max(t.revision, c.Revision)
 		}

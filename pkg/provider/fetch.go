@@ -108,15 +108,18 @@ func (f *fetcher[T]) get(ctx context.Context, tenant, address string, sufficient
 	if e == nil {
 		e = &fetched[T]{}
 	}
-	if now.Before(e.expiresAt) && (sufficient == nil || sufficient(e.value)) {
-		return e.value, nil
+	if now.Before(e.expiresAt) {
+		if sufficient == nil || sufficient(e.value) {
+			return e.value, nil
+		}
 	}
 
 	if e.running == nil && !now.Before(e.retryAt) {
 		var charged []share // nil unless the URL is new
 		if e.fetchedAt.IsZero() {
 			ofTenant, ofCaller := share{tenant: tenant}, share{tenant, callOf(ctx).network().String()}
-			if f.newFetches >= maxNewFetches || f.shares[ofTenant] >= maxTenantNewFetches || f.shares[ofCaller] >= maxCallerNewFetches {
+			hasUsedShare := f.shares[ofTenant] >= maxTenantNewFetches || f.shares[ofCaller] >= maxCallerNewFetches
+			if hasUsedShare || f.newFetches >= maxNewFetches {
 				return none, fmt.Errorf("%w: too many fetches are running", errTemporary)
 			}
 			if now.Before(f.downHosts[from]) {

@@ -202,7 +202,8 @@ func (p *Provider) read(ctx context.Context, kind, id string) (*grant, error) {
 		return nil, unavailable(ctx, err)
 	}
 	g := &grant{stored: text}
-	if text == nil || json.Unmarshal(text, g) != nil || !time.Now().Before(g.Until) {
+	exists := text != nil && json.Unmarshal(text, g) == nil
+	if !exists || !time.Now().Before(g.Until) {
 		return nil, because(oauth.InvalidGrant, "the %s is unknown, expired, used or revoked", kindNames[kind])
 	}
 	return g, nil
@@ -241,8 +242,11 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 	if err := c.narrow(g); err != nil {
 		return err
 	}
-	if err := p.checkNotLoggedOut(ctx, c, g); err != nil || g.Family == "" {
+	if err := p.checkNotLoggedOut(ctx, c, g); err != nil {
 		return err
+	}
+	if g.Family == "" {
+		return nil
 	}
 	return p.checkNotRevoked(ctx, g.Family)
 }
@@ -296,5 +300,8 @@ func (p *Provider) revokeFamily(ctx context.Context, c client, familyID string) 
 
 // rejectFamily revokes a family whose code or refresh token must not be used, and returns invalid_grant.
 func (p *Provider) rejectFamily(ctx context.Context, c client, familyID, reason string) error {
-	return cmp.Or(p.revokeFamily(ctx, c, familyID), because(oauth.InvalidGrant, "%s; the login's tokens are now revoked", reason))
+	if err := p.revokeFamily(ctx, c, familyID); err != nil {
+		return err
+	}
+	return because(oauth.InvalidGrant, "%s; the login's tokens are now revoked", reason)
 }

@@ -26,7 +26,8 @@ func parseForm(r *http.Request) (url.Values, error) {
 		return r.Form, invalidRequest("the parameters are malformed or larger than 64 KiB")
 	}
 	for name, values := range r.Form {
-		isList := name == "resource" || (name == "audience" && r.Form.Get("grant_type") == loginrules.GrantExchange)
+		isExchangeAudience := name == "audience" && r.Form.Get("grant_type") == loginrules.GrantExchange
+		isList := name == "resource" || isExchangeAudience
 		if !isList && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
 			return r.Form, invalidRequest("a parameter has more than one value")
 		}
@@ -91,7 +92,8 @@ func (p *Provider) writeError(w http.ResponseWriter, r *http.Request, err error)
 
 	// Let a browser application read the error, even if its client is disabled.
 	id := r.Form.Get("client_id")
-	if id != "" && r.Header.Get("Origin") != "" && w.Header().Get("Access-Control-Allow-Origin") == "" {
+	lacksCORS := r.Header.Get("Origin") != "" && w.Header().Get("Access-Control-Allow-Origin") == ""
+	if id != "" && lacksCORS {
 		if c, err := p.files.Client(p.Tenant(r).Slug, id); err == nil {
 			p.allowOrigin(w, r, client{Client: c, tenant: p.Tenant(r)})
 		}

@@ -70,7 +70,8 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		response.Scope = &scope
 	}
 	opaque := c.AccessTokenFormat == "opaque" && !g.isExchanged()
-	stateless := g.isExchanged() || (p.options.StatelessMachineTokens && g.isMachine() && !opaque)
+	isMachineJWT := g.isMachine() && !opaque
+	stateless := g.isExchanged() || (isMachineJWT && p.options.StatelessMachineTokens)
 	if stateless && p.options.StoreID != "" {
 		id += "-" + p.options.StoreID
 	}
@@ -79,7 +80,8 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	if err != nil {
 		return nil, err
 	}
-	if selectsNoAPI := len(g.Resources) == 0 || g.NarrowedBy == byRestriction; selectsNoAPI { // an exchange always selects one
+	selectsNoAPI := len(g.Resources) == 0 || g.NarrowedBy == byRestriction // an exchange always selects one
+	if selectsNoAPI {
 		apis, err := p.roleAudience(ctx, c, &g, u, userClaims)
 		if err != nil {
 			return nil, err
@@ -131,7 +133,8 @@ const refreshMargin = 5
 // expiresIn returns the expires_in of an access token for g.
 func (g *grant) expiresIn(lifetime time.Duration) int64 {
 	seconds := int64(lifetime.Seconds())
-	if !g.isMachine() && !g.isExchanged() && len(g.Resources) > 0 {
+	isFromLogin := !g.isMachine() && !g.isExchanged()
+	if isFromLogin && len(g.Resources) > 0 {
 		seconds -= min(refreshMargin, seconds/4)
 	}
 	return max(1, seconds) // some clients take 0 to mean that a token never expires
@@ -141,8 +144,11 @@ func (g *grant) expiresIn(lifetime time.Duration) int64 {
 // login, so there is none if the application ignores that.
 func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant, u account) (*loginrules.Stamp, error) {
 	t := c.tenant
+	if !t.Gated {
+		return nil, nil
+	}
 	enforcesLogin := t.Login != nil && slices.Contains(p.options.Handles, "login")
-	if !t.Gated || !(g.isMachine() || enforcesLogin) {
+	if !g.isMachine() && !enforcesLogin {
 		return nil, nil
 	}
 	s := &loginrules.Stamp{ClientUID: c.UID, Revision: max(c.Revision, t.Revision, g.revision), Secret: g.SecretRef}
@@ -220,7 +226,8 @@ func (p *Provider) issueUserTokens(ctx context.Context, c client, g grant, u acc
 		return nil, err
 	}
 	_, lifetime, _ := c.Lifetimes(c.tenant)
-	if response.IDToken, err = p.createIDToken(c, &g, claims, response.AccessToken, u.limit(time.Now().Add(lifetime))); err != nil {
+	until := u.limit(time.Now().Add(lifetime))
+	if response.IDToken, err = p.createIDToken(c, &g, claims, response.AccessToken, until); err != nil {
 		return nil, unavailable(ctx, err)
 	}
 	return response, nil
@@ -232,8 +239,13 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 		return "", err
 	}
 	claims := userClaims
-	claims["iss"], claims["sub"], claims["aud"], claims["azp"] = c.tenant.Issuer, g.Subject, []string{c.ClientID}, c.ClientID
-	claims["iat"], claims["exp"], claims["at_hash"] = time.Now().Unix(), until.Unix(), halfHash(key.Alg, accessToken)
+	claims["iss"] = c.tenant.Issuer
+	claims["sub"] = g.Subject
+	claims["aud"] = []string{c.ClientID}
+	claims["azp"] = c.ClientID
+	claims["iat"] = time.Now().Unix()
+	claims["exp"] = until.Unix()
+	claims["at_hash"] = halfHash(key.Alg, accessToken)
 	if g.Request != nil && g.Request.Nonce != "" {
 		claims["nonce"] = g.Request.Nonce
 	}
@@ -265,7 +277,8 @@ func (g *grant) addAuthentication(claims map[string]any) {
 
 // sealTokenID returns an opaque access token. The colon remains from a format that had the subject after it.
 func (p *Provider) sealTokenID(id string) (string, error) {
-	encrypter, err := jose.NewEncrypter(jose.A256GCM, jose.Recipient{Algorithm: jose.A256GCMKW, Key: p.options.SecretKey[:]}, nil)
+	recipient := jose.Recipient{Algorithm: jose.A256GCMKW, Key: p.options.SecretKey[:]}
+	encrypter, err := jose.NewEncrypter(jose.A256GCM, recipient, nil)
 	if err != nil {
 		return "", err
 	}

@@ -96,8 +96,12 @@ func serveCookieTest(w http.ResponseWriter, t *reader.Tenant, path string) bool 
 
 // isRealmRequest reports whether a program requests the issuer's own URL. A logout also ends at "/", but with a cookie.
 func isRealmRequest(r *http.Request, t *reader.Tenant, path string) bool {
-	isIssuer := path == "" || (path == "/" && r.Header.Get("Cookie") == "")
-	return isIssuer && r.Method == http.MethodGet && loginrules.KeycloakMode(t) && !acceptsHTML(r)
+	isRootWithoutCookie := path == "/" && r.Header.Get("Cookie") == ""
+	if path != "" && !isRootWithoutCookie {
+		return false
+	}
+	isFetchByProgram := r.Method == http.MethodGet && !acceptsHTML(r)
+	return isFetchByProgram && loginrules.KeycloakMode(t)
 }
 
 // realm serves Keycloak's description of a realm, with the key that currently signs access tokens.
@@ -278,7 +282,8 @@ func (p *Provider) checkNotLoggedOut(ctx context.Context, c client, g *grant) er
 		return because(oauth.InvalidGrant, "the login has no offline_access, and is older than 90 days")
 	}
 	last, err := p.lastLogouts(ctx, g)
-	isNew := func(value, previous string) bool { return value != "" && value != previous } // the previous one may have expired
+	// An empty value is no new logout, because the previous one may have expired.
+	isNew := func(value, previous string) bool { return value != "" && value != previous }
 	if isNew(last.User, g.LastLogout.User) || isNew(last.Session, g.LastLogout.Session) {
 		return because(oauth.InvalidGrant, "%w", errLoggedOut)
 	}

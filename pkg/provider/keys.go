@@ -73,7 +73,8 @@ func (p *Provider) signingKey(t *reader.Tenant, alg string) (*reader.SigningKey,
 
 func (p *Provider) readSigningKey(t *reader.Tenant, alg string) (*reader.SigningKey, error) {
 	key, err := p.files.SigningKey(t.Slug, filepath.Join(p.options.KeyDir, t.Slug+".jwk"))
-	if alg == "" || (err == nil && key.Alg == alg) {
+	mainKeyFits := err == nil && key.Alg == alg
+	if alg == "" || mainKeyFits {
 		return key, err
 	}
 	key, err = p.files.SigningKey(t.Slug, filepath.Join(p.options.KeyDir, t.Slug+"."+alg+".jwk"))
@@ -132,7 +133,10 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*tokenClaims,
 	}
 	var claims tokenClaims
 	payload, ok := verifySignature(jws, keys)
-	if !ok || json.Unmarshal(payload, &claims) != nil || claims.Issuer != t.Issuer {
+	if !ok {
+		return nil, errForeignToken
+	}
+	if json.Unmarshal(payload, &claims) != nil || claims.Issuer != t.Issuer {
 		return nil, errForeignToken
 	}
 	header := jws.Signatures[0].Protected
@@ -144,8 +148,11 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*tokenClaims,
 // verifyHint is verifyToken for an id_token_hint. It rejects access tokens.
 func (p *Provider) verifyHint(ctx context.Context, token string) (*tokenClaims, error) {
 	claims, err := p.verifyToken(ctx, token)
-	if err == nil && (!claims.isIDToken() || claims.Subject == "") {
+	if err != nil {
+		return nil, err
+	}
+	if !claims.isIDToken() || claims.Subject == "" {
 		return nil, because(oauth.InvalidGrant, "id_token_hint is not an ID token")
 	}
-	return claims, err
+	return claims, nil
 }

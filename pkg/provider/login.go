@@ -113,11 +113,17 @@ func (l *Login) Accepts(subject string, authTime time.Time) bool {
 	if l.ACREssential && !slices.Contains(l.Prompt, oauth.PromptNone) {
 		return false
 	}
-	return l.grant.allowsSubject(subject) && l.grant.isRecent(authTime) && !slices.Contains(l.Prompt, oauth.PromptSelectAccount)
+	if slices.Contains(l.Prompt, oauth.PromptSelectAccount) {
+		return false
+	}
+	return l.grant.allowsSubject(subject) && l.grant.isRecent(authTime)
 }
 
 func (g *grant) allowsSubject(subject string) bool {
-	return subject != "" && (g.Request.HintSubject == "" || g.Request.HintSubject == subject)
+	if subject == "" {
+		return false
+	}
+	return g.Request.HintSubject == "" || g.Request.HintSubject == subject
 }
 
 // isRecent reports whether an authentication was within max_age when the login g started.
@@ -181,10 +187,11 @@ func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 // prompt=none, the error is login_required, or consent_required if l.Subject is an acceptable user.
 func (p *Provider) Deny(w http.ResponseWriter, r *http.Request, l *Login) {
 	p.finish(w, r, l, true, func(g *grant) error {
-		switch {
-		case !slices.Contains(l.Prompt, oauth.PromptNone):
+		if !slices.Contains(l.Prompt, oauth.PromptNone) {
 			return because(oauth.AccessDenied, "the user or the login page declined")
-		case g.allowsSubject(l.Subject) && g.isRecent(l.AuthTime) && g.Request.allowsACR(l.ACR):
+		}
+		isLoggedIn := g.allowsSubject(l.Subject) && g.isRecent(l.AuthTime)
+		if isLoggedIn && g.Request.allowsACR(l.ACR) {
 			return &oauth.Error{Code: "consent_required"}
 		}
 		return oauth.LoginRequired
@@ -254,7 +261,8 @@ func (p *Provider) Consent(r *http.Request, l *Login) (required []*reader.Scope,
 		if err != nil {
 			return nil, err
 		}
-		if scope != nil && scope.Consent == "required" && !l.Client.FirstParty {
+		needsConsent := scope != nil && scope.Consent == "required"
+		if needsConsent && !l.Client.FirstParty {
 			required = append(required, scope)
 		}
 	}

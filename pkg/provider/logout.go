@@ -117,7 +117,8 @@ func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("A
 // The user's other browsers stay logged in, because any old ID token could otherwise log its owner out.
 func (p *Provider) tryBackendLogout(r *http.Request, form url.Values, logout *pendingLogout) (finished bool, err error) {
 	ctx, tenant := r.Context(), p.Tenant(r)
-	if p.options.BackendLogout == nil || !loginrules.KeycloakMode(tenant) || acceptsHTML(r) {
+	isOffered := p.options.BackendLogout != nil && loginrules.KeycloakMode(tenant)
+	if !isOffered || acceptsHTML(r) {
 		return false, nil
 	}
 	hasInvalidHint := form.Get("id_token_hint") != "" && logout.Subject == ""
@@ -268,7 +269,9 @@ func (p *Provider) logOut(w http.ResponseWriter, r *http.Request, subject, hintS
 	ctx := r.Context()
 	note(ctx, Event{Subject: subject})
 	// The tokens come first, because a retry has no subject once the sessions have ended.
-	if err := cmp.Or(p.recordLogout(ctx, kindUserLogout, subject), p.recordLogout(ctx, kindSessionLogout, hintSessionID)); err != nil {
+	userErr := p.recordLogout(ctx, kindUserLogout, subject)
+	sessionErr := p.recordLogout(ctx, kindSessionLogout, hintSessionID)
+	if err := cmp.Or(userErr, sessionErr); err != nil {
 		p.showError(w, r, err, http.StatusServiceUnavailable, failure)
 		return false
 	}

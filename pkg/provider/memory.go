@@ -65,7 +65,8 @@ func ownerOf(ctx context.Context) owner {
 }
 
 // OwnerOf returns who causes a call of a [Store], so that the store can limit what each of them keeps. The tenant
-// is a slug. The service is the client of a client_credentials request if [Options.Observe] is set, and otherwise empty.
+// is a slug. The service is the client of a client_credentials request if [Options.Observe] is set, and otherwise
+// empty.
 func OwnerOf(ctx context.Context) (tenant, service string) {
 	o := ownerOf(ctx)
 	if callOf(ctx).event.GrantType != string(oauth.GrantTypeClientCredentials) {
@@ -151,7 +152,7 @@ func (m *Memory) put(ctx context.Context, key string, value []byte, until time.T
 	m.writes++
 	p, e := m.poolOf(key), &memoryEntry{key, value, until, m.writes, ownerOf(ctx)}
 	mustKeep, isNew := p == &m.others, p.entries[key] == nil
-	if mustKeep && isNew && p.limit > 0 && p.usage.total+p.usage.weight(e.owner) > p.limit {
+	if mustKeep && isNew && p.exceedsLimit(p.usage.total+p.usage.weight(e.owner)) {
 		return errMemoryFull
 	}
 
@@ -161,12 +162,15 @@ func (m *Memory) put(ctx context.Context, key string, value []byte, until time.T
 	}
 	p.entries[key] = e
 	p.usage.add(e.owner, e.size())
-	if !mustKeep && p.limit > 0 && p.usage.total > p.limit {
+	if !mustKeep && p.exceedsLimit(p.usage.total) {
 		p.evict()
 	}
 	m.scheduleSweep()
 	return nil
 }
+
+// exceedsLimit reports whether the pool has a limit, and size is above it.
+func (p *pool) exceedsLimit(size int) bool { return p.limit > 0 && size > p.limit }
 
 // get returns nil if there is no entry or it has expired.
 func (p *pool) get(key string) []byte {

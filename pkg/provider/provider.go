@@ -203,11 +203,14 @@ type Provider struct {
 // New returns a provider for the tenants in a node's published files.
 func New(files *reader.Reader, o Options) (*Provider, error) {
 	hasClaims := o.Claims != nil || o.SessionClaims != nil
-	if o.Store == nil || o.KeyDir == "" || !hasClaims || o.Pages == nil || o.SecretKey == [32]byte{} {
+	hasKeys := o.KeyDir != "" && o.SecretKey != [32]byte{}
+	isComplete := hasClaims && hasKeys && o.Store != nil && o.Pages != nil
+	if !isComplete {
 		return nil, errors.New("options SecretKey, Store, KeyDir, Pages and either Claims or SessionClaims are required")
 	}
 	for name, path := range map[string]string{"DevicePage": o.DevicePage, "LogoutPage": o.LogoutPage} {
-		if path != "" && (path[0] != '/' || strings.ContainsAny(path, "?#")) {
+		isPlainPath := strings.HasPrefix(path, "/") && !strings.ContainsAny(path, "?#")
+		if path != "" && !isPlainPath {
 			return nil, fmt.Errorf("option %s must be a path that starts with a slash, not %q", name, path)
 		}
 	}

@@ -26,7 +26,8 @@ func requestedResources(form url.Values, audience []string) []string {
 // namesAudience reports whether a request has no resource, and an audience parameter that is in the list.
 func namesAudience(form url.Values, list []string) bool {
 	isNamed := func(item string) bool { return loginrules.SameAudience(item, form.Get("audience")) }
-	return form.Has("audience") && strings.Join(form["resource"], "") == "" && slices.ContainsFunc(list, isNamed)
+	hasOnlyAudience := form.Has("audience") && strings.Join(form["resource"], "") == ""
+	return hasOnlyAudience && slices.ContainsFunc(list, isNamed)
 }
 
 // selectResources returns the entries of allowed that a request's resource parameters name. It
@@ -70,7 +71,10 @@ func (c client) inferResources(requested, allowed []string) []string {
 	inferred := slices.Clone(requested)
 	for i, uri := range requested {
 		origin := loginrules.NormalizeAudience(uri)
-		fitting := slices.DeleteFunc(slices.Clone(allowed), func(a string) bool { return !strings.HasPrefix(loginrules.NormalizeAudience(a)+"/", origin+"/") })
+		isElsewhere := func(a string) bool {
+			return !strings.HasPrefix(loginrules.NormalizeAudience(a)+"/", origin+"/")
+		}
+		fitting := slices.DeleteFunc(slices.Clone(allowed), isElsewhere)
 		if isOrigin := strings.Count(origin, "/") == 2; isOrigin && len(fitting) == 1 {
 			inferred[i] = fitting[0]
 		}

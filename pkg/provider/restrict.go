@@ -45,7 +45,8 @@ func (p *Provider) restrict(ctx context.Context, c client, g *grant, u *account)
 	requested := Access{Scopes: withOfflineAccess(g.Scopes), Audience: c.audience(g), Named: isLogin && len(g.Resources) > 0}
 	granted, err := p.options.Restrict(ctx, c.session(g), u.claims, requested)
 	audience := intersect(requested.Audience, granted.Audience)
-	if err == nil && len(audience) == 0 && len(requested.Audience) > 0 { // in g, an empty list would mean the whole audience
+	lostWholeAudience := len(audience) == 0 && len(requested.Audience) > 0
+	if err == nil && lostWholeAudience { // in g, an empty list would mean the whole audience
 		err = &Restriction{Resource: requested.Audience[0], Reason: "no audience remains"}
 	}
 	if _, refused := errors.AsType[*Restriction](err); refused {

@@ -109,8 +109,9 @@ func (p *Provider) Resume(w http.ResponseWriter, r *http.Request, sessionID stri
 
 // repeat sends the response that finished the login id again. It writes nothing if it returns an error.
 func (p *Provider) repeat(w http.ResponseWriter, r *http.Request, id string, rc receipt, sessionID string, declined bool) error {
+	isSameDecision := rc.SessionID == sessionID && rc.Declined == declined
 	switch {
-	case rc.Finished == nil || rc.SessionID != sessionID || rc.Declined != declined:
+	case rc.Finished == nil || !isSameDecision:
 		return ErrNoLogin
 	case rc.Finished.Device != "":
 		p.showDeviceResult(w, r, declined)
@@ -132,7 +133,8 @@ func (p *Provider) repeat(w http.ResponseWriter, r *http.Request, id string, rc 
 // repeatOrRefuse responds to a request that could not finish l, perhaps because a concurrent one did.
 func (p *Provider) repeatOrRefuse(w http.ResponseWriter, r *http.Request, l *Login, declined bool, err error) {
 	if errors.Is(err, oauth.InvalidGrant) {
-		if rc, noReceipt := p.readReceipt(r.Context(), l.ID); noReceipt == nil && p.repeat(w, r, l.ID, rc, l.SessionID, declined) == nil {
+		rc, readErr := p.readReceipt(r.Context(), l.ID)
+		if readErr == nil && p.repeat(w, r, l.ID, rc, l.SessionID, declined) == nil {
 			return
 		}
 	}

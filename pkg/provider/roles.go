@@ -58,10 +58,12 @@ func (p *Provider) roleAudience(ctx context.Context, c client, g *grant, u accou
 	if len(apis) > 0 && !loginrules.IsOn(c.tenant.Settings, loginrules.AZPSetting) {
 		p.warned.once(ctx, c, "settings", loginrules.MissingAZPWarning)
 	}
-	if len(apis) == 0 || g.isMachine() || p.options.Restrict == nil {
+	restrictionsApply := p.options.Restrict != nil && !g.isMachine()
+	if len(apis) == 0 || !restrictionsApply {
 		return apis, nil
 	}
-	granted, err := p.options.Restrict(ctx, c.session(g), u.claims, Access{Scopes: withOfflineAccess(g.Scopes), Audience: apis})
+	requested := Access{Scopes: withOfflineAccess(g.Scopes), Audience: apis}
+	granted, err := p.options.Restrict(ctx, c.session(g), u.claims, requested)
 	if _, refused := errors.AsType[*Restriction](err); refused {
 		return nil, nil
 	}

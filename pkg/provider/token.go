@@ -122,7 +122,10 @@ func (g *grant) selectAPIs(resources []string) {
 // checkAudience refuses an audience parameter that c lists, but that the login left out. Ignoring it would
 // return a token for another API. Call it before restrictions narrow g, because what they remove is ignored.
 func (g *grant) checkAudience(c client, form url.Values) error {
-	if g.NarrowedBy == byRequest && namesAudience(form, c.Audience) && !namesAudience(form, g.Resources) {
+	if g.NarrowedBy != byRequest {
+		return nil
+	}
+	if namesAudience(form, c.Audience) && !namesAudience(form, g.Resources) {
 		return oauth.InvalidTarget.Describe("the login was for another audience")
 	}
 	return nil
@@ -200,13 +203,21 @@ func (g *grant) checkRedemption(c client, form url.Values) error {
 	// OAuth 2.1 relies on PKCE instead of redirect_uri. OpenID Connect Core section 3.1.3.2 allows that
 	// only for a client with a single URI.
 	openIDNeedsURI := hasOpenID(g.Requested) && len(c.RedirectURIs) > 1
-	needsURI := !a.DefaultRedirect && (a.CodeChallenge == "" || openIDNeedsURI)
-	switch {
-	case uri != a.RedirectURI && (uri != "" || needsURI):
+	usesPKCE := a.CodeChallenge != ""
+	pkceSuffices := usesPKCE && !openIDNeedsURI
+	mayOmitURI := a.DefaultRedirect || pkceSuffices
+	mustMatchURI := uri != "" || !mayOmitURI
+	if mustMatchURI && uri != a.RedirectURI {
 		return oauth.InvalidGrant.Describe("redirect_uri does not match the authorization request")
-	case a.CodeChallenge == "" && (verifier != "" || c.isPublic()): // RFC 9700 section 4.8.2
-		return oauth.InvalidGrant.Describe("the authorization request had no code_challenge")
-	case a.CodeChallenge != "" && (verifier == "" || hash(verifier) != a.CodeChallenge):
+	}
+
+	if !usesPKCE {
+		if verifier != "" || c.isPublic() { // RFC 9700 section 4.8.2
+			return oauth.InvalidGrant.Describe("the authorization request had no code_challenge")
+		}
+		return nil
+	}
+	if verifier == "" || hash(verifier) != a.CodeChallenge {
 		return oauth.InvalidGrant.Describe("code_verifier does not match code_challenge")
 	}
 	return nil
@@ -237,13 +248,16 @@ func (p *Provider) issueFirstTokens(ctx context.Context, c client, g grant, fami
 		return nil, err
 	}
 	offline := g.Request.Offline || slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
-	if !offline || u.noRefresh || !c.hasGrantType(oauth.GrantTypeRefreshToken) {
+	mayRefresh := c.hasGrantType(oauth.GrantTypeRefreshToken) && !u.noRefresh
+	if !offline || !mayRefresh {
 		return response, nil
 	}
 
 	response.RefreshToken = c.refreshToken(familyID, rand.Text())
 	_, _, lifetime := c.Lifetimes(c.tenant)
-	g.Request, g.Secret, g.LastUse, g.Until = nil, hash(response.RefreshToken), time.Now(), u.limit(time.Now().Add(lifetime))
+	g.Request = nil
+	g.Secret = hash(response.RefreshToken)
+	g.LastUse, g.Until = time.Now(), u.limit(time.Now().Add(lifetime))
 	return response, p.put(ctx, kindRefresh, familyID, &g)
 }
 
@@ -273,7 +287,8 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	}
 	sinceRotation := time.Since(g.Rotated)
 	inGracePeriod := p.options.RefreshGracePeriod > 0 && sinceRotation < p.options.RefreshGracePeriod
-	mayRetry := inGracePeriod || (!g.Received && sinceRotation < p.options.RefreshRetryPeriod)
+	responseMayBeLost := !g.Received && sinceRotation < p.options.RefreshRetryPeriod
+	mayRetry := inGracePeriod || responseMayBeLost
 	isRetry := mayRetry && g.hasSecret(next)
 	if isRetry {
 		token = next
@@ -281,7 +296,7 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	if !g.hasSecret(token) {
 		return nil, p.rejectFamily(ctx, c, familyID, reusedRefreshToken) // reuse indicates that the token was stolen
 	}
-	if idle := c.RefreshIdleLifetime(c.tenant); idle > 0 && !g.LastUse.IsZero() && time.Since(g.LastUse) >= idle {
+	if g.exceedsIdleLifetime(c.RefreshIdleLifetime(c.tenant)) {
 		return nil, oauth.InvalidGrant.Describe("the refresh token has been idle for too long")
 	}
 	g.Family, g.LastUse = hash(familyID), time.Now()
@@ -323,11 +338,21 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 
 	// Another rotation would invalidate the token in the concurrent or lost responses.
 	response.RefreshToken = token
-	if !isRetry && !g.Received && p.options.RefreshRetryPeriod > 0 {
+	isFirstUse := !isRetry && !g.Received
+	if isFirstUse && p.options.RefreshRetryPeriod > 0 {
 		g.Received = true
-		_, err = p.replace(ctx, kindRefresh, familyID, g.stored, g) // after a conflict, another request has used the token too
+		// After a conflict, another request has used the token too.
+		_, err = p.replace(ctx, kindRefresh, familyID, g.stored, g)
 	}
 	return response, err
+}
+
+// exceedsIdleLifetime reports whether the refresh token of g has been unused for the given time. Zero means no limit.
+func (g *grant) exceedsIdleLifetime(lifetime time.Duration) bool {
+	if lifetime <= 0 || g.LastUse.IsZero() {
+		return false
+	}
+	return time.Since(g.LastUse) >= lifetime
 }
 
 // refreshScopes returns the scopes to grant for the scope parameter of a refresh. Many clients repeat the
@@ -335,7 +360,8 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 func (g *grant) refreshScopes(c client, parameter string) ([]string, error) {
 	requested := strings.Fields(parameter)
 	atLogin := strings.Fields(g.Requested)
-	if len(requested) == 0 || (slices.Equal(requested, atLogin) && len(g.Scopes) > 0) {
+	repeatsLogin := slices.Equal(requested, atLogin) && len(g.Scopes) > 0
+	if len(requested) == 0 || repeatsLogin {
 		return g.Scopes, nil
 	}
 	isNew := func(s string) bool { return !slices.Contains(g.Scopes, s) && !slices.Contains(atLogin, s) }
@@ -359,7 +385,8 @@ func (p *Provider) rotate(ctx context.Context, c client, familyID string, g *gra
 		if err != nil || current.hasSecret(next) {
 			return err
 		}
-		if current.Secret == previous.Secret && current.Received && !previous.Received { // set by a request in the grace period
+		newlyReceived := current.Received && !previous.Received // set by a request in the grace period
+		if newlyReceived && current.Secret == previous.Secret {
 			return p.rotate(ctx, c, familyID, current, next)
 		}
 	}

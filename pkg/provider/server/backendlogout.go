@@ -89,7 +89,8 @@ func (s *Server) endChain(r *http.Request, tenant *reader.Tenant, sessionID stri
 	if !isRepeated { // one server sends the logouts of all its users, whose logins have already been counted
 		s.starts.refund(r)
 	}
-	if err := s.sessions.store.Put(ctx, storeKey("chain-logout", tenant.UID, chain), []byte("yes"), time.Now().Add(maxSessionLifetime)); err != nil {
+	until := time.Now().Add(maxSessionLifetime)
+	if err := s.sessions.store.Put(ctx, storeKey("chain-logout", tenant.UID, chain), []byte("yes"), until); err != nil {
 		return nil, err
 	}
 	ids, err := s.sessions.listChain(ctx, tenant, chain)

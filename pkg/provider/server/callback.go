@@ -37,7 +37,9 @@ func (s *Server) callback(w http.ResponseWriter, r *http.Request) error {
 // deprecatedCallback is like callback for [Options.Callback].
 func (s *Server) deprecatedCallback(w http.ResponseWriter, r *http.Request) error {
 	id, session, err := s.options.Callback(w, r, s.provider.Tenant(r))
-	if redirected := session == nil && err == nil && w.Header().Get("Location") != ""; !redirected {
+	hasResult := session != nil || err != nil
+	redirected := w.Header().Get("Location") != ""
+	if hasResult || !redirected {
 		s.continueLogin(w, r, CallbackResult{LoginID: id, Client: r.Form.Get("client"), Session: session}, err)
 	}
 	return nil
@@ -49,8 +51,10 @@ func (s *Server) continueLogin(w http.ResponseWriter, r *http.Request, result Ca
 	if result.ForceLogin {
 		loginPage += "&account=login"
 	}
-	switch login, loginErr := s.provider.LoginByID(r, result.LoginID); {
-	case err == nil && (result.Restart || loginErr != nil): // the login page resumes a login that has been used
+	login, loginErr := s.provider.LoginByID(r, result.LoginID)
+	needsLoginPage := result.Restart || loginErr != nil // that page resumes a login that has been used
+	switch {
+	case err == nil && needsLoginPage:
 		s.redirect(w, r, loginPage)
 	case loginErr != nil:
 		page := s.errorPage(w, r, provider.Event{Endpoint: "login"}, err)

@@ -52,18 +52,23 @@ func (s *Server) errorPage(w http.ResponseWriter, r *http.Request, e provider.Ev
 	var text string
 	switch refusal, isRefusal := errors.AsType[*Refusal](err); {
 	case isRefusal:
-		e.Error, status, text = "access_denied", http.StatusForbidden, refusal.Message
+		e.Error, status = "access_denied", http.StatusForbidden
+		text = refusal.Message
 	case errors.Is(err, provider.ErrNoUser):
-		e.Error, status, text = "access_denied", http.StatusForbidden, "Your account may not use this application. Please contact its administrator."
+		e.Error, status = "access_denied", http.StatusForbidden
+		text = "Your account may not use this application. Please contact its administrator."
 	case errors.Is(err, provider.ErrNoLogin):
 		e.Error, status = "invalid_request", http.StatusGone
 	case errors.Is(err, errTooMany):
 		w.Header().Set("Retry-After", "60")
-		e.Error, status, text = "slow_down", http.StatusTooManyRequests, "Too many attempts. Please wait a minute and try again."
+		e.Error, status = "slow_down", http.StatusTooManyRequests
+		text = "Too many attempts. Please wait a minute and try again."
 	case errors.Is(err, ErrMisconfigured):
-		e.Error, status, text = codeUnavailable, http.StatusServiceUnavailable, "Login is not set up correctly. Please contact the application's administrator."
+		e.Error, status = codeUnavailable, http.StatusServiceUnavailable
+		text = "Login is not set up correctly. Please contact the application's administrator."
 	default:
-		e.Error, status, text = codeUnavailable, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later."
+		e.Error, status = codeUnavailable, http.StatusServiceUnavailable
+		text = "Login is temporarily unavailable. Please try again later."
 	}
 	e.Reason = err.Error()
 	s.observe(r, e)
@@ -90,7 +95,8 @@ func (s *Server) errorMessage(r *http.Request, status int, reason string) messag
 			m.Action = link{"Log out anyway", s.provider.URL(r, "/logout")}
 		}
 	case status == http.StatusGone && tenant != nil:
-		m.Title, m.Text = "This page has expired", "This login has finished or was open for too long. Please go back to the application."
+		m.Title = "This page has expired"
+		m.Text = "This login has finished or was open for too long. Please go back to the application."
 		if session, _ := s.sessions.current(r, tenant); session != nil {
 			m.Account = session.displayName()
 		}

@@ -121,7 +121,10 @@ func (s *Server) acceptableSession(r *http.Request, login *provider.Login) (*Ses
 	if err != nil {
 		return nil, err
 	}
-	if s.usesOtherProvider() && (needsRenewal(login, session, until) || s.wouldRefuse(r, *login, session)) {
+	if !s.usesOtherProvider() {
+		return session, nil
+	}
+	if needsRenewal(login, session, until) || s.wouldRefuse(r, *login, session) {
 		return nil, nil
 	}
 	return session, nil
@@ -169,7 +172,9 @@ func (s *Server) finishAuthentication(w http.ResponseWriter, r *http.Request, lo
 	if err == nil {
 		err = s.sessions.start(w, r, login.Tenant, session)
 	}
-	if state := accountCookie(r, login.Tenant); session != nil && (state == loggedOut || state == unanswered) {
+	state := accountCookie(r, login.Tenant)
+	awaitsAccountChoice := state == loggedOut || state == unanswered
+	if session != nil && awaitsAccountChoice {
 		setAccountCookie(w, login.Tenant, offered, offeredTime)
 	}
 	if err == nil {
@@ -203,7 +208,8 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request, login *provider.
 		again = "&again=1" // keeps the consent page from restarting the login a second time
 	}
 	login.SessionID = session.ID
-	if session.ACR != "" || session.AMR != "" || again != "" { // otherwise, Authenticate may have set them in login
+	describesAuthentication := session.ACR != "" || session.AMR != ""
+	if describesAuthentication || again != "" { // otherwise, Authenticate may have set them in login
 		login.ACR, login.AMR = session.ACR, strings.Fields(session.AMR)
 	}
 	switch err := s.provider.SignInAt(r, login, session.Subject, session.AuthTime); {
@@ -229,7 +235,13 @@ func (s *Server) consent(w http.ResponseWriter, r *http.Request) error {
 		return err
 	case session != nil && session.Subject == login.Subject:
 		if err := s.approve(w, r, login, session); err != nil {
-			s.failLogin(w, r, provider.Event{Endpoint: "page", Client: login.Client.ClientID, Subject: session.Subject, SessionID: session.ID}, login, session, err)
+			event := provider.Event{
+				Endpoint:  "page",
+				Client:    login.Client.ClientID,
+				Subject:   session.Subject,
+				SessionID: session.ID,
+			}
+			s.failLogin(w, r, event, login, session, err)
 		}
 	case r.Method != http.MethodPost && !r.URL.Query().Has("again"):
 		// Another tab has replaced or ended the session. Start again, but only once: the browser may reject cookies.
@@ -270,11 +282,7 @@ func (s *Server) approve(w http.ResponseWriter, r *http.Request, login *provider
 	if err != nil {
 		return err
 	}
-	// Anybody can start a login for a self-registered client or a device, so these always need approval.
-	// So does a loopback port that any local program can choose for a public client (RFC 8252 section 8.6).
-	c := login.Client
-	choosesPort := c.TokenEndpointAuthMethod == "none" && !c.FirstParty && !slices.Contains(c.RedirectURIs, login.RedirectURI)
-	mustAsk := !approved || c.Registered || login.UserCode != "" || choosesPort || slices.Contains(login.Prompt, "consent")
+	mustAsk := !approved || alwaysNeedsApproval(login)
 
 	switch answer := r.PostFormValue("answer"); {
 	case answer == "no", mustAsk && slices.Contains(login.Prompt, "none"):
@@ -290,6 +298,22 @@ func (s *Server) approve(w http.ResponseWriter, r *http.Request, login *provider
 		s.provider.Grant(w, r, login)
 	}
 	return nil
+}
+
+// alwaysNeedsApproval reports whether the user must approve a login even if its scopes need no further consent.
+func alwaysNeedsApproval(login *provider.Login) bool {
+	if slices.Contains(login.Prompt, "consent") {
+		return true
+	}
+	// Anybody can start a login for a self-registered client or a device.
+	c := login.Client
+	if c.Registered || login.UserCode != "" {
+		return true
+	}
+	// Any local program can choose a loopback port for a public client (RFC 8252 section 8.6).
+	isPublicThirdParty := c.TokenEndpointAuthMethod == "none" && !c.FirstParty
+	choosesPort := !slices.Contains(c.RedirectURIs, login.RedirectURI)
+	return isPublicThirdParty && choosesPort
 }
 
 func (s *Server) otherAccountURL(r *http.Request, login *provider.Login) string {

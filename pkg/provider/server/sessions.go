@@ -165,7 +165,8 @@ func (s sessions) start(w http.ResponseWriter, r *http.Request, tenant *reader.T
 		return err
 	}
 	cookie.Value = rand.Text()
-	if err := s.store.Put(r.Context(), storeKey("session", tenant.UID, cookie.Value), encoded, session.Expires); err != nil {
+	key := storeKey("session", tenant.UID, cookie.Value)
+	if err := s.store.Put(r.Context(), key, encoded, session.Expires); err != nil {
 		return err
 	}
 	http.SetCookie(w, cookie)
@@ -187,7 +188,9 @@ func (s sessions) retire(ctx context.Context, key, subject string) error {
 	}
 	var old storedSession
 	isSameUser := json.Unmarshal(stored, &old) == nil && old.Subject == subject
-	if until := old.Started.Add(overlapTime); isSameUser && time.Now().Before(until) && until.Before(old.Expires) {
+	until := old.Started.Add(overlapTime)
+	inOverlap := time.Now().Before(until) && until.Before(old.Expires)
+	if isSameUser && inOverlap {
 		return s.store.Put(ctx, key, stored, until)
 	}
 	_, err = s.store.Take(ctx, key)
@@ -196,7 +199,8 @@ func (s sessions) retire(ctx context.Context, key, subject string) error {
 
 // endAll ends all sessions of a user. The record outlives every session that it ends.
 func (s sessions) endAll(ctx context.Context, tenant, subject string) error {
-	return s.store.Put(ctx, storeKey("last-logout", tenant, subject), []byte(rand.Text()), time.Now().Add(maxSessionLifetime))
+	until := time.Now().Add(maxSessionLifetime)
+	return s.store.Put(ctx, storeKey("last-logout", tenant, subject), []byte(rand.Text()), until)
 }
 
 // hasConsent reports whether the user has approved these scopes for the client during the session.
@@ -213,7 +217,8 @@ func (s sessions) hasConsent(ctx context.Context, session *Session, client *read
 // saveConsent remembers approved scopes until the session ends.
 func (s sessions) saveConsent(ctx context.Context, session *Session, client *reader.Client, scopes []*reader.Scope) error {
 	for _, scope := range scopes {
-		if err := s.store.Put(ctx, storeKey("consent", session.ID, client.UID, scope.Name), []byte("yes"), session.Expires); err != nil {
+		key := storeKey("consent", session.ID, client.UID, scope.Name)
+		if err := s.store.Put(ctx, key, []byte("yes"), session.Expires); err != nil {
 			return err
 		}
 	}

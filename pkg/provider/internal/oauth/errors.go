@@ -67,8 +67,14 @@ func (e *Error) Unwrap() error { return e.Reason }
 
 // Is matches the error's code, and an error with the same code and description.
 func (e *Error) Is(target error) bool {
+	if target == e.Code {
+		return true
+	}
 	t, ok := target.(*Error)
-	return target == e.Code || (ok && t.Code == e.Code && (t.Description == "" || t.Description == e.Description))
+	if !ok || t.Code != e.Code {
+		return false
+	}
+	return t.Description == "" || t.Description == e.Description
 }
 
 // From returns a copy of the OAuth error in err. Any other error becomes the reason of a server_error.

@@ -79,8 +79,14 @@ func (claims *accessClaims) isStatelessMachineToken() bool {
 // grant returns the grant of a token that is not stored.
 func (claims *accessClaims) grant(clientUID, secretRef string) *grant {
 	return &grant{
-		Client: claims.ClientID, UID: clientUID, Subject: claims.Subject, Scopes: strings.Fields(claims.Scope),
-		Resources: claims.Audience, RoleAudience: claims.RoleAudience, SecretRef: secretRef, Until: time.Unix(claims.Expiry, 0),
+		Client:       claims.ClientID,
+		UID:          clientUID,
+		Subject:      claims.Subject,
+		Scopes:       strings.Fields(claims.Scope),
+		Resources:    claims.Audience,
+		RoleAudience: claims.RoleAudience,
+		SecretRef:    secretRef,
+		Until:        time.Unix(claims.Expiry, 0),
 	}
 }
 
@@ -264,11 +270,18 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	strict := p.options.Strict || p.options.Restrict != nil // a restricted service must not see the token as active
 	isRoleAudience := slices.Contains(t.RoleAudience, caller.ClientID)
 	if !isRoleAudience && !t.owner.mayIntrospect(caller.ClientID, t.grant, strict) {
-		return nil, because(oauth.UnauthorizedClient, "the caller is neither in the token's audience %q, nor the introspection_client of such a resource", t.owner.audience(t.grant))
+		return nil, because(oauth.UnauthorizedClient,
+			"the caller is neither in the token's audience %q, nor the introspection_client of such a resource",
+			t.owner.audience(t.grant))
 	}
 	response := map[string]any{
-		"active": true, "iss": t.owner.tenant.Issuer, "client_id": t.Client, "sub": t.Subject,
-		"exp": u.limit(t.Until).Unix(), "token_type": oauth.BearerToken, "jti": t.id,
+		"active":     true,
+		"iss":        t.owner.tenant.Issuer,
+		"client_id":  t.Client,
+		"sub":        t.Subject,
+		"exp":        u.limit(t.Until).Unix(),
+		"token_type": oauth.BearerToken,
+		"jti":        t.id,
 	}
 	if len(t.Scopes) > 0 {
 		response["scope"] = strings.Join(t.Scopes, " ")

@@ -47,9 +47,12 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 		err = because(errWrongMethod, "the client has a workload, but the request has no client_assertion")
 	case c.isPublic() && presented.assertion == nil: // there is nothing to check
 	case presented.assertion == nil && len(presented.secrets) == 0:
-		err = because(errWrongMethod, "the request has no secret or assertion, but the client's token_endpoint_auth_method is %s", c.TokenEndpointAuthMethod)
+		err = because(errWrongMethod,
+			"the request has no secret or assertion, but the client's token_endpoint_auth_method is %s",
+			c.TokenEndpointAuthMethod)
 	case !c.accepts(presented.method):
-		err = because(errWrongMethod, "the request uses %s, but the client's token_endpoint_auth_method is %s", presented.method, c.TokenEndpointAuthMethod)
+		err = because(errWrongMethod, "the request uses %s, but the client's token_endpoint_auth_method is %s",
+			presented.method, c.TokenEndpointAuthMethod)
 	case c.Workload != nil:
 		err = p.checkWorkload(ctx, c, presented.assertion)
 	case presented.assertion != nil:
@@ -95,13 +98,25 @@ func readCredentials(r *http.Request, form url.Values) (credentials, error) {
 		if !ok || form.Get("client_assertion_type") != oauth.ClientAssertionTypeJWTAssertion {
 			return credentials{}, invalidAssertion("is not a supported JWT")
 		}
-		return credentials{method: oauth.AuthMethodPrivateKeyJWT, clientID: cmp.Or(form.Get("client_id"), a.Issuer), assertion: a}, nil
+		return credentials{
+			method:    oauth.AuthMethodPrivateKeyJWT,
+			clientID:  cmp.Or(form.Get("client_id"), a.Issuer),
+			assertion: a,
+		}, nil
 	}
 	// RFC 6749 section 2.3.1 requires form encoding in the header, but curl and many libraries omit it.
 	if user, password, ok := r.BasicAuth(); ok {
-		return credentials{method: oauth.AuthMethodBasic, clientID: formDecoded(user), secrets: distinct(formDecoded(password), password)}, nil
+		return credentials{
+			method:   oauth.AuthMethodBasic,
+			clientID: formDecoded(user),
+			secrets:  distinct(formDecoded(password), password),
+		}, nil
 	}
-	return credentials{method: oauth.AuthMethodPost, clientID: form.Get("client_id"), secrets: distinct(form.Get("client_secret"))}, nil
+	return credentials{
+		method:   oauth.AuthMethodPost,
+		clientID: form.Get("client_id"),
+		secrets:  distinct(form.Get("client_secret")),
+	}, nil
 }
 
 // formDecoded returns text without its form encoding, or as it is if that is invalid.
@@ -163,7 +178,8 @@ func (p *Provider) checkAssertion(ctx context.Context, c client, a *assertion, p
 		return err
 	}
 	if len(a.Audience) > 1 {
-		p.warned.once(ctx, c, "client_assertion", "a client's assertion has several audiences, each of which could replay it here")
+		p.warned.once(ctx, c, "client_assertion",
+			"a client's assertion has several audiences, each of which could replay it here")
 	}
 
 	// Anyone can register a client and sign any number of assertions, which would fill the store. Those
@@ -219,7 +235,8 @@ var errAssertionUsed = invalidAssertion("has already been used")
 func (p *Provider) checkWorkload(ctx context.Context, c client, a *assertion) error {
 	switch {
 	case len(a.Audience) != 1 || a.Audience[0] != c.tenant.Issuer: // any other recipient could replay it here
-		return because(invalidAssertion("must have "+c.tenant.Issuer+" as its only aud"), "the JWT's aud is %.200q, but must be only %q", strings.Join(a.Audience, " "), c.tenant.Issuer)
+		return because(invalidAssertion("must have "+c.tenant.Issuer+" as its only aud"),
+			"the JWT's aud is %.200q, but must be only %q", strings.Join(a.Audience, " "), c.tenant.Issuer)
 	case a.IssuedAt == nil:
 		return invalidAssertion("has no iat")
 	}

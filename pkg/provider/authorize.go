@@ -20,7 +20,11 @@ import (
 )
 
 // responseModes are the supported values of response_mode.
-var responseModes = []oauth.ResponseMode{oauth.ResponseModeQuery, oauth.ResponseModeFragment, oauth.ResponseModeFormPost}
+var responseModes = []oauth.ResponseMode{
+	oauth.ResponseModeQuery,
+	oauth.ResponseModeFragment,
+	oauth.ResponseModeFormPost,
+}
 
 // authorize serves the authorization endpoint. It validates the request and sends the browser to the
 // application's login page.
@@ -103,7 +107,8 @@ func (p *Provider) checkRedirect(w http.ResponseWriter, r *http.Request, c clien
 	if !ok {
 		err := because(oauth.InvalidRequest, "the redirect URI %.200q is not registered", uri)
 		// The page omits the URI, because anyone can make it say anything. The log has it.
-		p.showError(w, r, err, http.StatusBadRequest, "The application's redirect URI is not registered. Please contact its administrator.")
+		p.showError(w, r, err, http.StatusBadRequest,
+			"The application's redirect URI is not registered. Please contact its administrator.")
 	}
 	return ok
 }

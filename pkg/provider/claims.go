@@ -47,7 +47,8 @@ func (c client) session(g *grant) Session {
 // that wraps [ErrNoUser].
 func (p *Provider) account(ctx context.Context, c client, g *grant, issuing bool) (u account, err error) {
 	if c.tenant.Login != nil && !slices.Contains(p.options.Handles, "login") {
-		p.warned.once(ctx, c, "login", "the tenant's login rules, restrictions and session revocations have no effect unless the application enforces them; see Options.Handles")
+		p.warned.once(ctx, c, "login",
+			"the tenant's login rules, restrictions and session revocations have no effect unless the application enforces them; see Options.Handles")
 	}
 	if p.options.SessionClaims != nil {
 		session := c.session(g)
@@ -101,7 +102,10 @@ func (u account) limit(expiry time.Time) time.Time {
 
 // applicationClaims are reserved names that [Options.Claims] may supply for ID tokens and userinfo, because its
 // claims come from the application's own users and not from another provider.
-var applicationClaims = append(loginrules.ClaimNames{"act", "may_act", "cnf", "scope", "scp", "events"}, loginrules.LoginClaims...)
+var applicationClaims = append(
+	loginrules.ClaimNames{"act", "may_act", "cnf", "scope", "scp", "events"},
+	loginrules.LoginClaims...,
+)
 
 // userClaims returns the user's claims that the given scopes allow.
 func (p *Provider) userClaims(ctx context.Context, u account, scopes []string) (map[string]any, error) {

@@ -80,9 +80,12 @@ func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*deviceR
 
 	page := p.URL(r, p.options.DevicePage)
 	return &deviceResponse{
-		DeviceCode: deviceCode, UserCode: request.UserCode,
-		VerificationURI: page, VerificationURIComplete: page + "?user_code=" + request.UserCode,
-		ExpiresIn: int(deviceTime.Seconds()), Interval: int(pollInterval.Seconds()),
+		DeviceCode:              deviceCode,
+		UserCode:                request.UserCode,
+		VerificationURI:         page,
+		VerificationURIComplete: page + "?user_code=" + request.UserCode,
+		ExpiresIn:               int(deviceTime.Seconds()),
+		Interval:                int(pollInterval.Seconds()),
 	}, nil
 }
 

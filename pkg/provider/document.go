@@ -43,7 +43,8 @@ func (p *Provider) documentClient(ctx context.Context, id string) (client, error
 	case !isHTTPS(id):
 		return client{}, because(oauth.InvalidClient, "%w", errUnknownClient)
 	case !trustsDocument(t, id):
-		return client{}, because(oauth.InvalidClient, "unknown client, and not a metadata document on one of the tenant's client_metadata_hosts")
+		return client{}, because(oauth.InvalidClient,
+			"unknown client, and not a metadata document on one of the tenant's client_metadata_hosts")
 	}
 	cached, err := p.documents.get(ctx, t.UID, id, nil)
 	if errors.Is(err, errTemporary) {
@@ -58,7 +59,8 @@ func (p *Provider) documentClient(ctx context.Context, id string) (client, error
 	doc.Tenant, doc.Scopes = t.Slug, t.RegistrationScopes
 	doc.GrantTypes = intersect(doc.GrantTypes, t.OAuthPolicy.GrantTypesAllowed)
 	if !slices.Contains(t.OAuthPolicy.TokenEndpointAuthMethodsAllowed, doc.TokenEndpointAuthMethod) {
-		p.warned.once(ctx, client{Client: &doc, tenant: t}, "token_endpoint_auth_method", "rejecting a client that violates the tenant's oauth_policy")
+		p.warned.once(ctx, client{Client: &doc, tenant: t}, "token_endpoint_auth_method",
+			"rejecting a client that violates the tenant's oauth_policy")
 		return client{}, oauth.InvalidClient.Describe("the client's token_endpoint_auth_method is not allowed")
 	}
 	return client{Client: &doc, tenant: t}, nil

@@ -51,7 +51,8 @@ func (p *Provider) exchangeAccessToken(ctx context.Context, c client, form url.V
 	}
 	if len(g.Resources) == 0 {
 		if len(c.Audience) != 1 {
-			return nil, oauth.InvalidTarget.Describe("resource or audience must name an item of the client's audience, which has %d", len(c.Audience))
+			return nil, oauth.InvalidTarget.Describe(
+				"resource or audience must name an item of the client's audience, which has %d", len(c.Audience))
 		}
 		g.Resources = c.Audience
 	}
@@ -63,9 +64,15 @@ func (p *Provider) exchangeAccessToken(ctx context.Context, c client, form url.V
 	if err != nil {
 		return nil, refuseExchange(oauth.InvalidTarget, err)
 	}
-	note(ctx, Event{Scopes: strings.Join(g.Scopes, " "), Audience: strings.Join(g.Resources, " "), Removed: strings.Join(u.removed, "; ")})
+	note(ctx, Event{
+		Scopes:   strings.Join(g.Scopes, " "),
+		Audience: strings.Join(g.Resources, " "),
+		Removed:  strings.Join(u.removed, "; "),
+	})
 	if len(g.Scopes) == 0 {
-		return nil, because(errNoSharedScope, "subject_token has the scopes %q, the client has %q, and the request names %.200q", available, c.scopes, form.Get("scope"))
+		return nil, because(errNoSharedScope,
+			"subject_token has the scopes %q, the client has %q, and the request names %.200q",
+			available, c.scopes, form.Get("scope"))
 	}
 	return p.issueAccessToken(ctx, c, *g, u)
 }
@@ -97,17 +104,24 @@ func (p *Provider) continueChain(ctx context.Context, c client, token string) (*
 		audience = t.owner.Audience
 	}
 	step := loginrules.Step{
-		Client: t.Client, ClientUID: t.UID, Secret: t.SecretRef, TokenID: t.id, Stored: !t.stateless,
-		Audience: loginrules.ExchangeAudience(c.tenant, c.Client, audience),
+		Client:    t.Client,
+		ClientUID: t.UID,
+		Secret:    t.SecretRef,
+		TokenID:   t.id,
+		Stored:    !t.stateless,
+		Audience:  loginrules.ExchangeAudience(c.tenant, c.Client, audience),
 	}
 	until := time.Unix(t.Until.Unix(), 0) // as in the claim exp
 	switch {
 	case !time.Now().Before(until):
 		return nil, because(errInactiveSubject, "the access token has expired")
 	case len(step.Audience) == 0:
-		return nil, because(errNotRecipient, "the caller is neither in the token's audience %q, nor the introspection_client of such a resource", audience)
+		return nil, because(errNotRecipient,
+			"the caller is neither in the token's audience %q, nor the introspection_client of such a resource",
+			audience)
 	case len(t.earlier) >= maxExchanges:
-		return nil, oauth.UnauthorizedClient.Describe("subject_token is the result of %d exchanges, which is the limit", maxExchanges)
+		return nil, oauth.UnauthorizedClient.Describe("subject_token is the result of %d exchanges, which is the limit",
+			maxExchanges)
 	}
 	t.Resources = step.Audience
 	if _, err := p.checkStep(ctx, t.owner, t.grant); err != nil {
@@ -115,8 +129,16 @@ func (p *Provider) continueChain(ctx context.Context, c client, token string) (*
 	}
 
 	g := &grant{
-		Client: c.ClientID, UID: c.UID, Subject: t.Subject, Family: t.Family, SessionID: t.SessionID, Scopes: t.Scopes, Until: until,
-		ACR: t.ACR, AuthTime: t.AuthTime, revision: max(t.revision, t.owner.Revision),
+		Client:    c.ClientID,
+		UID:       c.UID,
+		Subject:   t.Subject,
+		Family:    t.Family,
+		SessionID: t.SessionID,
+		Scopes:    t.Scopes,
+		Until:     until,
+		ACR:       t.ACR,
+		AuthTime:  t.AuthTime,
+		revision:  max(t.revision, t.owner.Revision),
 	}
 	if c.secret != nil {
 		g.SecretRef = loginrules.SecretRef(c.secret)
@@ -142,7 +164,9 @@ func (p *Provider) checkStep(ctx context.Context, c client, g *grant) (u account
 	}
 	for _, uri := range audience {
 		if !slices.Contains(g.Resources, uri) {
-			return u, because(oauth.InvalidGrant, "the audience %q is no longer allowed for %s; see the client's audience and login.restrict", uri, c.ClientID)
+			return u, because(oauth.InvalidGrant,
+				"the audience %q is no longer allowed for %s; see the client's audience and login.restrict",
+				uri, c.ClientID)
 		}
 	}
 	return u, nil
@@ -153,7 +177,8 @@ func (p *Provider) checkEarlierSteps(ctx context.Context, t accessToken) error {
 	for i, step := range t.earlier {
 		isStepKey := func(k jose.JSONWebKey) bool { return k.KeyID == step.KeyID }
 		if step.KeyID != "" && !slices.ContainsFunc(t.signed.keys, isStepKey) {
-			return because(oauth.InvalidGrant, "an earlier token of the chain is not signed with one of the tenant's keys")
+			return because(oauth.InvalidGrant,
+				"an earlier token of the chain is not signed with one of the tenant's keys")
 		}
 		if !step.Stored {
 			if err := p.checkNotRevoked(ctx, step.TokenID); err != nil {
@@ -179,7 +204,8 @@ func (p *Provider) checkEarlierSteps(ctx context.Context, t accessToken) error {
 // in the store, so the token ends with that entry.
 func (p *Provider) exchangedGrant(ctx context.Context, claims *accessClaims) (*grant, error) {
 	if !p.options.TokenExchange || len(claims.Chain) < 2 {
-		return nil, because(oauth.InvalidGrant, "the token comes from an exchange, which this provider does not support")
+		return nil, because(oauth.InvalidGrant,
+			"the token comes from an exchange, which this provider does not support")
 	}
 	last := len(claims.Chain) - 1
 	g := claims.grant(claims.Chain[last].ClientUID, claims.Chain[last].Secret)

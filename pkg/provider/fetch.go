@@ -84,11 +84,15 @@ type fetched[T any] struct {
 func newFetcher[T any](transport http.RoundTripper, maxSize int64, parse func(string, []byte) (T, error)) *fetcher[T] {
 	return &fetcher[T]{
 		client: &http.Client{
-			Transport: transport, Timeout: fetchTimeout,
+			Transport:     transport,
+			Timeout:       fetchTimeout,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
-		maxSize: maxSize, parse: parse, entries: map[string]*fetched[T]{},
-		shares: map[share]int{}, downHosts: map[origin]time.Time{},
+		maxSize:   maxSize,
+		parse:     parse,
+		entries:   map[string]*fetched[T]{},
+		shares:    map[share]int{},
+		downHosts: map[origin]time.Time{},
 	}
 }
 

@@ -126,8 +126,14 @@ const (
 
 // kindNames describes the kinds of grants, for the reason of an [Event].
 var kindNames = map[string]string{
-	kindLogin: "login", kindCode: "authorization code", kindUsedCode: "authorization code", kindAccess: "access token",
-	kindRefresh: "refresh token", kindDevice: "device code", kindUserCode: "user code", kindDecision: "device code",
+	kindLogin:    "login",
+	kindCode:     "authorization code",
+	kindUsedCode: "authorization code",
+	kindAccess:   "access token",
+	kindRefresh:  "refresh token",
+	kindDevice:   "device code",
+	kindUserCode: "user code",
+	kindDecision: "device code",
 }
 
 // storeKey returns the [Store] key of an entry. The key depends on the tenant's UID, so a tenant

@@ -66,8 +66,11 @@ func (g *guard) dialContext(ctx context.Context, network, address string) (net.C
 // would then check the proxy's address instead of the destination's.
 func (g *guard) transport(roots *x509.CertPool) http.RoundTripper {
 	return &http.Transport{
-		DialContext: g.dialContext, TLSClientConfig: &tls.Config{RootCAs: roots},
-		TLSHandshakeTimeout: fetchTimeout, DisableKeepAlives: true, MaxResponseHeaderBytes: 32 << 10,
+		DialContext:            g.dialContext,
+		TLSClientConfig:        &tls.Config{RootCAs: roots},
+		TLSHandshakeTimeout:    fetchTimeout,
+		DisableKeepAlives:      true,
+		MaxResponseHeaderBytes: 32 << 10,
 	}
 }
 
@@ -77,8 +80,10 @@ func trustedTransport(roots *x509.CertPool) http.RoundTripper {
 		return nil // http.DefaultTransport, which the program may have configured
 	}
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots},
-		TLSHandshakeTimeout: fetchTimeout, DisableKeepAlives: true,
+		Proxy:               http.ProxyFromEnvironment,
+		TLSClientConfig:     &tls.Config{RootCAs: roots},
+		TLSHandshakeTimeout: fetchTimeout,
+		DisableKeepAlives:   true,
 	}
 }
 

@@ -123,16 +123,20 @@ func (p *Provider) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		err = because(oauth.InvalidRequest, "nothing is published for %.200q", r.Host+r.URL.Path)
 		p.showError(w, r, err, http.StatusNotFound, "Page not found.")
 	case errors.Is(err, errUnknownClient): // fastmcp registers again after a 400, which a disabled client must not do
-		p.showError(w, r, err, http.StatusBadRequest, "This application is not registered. Please clear its saved login and connect again, or contact its administrator.")
+		p.showError(w, r, err, http.StatusBadRequest,
+			"This application is not registered. Please clear its saved login and connect again, or contact its administrator.")
 	case errors.Is(err, oauth.InvalidClient):
-		p.showError(w, r, err, http.StatusForbidden, "Login is not enabled for this application. Please contact its administrator.")
+		p.showError(w, r, err, http.StatusForbidden,
+			"Login is not enabled for this application. Please contact its administrator.")
 	case errors.Is(err, oauth.InvalidGrant):
-		p.showError(w, r, err, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
+		p.showError(w, r, err, http.StatusGone,
+			"This page has expired. Please go back to the application and log in again.")
 	default:
 		if !errors.Is(err, errUnavailable) {
 			err = unavailable(r.Context(), err)
 		}
-		p.showError(w, r, err, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
+		p.showError(w, r, err, http.StatusServiceUnavailable,
+			"Login is temporarily unavailable. Please try again later.")
 	}
 }
 
@@ -163,6 +167,7 @@ func (p *Provider) allowOrigin(w http.ResponseWriter, r *http.Request, c client)
 		c.allowCredentials(w)
 		w.Header().Add("Vary", "Origin")
 	case !strings.HasPrefix(c.tenant.Issuer+"/", origin+"/"):
-		p.warned.once(r.Context(), c, "allowed_cors_origins", fmt.Sprintf("a browser cannot read the response, because the origin %.200q is not allowed", origin))
+		p.warned.once(r.Context(), c, "allowed_cors_origins",
+			fmt.Sprintf("a browser cannot read the response, because the origin %.200q is not allowed", origin))
 	}
 }

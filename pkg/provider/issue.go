@@ -92,8 +92,16 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		response.AccessToken, err = p.sealTokenID(id)
 	} else {
 		claims := accessClaims{
-			Issuer: c.tenant.Issuer, Subject: g.Subject, Audience: c.tokenAudience(&g), ClientID: c.ClientID, ID: id,
-			Expiry: until.Unix(), IssuedAt: now.Unix(), NotBefore: now.Unix(), Scope: scope, RoleAudience: g.RoleAudience,
+			Issuer:       c.tenant.Issuer,
+			Subject:      g.Subject,
+			Audience:     c.tokenAudience(&g),
+			ClientID:     c.ClientID,
+			ID:           id,
+			Expiry:       until.Unix(),
+			IssuedAt:     now.Unix(),
+			NotBefore:    now.Unix(),
+			Scope:        scope,
+			RoleAudience: g.RoleAudience,
 		}
 		if claims.Stamp, err = p.stamp(ctx, c, id, &g, u); err != nil {
 			return nil, err
@@ -120,9 +128,19 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		return response, nil
 	}
 	return response, p.put(ctx, kindAccess, id, &grant{
-		Client: g.Client, UID: g.UID, Subject: g.Subject, Scopes: g.Scopes, Resources: g.Resources, Family: g.Family,
-		SessionID: g.SessionID, SecretRef: g.SecretRef, LastLogout: g.LastLogout, Until: until,
-		RoleAudience: g.RoleAudience, ACR: g.ACR, AuthTime: g.AuthTime,
+		Client:       g.Client,
+		UID:          g.UID,
+		Subject:      g.Subject,
+		Scopes:       g.Scopes,
+		Resources:    g.Resources,
+		Family:       g.Family,
+		SessionID:    g.SessionID,
+		SecretRef:    g.SecretRef,
+		LastLogout:   g.LastLogout,
+		Until:        until,
+		RoleAudience: g.RoleAudience,
+		ACR:          g.ACR,
+		AuthTime:     g.AuthTime,
 	})
 }
 
@@ -168,7 +186,8 @@ func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant
 		return nil, unavailable(ctx, readErr)
 	}
 	if s.Facts == nil {
-		p.warned.once(ctx, c, "gated", "a person has too many claims for a token, so gates refuse their tokens after every change of the tenant's rules; let the SSO send fewer groups")
+		p.warned.once(ctx, c, "gated",
+			"a person has too many claims for a token, so gates refuse their tokens after every change of the tenant's rules; let the SSO send fewer groups")
 	}
 	return s, nil
 }
@@ -212,7 +231,8 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 // parameters in form can narrow the access token's audience.
 func (p *Provider) issueUserTokens(ctx context.Context, c client, g grant, u account, form url.Values) (*tokenResponse, error) {
 	audience := c.audience(&g)
-	resources, err := p.selectResources(ctx, c, c.inferResources(requestedResources(form, audience), g.Resources), audience)
+	requested := c.inferResources(requestedResources(form, audience), g.Resources)
+	resources, err := p.selectResources(ctx, c, requested, audience)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +311,8 @@ func (p *Provider) sealTokenID(id string) (string, error) {
 
 // openTokenID returns the ID in an opaque access token.
 func (p *Provider) openTokenID(token string) (id string, ok bool) {
-	sealed, err := jose.ParseEncryptedCompact(token, []jose.KeyAlgorithm{jose.A256GCMKW}, []jose.ContentEncryption{jose.A256GCM})
+	sealed, err := jose.ParseEncryptedCompact(token,
+		[]jose.KeyAlgorithm{jose.A256GCMKW}, []jose.ContentEncryption{jose.A256GCM})
 	if err != nil {
 		return "", false
 	}

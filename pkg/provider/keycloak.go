@@ -119,8 +119,10 @@ func (p *Provider) realm(w http.ResponseWriter, r *http.Request) {
 	issuer := issuerURL(t, "")
 	w.Header().Set("Access-Control-Allow-Origin", "*")
 	writeJSON(w, http.StatusOK, map[string]any{
-		"realm": issuer[strings.LastIndex(issuer, "/")+1:], "public_key": der,
-		"token-service": issuer + strings.TrimSuffix(keycloakPrefix, "/"), "tokens-not-before": 0,
+		"realm":             issuer[strings.LastIndex(issuer, "/")+1:],
+		"public_key":        der,
+		"token-service":     issuer + strings.TrimSuffix(keycloakPrefix, "/"),
+		"tokens-not-before": 0,
 	})
 }
 

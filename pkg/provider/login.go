@@ -98,11 +98,28 @@ func (p *Provider) LoginByID(r *http.Request, id string) (*Login, error) {
 func newLogin(id string, c client, g *grant) *Login {
 	request := g.Request
 	return &Login{
-		ID: id, Client: c.Client, Tenant: c.tenant, Scopes: g.Scopes, Resources: g.Resources,
-		Subject: g.Subject, AuthTime: g.AuthTime, ACR: g.ACR, AMR: g.AMR, SessionID: g.SessionID,
-		Prompt: request.Prompt, MaxAge: request.MaxAge, LoginHint: request.LoginHint, RedirectURI: request.RedirectURI,
-		ACRValues: request.ACRValues, UILocales: request.UILocales, HintSubject: request.HintSubject, UserCode: request.UserCode,
-		DeviceAddress: request.DeviceAddress, ACREssential: request.ACREssential, KeycloakParameters: request.Keycloak, grant: g,
+		ID:                 id,
+		Client:             c.Client,
+		Tenant:             c.tenant,
+		Scopes:             g.Scopes,
+		Resources:          g.Resources,
+		Subject:            g.Subject,
+		AuthTime:           g.AuthTime,
+		ACR:                g.ACR,
+		AMR:                g.AMR,
+		SessionID:          g.SessionID,
+		Prompt:             request.Prompt,
+		MaxAge:             request.MaxAge,
+		LoginHint:          request.LoginHint,
+		RedirectURI:        request.RedirectURI,
+		ACRValues:          request.ACRValues,
+		UILocales:          request.UILocales,
+		HintSubject:        request.HintSubject,
+		UserCode:           request.UserCode,
+		DeviceAddress:      request.DeviceAddress,
+		ACREssential:       request.ACREssential,
+		KeycloakParameters: request.Keycloak,
+		grant:              g,
 	}
 }
 
@@ -171,13 +188,16 @@ func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 		case tooOld:
 			return because(oauth.LoginRequired, "the user's authentication is older than max_age")
 		case lacksAuthTime:
-			return because(oauth.LoginRequired, "the client has require_auth_time, but the time of authentication is unknown")
+			return because(oauth.LoginRequired,
+				"the client has require_auth_time, but the time of authentication is unknown")
 		case !g.Request.allowsACR(l.ACR):
 			code := oauth.AccessDenied
 			if slices.Contains(l.Prompt, oauth.PromptNone) {
 				code = oauth.LoginRequired
 			}
-			return because(code.Describe("the login does not have the required acr"), "the login's acr is %q, but the client requires one of %.200q", l.ACR, strings.Join(g.Request.ACRValues, " "))
+			return because(code.Describe("the login does not have the required acr"),
+				"the login's acr is %q, but the client requires one of %.200q",
+				l.ACR, strings.Join(g.Request.ACRValues, " "))
 		}
 		return nil
 	})

@@ -87,7 +87,8 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	case p.options.LogoutPage == "" && logout.Subject != "":
 		p.logOut(w, r, logout.Subject, logout.TokenSessionID, logout.Target)
 	case p.options.LogoutPage == "":
-		p.showError(w, r, invalidRequest("id_token_hint is missing"), http.StatusBadRequest, "You have not been logged out, because the application did not send an id_token_hint.")
+		p.showError(w, r, invalidRequest("id_token_hint is missing"), http.StatusBadRequest,
+			"You have not been logged out, because the application did not send an id_token_hint.")
 	default:
 		id := rand.Text()
 		if err := p.putJSON(ctx, kindLogout, id, logout, logout.Until); err != nil {
@@ -202,7 +203,8 @@ func (p *Provider) parseLogout(r *http.Request, form url.Values) (*pendingLogout
 	}
 	registered := reader.Client{ApplicationType: c.ApplicationType, RedirectURIs: c.PostLogoutRedirectURIs}
 	if !registered.AllowsRedirect(uri) {
-		err := because(invalidRequest("post_logout_redirect_uri is not registered"), "the post_logout_redirect_uri %.200q is not registered", uri)
+		err := because(invalidRequest("post_logout_redirect_uri is not registered"),
+			"the post_logout_redirect_uri %.200q is not registered", uri)
 		if p.options.LogoutPage == "" && logout.Subject == "" {
 			return nil, err
 		}
@@ -235,8 +237,12 @@ func (p *Provider) readLogout(ctx context.Context, id string) (*LogoutRequest, e
 		return nil, ErrNoLogin
 	}
 	l := &LogoutRequest{
-		ID: id, Tenant: tenantOf(ctx), HintSubject: logout.Subject, HintSessionID: logout.SessionID,
-		target: logout.Target, tokenSessionID: logout.TokenSessionID,
+		ID:             id,
+		Tenant:         tenantOf(ctx),
+		HintSubject:    logout.Subject,
+		HintSessionID:  logout.SessionID,
+		target:         logout.Target,
+		tokenSessionID: logout.TokenSessionID,
 	}
 	if logout.Client != "" {
 		c, err := p.client(ctx, logout.Client)

@@ -83,7 +83,11 @@ type usage struct {
 
 func (o owner) groups() [3]owner {
 	const all = "*"
-	return [3]owner{{tenant: o.tenant, client: all}, {tenant: o.tenant, client: o.client}, {tenant: all, network: o.network}}
+	return [3]owner{
+		{tenant: o.tenant, client: all},
+		{tenant: o.tenant, client: o.client},
+		{tenant: all, network: o.network},
+	}
 }
 
 func (u *usage) add(o owner, size int) {

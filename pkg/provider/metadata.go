@@ -44,7 +44,11 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 		return nil, err
 	}
 
-	grantTypes := []string{string(oauth.GrantTypeCode), string(oauth.GrantTypeRefreshToken), string(oauth.GrantTypeClientCredentials)}
+	grantTypes := []string{
+		string(oauth.GrantTypeCode),
+		string(oauth.GrantTypeRefreshToken),
+		string(oauth.GrantTypeClientCredentials),
+	}
 	if p.options.DevicePage != "" {
 		grantTypes = append(grantTypes, string(oauth.GrantTypeDeviceCode))
 	}
@@ -52,8 +56,13 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 		grantTypes = append(grantTypes, loginrules.GrantExchange)
 	}
 	grantTypes = intersect(grantTypes, t.OAuthPolicy.GrantTypesAllowed)
-	confidential := []string{string(oauth.AuthMethodBasic), string(oauth.AuthMethodPost), string(oauth.AuthMethodPrivateKeyJWT)}
-	methods := intersect(append([]string{string(oauth.AuthMethodNone)}, confidential...), t.OAuthPolicy.TokenEndpointAuthMethodsAllowed)
+	confidential := []string{
+		string(oauth.AuthMethodBasic),
+		string(oauth.AuthMethodPost),
+		string(oauth.AuthMethodPrivateKeyJWT),
+	}
+	methods := append([]string{string(oauth.AuthMethodNone)}, confidential...)
+	methods = intersect(methods, t.OAuthPolicy.TokenEndpointAuthMethodsAllowed)
 
 	m := map[string]any{
 		"issuer":                 t.Issuer,

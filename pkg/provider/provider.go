@@ -216,14 +216,17 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 	}
 	for _, field := range o.Handles {
 		if _, ok := applicationFeatures[field]; !ok {
-			return nil, fmt.Errorf("option Handles: %q is not one of %v", field, slices.Sorted(maps.Keys(applicationFeatures)))
+			return nil, fmt.Errorf("option Handles: %q is not one of %v",
+				field, slices.Sorted(maps.Keys(applicationFeatures)))
 		}
 	}
 	if _, ok := o.Store.(Swapper); o.RefreshGracePeriod > 0 && !ok {
 		return nil, errors.New("option RefreshGracePeriod requires a Store that is a Swapper")
 	}
 	if o.Refuse == nil {
-		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) { http.Error(w, reason, status) }
+		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) {
+			http.Error(w, reason, status)
+		}
 	}
 
 	guard, keyGuard := newGuard(o.AllowedNetworks), newGuard(o.KeyNetworks)
@@ -232,7 +235,10 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 		trusted = keyGuard.transport(o.RootCAs)
 	}
 	return &Provider{
-		options: o, reader: files, files: reader.NewCache(files), uses: reader.NewReporter(files),
+		options:       o,
+		reader:        files,
+		files:         reader.NewCache(files),
+		uses:          reader.NewReporter(files),
 		guard:         guard,
 		keyGuard:      keyGuard,
 		trustedKeys:   newFetcher(trusted, maxTrustedKeysSize, parseKeys),
@@ -334,8 +340,9 @@ func (p *Provider) route(host, path string) (*reader.Tenant, string, error) {
 
 // reservedPaths belong to a tenant even if another tenant has a longer issuer that matches them.
 var reservedPaths = []string{
-	pathOpenIDMetadata, pathOAuthMetadata, pathKeys, pathNodeKeys, pathAuthorize, pathToken, pathIntrospect, pathUserinfo, pathRevoke,
-	pathEndSession, pathDevice, pathRegister, "/login", "/callback", "/consent", "/logout", "/device",
+	pathOpenIDMetadata, pathOAuthMetadata, pathKeys, pathNodeKeys,
+	pathAuthorize, pathToken, pathIntrospect, pathUserinfo, pathRevoke, pathEndSession, pathDevice, pathRegister,
+	"/login", "/callback", "/consent", "/logout", "/device",
 }
 
 // preferEndpoint returns the tenant that has path as one of its reservedPaths, or else slug and rest. Without

@@ -35,7 +35,8 @@ func namesAudience(form url.Values, list []string) bool {
 func (p *Provider) selectResources(ctx context.Context, c client, requested, allowed []string) ([]string, error) {
 	if len(c.Audience) == 0 && len(c.tenant.Resources) == 0 {
 		if strings.Join(requested, "") != "" {
-			p.warned.once(ctx, c, "audience", "ignoring the resource parameter, because the client has no audience and the tenant has no resources")
+			p.warned.once(ctx, c, "audience",
+				"ignoring the resource parameter, because the client has no audience and the tenant has no resources")
 		}
 		return nil, nil
 	}
@@ -49,7 +50,9 @@ func (p *Provider) selectResources(ctx context.Context, c client, requested, all
 			i = slices.IndexFunc(allowed, func(a string) bool { return loginrules.SameAudience(a, uri) })
 		}
 		if i < 0 {
-			return nil, because(oauth.InvalidTarget, "the resource %.200q is not one of %q; see the client's audience, or the tenant's resources for a self-registered client", uri, allowed)
+			return nil, because(oauth.InvalidTarget,
+				"the resource %.200q is not one of %q; see the client's audience, or the tenant's resources for a self-registered client",
+				uri, allowed)
 		}
 		if !slices.Contains(selected, allowed[i]) {
 			selected = append(selected, allowed[i])

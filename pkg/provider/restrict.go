@@ -42,7 +42,11 @@ func (p *Provider) restrict(ctx context.Context, c client, g *grant, u *account)
 		return nil
 	}
 	isLogin := g.Family == ""
-	requested := Access{Scopes: withOfflineAccess(g.Scopes), Audience: c.audience(g), Named: isLogin && len(g.Resources) > 0}
+	requested := Access{
+		Scopes:   withOfflineAccess(g.Scopes),
+		Audience: c.audience(g),
+		Named:    isLogin && len(g.Resources) > 0,
+	}
 	granted, err := p.options.Restrict(ctx, c.session(g), u.claims, requested)
 	audience := intersect(requested.Audience, granted.Audience)
 	lostWholeAudience := len(audience) == 0 && len(requested.Audience) > 0
@@ -95,6 +99,10 @@ func (p *Provider) Restrict(r *http.Request, l *Login) error {
 		return pageError(err)
 	}
 	l.Scopes = g.Scopes
-	l.event = Event{Email: u.email(), Audience: strings.Join(c.tokenAudience(&g), " "), Removed: strings.Join(u.removed, "; ")}
+	l.event = Event{
+		Email:    u.email(),
+		Audience: strings.Join(c.tokenAudience(&g), " "),
+		Removed:  strings.Join(u.removed, "; "),
+	}
 	return nil
 }

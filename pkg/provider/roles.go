@@ -16,7 +16,8 @@ import (
 func (c client) keycloakService() (loginrules.KeycloakService, error) {
 	service, err := loginrules.ParseService(c.Settings)
 	if err != nil {
-		err = because(oauth.UnauthorizedClient.Describe("the client's setting %s is invalid", loginrules.KeycloakSetting), "client %s: %v", c.ClientID, err)
+		response := oauth.UnauthorizedClient.Describe("the client's setting %s is invalid", loginrules.KeycloakSetting)
+		err = because(response, "client %s: %v", c.ClientID, err)
 	}
 	return service, err
 }

@@ -75,7 +75,10 @@ func signBytes(key *reader.SigningKey, message []byte) ([]byte, error) {
 		return signature, nil
 	}
 	if strings.HasPrefix(key.Alg, "PS") {
-		return key.Key.Sign(rand.Reader, digest, &rsa.PSSOptions{Hash: hashFunc, SaltLength: rsa.PSSSaltLengthEqualsHash})
+		return key.Key.Sign(rand.Reader, digest, &rsa.PSSOptions{
+			Hash:       hashFunc,
+			SaltLength: rsa.PSSSaltLengthEqualsHash,
+		})
 	}
 	return key.Key.Sign(rand.Reader, digest, hashFunc)
 }

@@ -162,7 +162,8 @@ func (p *Provider) exchangeCode(ctx context.Context, c client, form url.Values) 
 		return nil, err
 	}
 	if verifier := form.Get("code_verifier"); verifier != "" && len(verifier) < minVerifierLength {
-		p.warned.once(ctx, c, "code_verifier", "a client's PKCE verifier has fewer than 43 characters, and may be guessable")
+		p.warned.once(ctx, c, "code_verifier",
+			"a client's PKCE verifier has fewer than 43 characters, and may be guessable")
 	}
 	familyID := p.familyID(code)
 	if reused {

@@ -64,7 +64,10 @@ func (s *Server) continueLogin(w http.ResponseWriter, r *http.Request, result Ca
 		s.finishAuthentication(w, r, login, result.Session, err)
 	case login.Client.Registered && oauth.LeavesDevice(login.RedirectURI):
 		// The user may not have seen a page, so a redirect would make the issuer an open redirector.
-		s.finishAuthentication(w, r, login, nil, &Refusal{Message: "The login was canceled.", Reason: "the login was canceled"})
+		s.finishAuthentication(w, r, login, nil, &Refusal{
+			Message: "The login was canceled.",
+			Reason:  "the login was canceled",
+		})
 	default:
 		s.provider.Deny(w, r, login)
 	}

@@ -17,7 +17,10 @@ func (s *Server) device(w http.ResponseWriter, r *http.Request) error {
 	if r.Method != http.MethodPost {
 		switch r.FormValue("result") {
 		case "granted":
-			s.showMessage(w, r, message{Title: "Your device is connected", Text: "You can close this page and return to your device."})
+			s.showMessage(w, r, message{
+				Title: "Your device is connected",
+				Text:  "You can close this page and return to your device.",
+			})
 		case "denied":
 			s.showMessage(w, r, message{Title: "Your device was not connected", Text: "You can close this page."})
 		default:
@@ -38,7 +41,11 @@ func (s *Server) device(w http.ResponseWriter, r *http.Request) error {
 	}
 	login, err := s.provider.DeviceLogin(r, form.Code)
 	if errors.Is(err, provider.ErrNoLogin) {
-		s.observe(r, provider.Event{Endpoint: "page", Error: "invalid_request", Reason: "the user code is incorrect or has expired"})
+		s.observe(r, provider.Event{
+			Endpoint: "page",
+			Error:    "invalid_request",
+			Reason:   "the user code is incorrect or has expired",
+		})
 		form.Problem = "This code is incorrect or has expired."
 		show(w, http.StatusBadRequest, "device", form)
 		return nil

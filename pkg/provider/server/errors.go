@@ -79,7 +79,9 @@ func (s *Server) errorPage(w http.ResponseWriter, r *http.Request, e provider.Ev
 // with a wrong URL, so it gets plain text.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
 	if status == http.StatusNotFound && s.provider.Tenant(r) == nil {
-		http.Error(w, "No tenant has an issuer that matches this URL. The host, port and path must be those of the issuer.", status)
+		http.Error(w,
+			"No tenant has an issuer that matches this URL. The host, port and path must be those of the issuer.",
+			status)
 		return
 	}
 	s.showMessage(w, r, s.errorMessage(r, status, reason))

@@ -194,7 +194,13 @@ func (s *Server) checkUser(ctx context.Context, login *provider.Login, session *
 	case session.Subject == "":
 		err = errors.New("the application returned a session without a subject")
 	case o.SessionClaims != nil:
-		claims, until, err = o.SessionClaims(ctx, provider.Session{Tenant: login.Tenant, Client: login.Client, Subject: session.Subject, ID: session.ID, Issuing: true})
+		claims, until, err = o.SessionClaims(ctx, provider.Session{
+			Tenant:  login.Tenant,
+			Client:  login.Client,
+			Subject: session.Subject,
+			ID:      session.ID,
+			Issuing: true,
+		})
 	default:
 		claims, err = o.Claims(ctx, login.Tenant.Slug, session.Subject)
 	}
@@ -247,7 +253,10 @@ func (s *Server) consent(w http.ResponseWriter, r *http.Request) error {
 		// Another tab has replaced or ended the session. Start again, but only once: the browser may reject cookies.
 		s.redirect(w, r, "/login"+loginQuery(login))
 	default:
-		err := &Refusal{Message: "Your session has ended or changed. Please log in first.", Reason: "the browser has no session for this login"}
+		err := &Refusal{
+			Message: "Your session has ended or changed. Please log in first.",
+			Reason:  "the browser has no session for this login",
+		}
 		page := s.errorPage(w, r, provider.Event{Endpoint: "page"}, err)
 		page.Action = link{"Log in", s.provider.URL(r, "/login"+loginQuery(login))}
 		s.showMessage(w, r, page)
@@ -269,7 +278,10 @@ func (s *Server) approve(w http.ResponseWriter, r *http.Request, login *provider
 		if restriction.Resource == "" && login.Client.Registered {
 			target = "this application" // its name could be any sentence
 		}
-		return &Refusal{Message: "Your account may not use " + target + ". Please contact its administrator.", Reason: restriction.Reason}
+		return &Refusal{
+			Message: "Your account may not use " + target + ". Please contact its administrator.",
+			Reason:  restriction.Reason,
+		}
 	case err != nil:
 		return err
 	}

@@ -46,9 +46,16 @@ func (s *Server) home(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	case session == nil:
-		s.showMessage(w, r, message{Title: "You are logged out", Text: "You can close this page, or choose an account at your next login."})
+		s.showMessage(w, r, message{
+			Title: "You are logged out",
+			Text:  "You can close this page, or choose an account at your next login.",
+		})
 	default:
-		s.showMessage(w, r, message{Title: "You are logged in", Account: session.displayName(), Action: link{"Log out", s.provider.URL(r, "/logout")}})
+		s.showMessage(w, r, message{
+			Title:   "You are logged in",
+			Account: session.displayName(),
+			Action:  link{"Log out", s.provider.URL(r, "/logout")},
+		})
 	}
 	return nil
 }

@@ -22,7 +22,12 @@ const maxFormSize = 16 << 10
 // tenant's issuer. It rejects forms that another site submits.
 func (s *Server) pages() http.Handler {
 	routes := map[string]func(http.ResponseWriter, *http.Request) error{
-		"": s.home, "/": s.home, "/login": s.login, "/consent": s.consent, "/logout": s.logout, "/device": s.device,
+		"":         s.home,
+		"/":        s.home,
+		"/login":   s.login,
+		"/consent": s.consent,
+		"/logout":  s.logout,
+		"/device":  s.device,
 	}
 	if s.options.HandleCallback != nil {
 		routes["/callback"] = s.callback
@@ -39,7 +44,11 @@ func (s *Server) pages() http.Handler {
 		case isRegister && s.options.Register != nil:
 			s.options.Register.ServeHTTP(w, r)
 		case page == nil:
-			s.showMessage(w, r, message{Status: http.StatusNotFound, Title: "Page not found", Text: "Please check the address."})
+			s.showMessage(w, r, message{
+				Status: http.StatusNotFound,
+				Title:  "Page not found",
+				Text:   "Please check the address.",
+			})
 		case sameOrigin.Check(r) != nil:
 			err = &Refusal{Message: "This form was sent by another site.", Reason: "a form came from another origin"}
 		default:

@@ -125,9 +125,14 @@ func New(files *reader.Reader, o Options) (_ *Server, err error) {
 		return nil, errors.New("option Authenticate is required")
 	}
 	s := &Server{
-		options: o, files: files, cache: reader.NewCache(files), sessions: sessions{o.Provider.Store},
-		starts: limiter{perMinute: o.LoginsPerMinute}, attempts: limiter{perMinute: o.LoginsPerMinute},
-		guesses: limiter{perMinute: guessesPerMinute, failClosed: true}, links: limiter{perMinute: guessesPerMinute, failClosed: true},
+		options:  o,
+		files:    files,
+		cache:    reader.NewCache(files),
+		sessions: sessions{o.Provider.Store},
+		starts:   limiter{perMinute: o.LoginsPerMinute},
+		attempts: limiter{perMinute: o.LoginsPerMinute},
+		guesses:  limiter{perMinute: guessesPerMinute, failClosed: true},
+		links:    limiter{perMinute: guessesPerMinute, failClosed: true},
 	}
 
 	p := o.Provider

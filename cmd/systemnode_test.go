@@ -4,9 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -14,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -94,7 +93,7 @@ func TestLeaveRefusesBesideAForbiddenSocket(t *testing.T) {
 	if err := os.Chmod(socket, 0); err != nil {
 		t.Fatal(err)
 	}
-	if os.Geteuid() == 0 { // root may open any socket, so this thread accesses files as another user
+	if os.Geteuid() == 0 { // root may open any socket, so the commands run as another user
 		const nobody = 65534
 		for path := w.Config(); path != filepath.Dir(w.Env["HOME"]); path = filepath.Dir(path) {
 			if err := os.Chown(path, nobody, nobody); err != nil {
@@ -104,15 +103,13 @@ func TestLeaveRefusesBesideAForbiddenSocket(t *testing.T) {
 		if err := os.Chown(system, nobody, nobody); err != nil {
 			t.Fatal(err)
 		}
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		syscall.Setfsuid(nobody)
-		defer syscall.Setfsuid(0)
 	}
-	if r := w.With(asUser, "cluster", "leave", "--yes"); r.Code != 8 || !strings.Contains(r.Err, socket) {
-		t.Errorf("beside the node: %+v", r)
-	}
-	if r := w.With(asUser, "cluster", "leave", "--yes", "--server", "h:1"); r.Code != 0 {
-		t.Errorf("with --server: %+v", r)
-	}
+	privilege.Drop(t, func() {
+		if r := w.With(asUser, "cluster", "leave", "--yes"); r.Code != 8 || !strings.Contains(r.Err, socket) {
+			t.Errorf("beside the node: %+v", r)
+		}
+		if r := w.With(asUser, "cluster", "leave", "--yes", "--server", "h:1"); r.Code != 0 {
+			t.Errorf("with --server: %+v", r)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
@@ -152,7 +153,7 @@ func TestCommitMarkerFileIsSyncedSoonAfterAWrite(t *testing.T) {
 	t.Parallel()
 	m, _, _ := openMarker(t, filepath.Join(t.TempDir(), "committed"))
 	var syncs atomic.Int32
-	m.sync = func(fd int) error { syncs.Add(1); return unix.Fdatasync(fd) }
+	m.sync = func(fd int) error { syncs.Add(1); return disk.Real{}.Datasync(fd) }
 	for round := range int32(2) {
 		for i := range uint64(100) {
 			if err := m.Write(Committed{Index: i + 1}); err != nil {

@@ -165,7 +165,7 @@ func TestSharedDirectoryKeepsItsModeAndGroup(t *testing.T) {
 		}
 		started(t, dir, newWorld(t), func(cfg *Config) { cfg.Group = 12345 })
 		var st unix.Stat_t
-		if err := unix.Stat(dir, &st); err != nil || st.Gid == 12345 || st.Mode&0o7777 != mode {
+		if err := unix.Stat(dir, &st); err != nil || st.Gid == 12345 || uint32(st.Mode)&0o7777 != mode {
 			t.Errorf("mode %o became %o with group %d, %v", mode, st.Mode&0o7777, st.Gid, err)
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build linux
+
 package reader_test
 
 import (
@@ -9,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -108,6 +111,9 @@ func TestCacheSeesChangesOnOverlayFS(t *testing.T) {
 }
 
 func TestBootIDFileLetsAContainerShareTheBootID(t *testing.T) {
+	if !platform.Linux {
+		t.Skip("this build accepts any boot ID")
+	}
 	w := newWorld(t)
 	w.acme()
 	w.start("the-host")

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 func TestReaderReadsPublishedDocuments(t *testing.T) {
@@ -255,7 +255,6 @@ func TestReaderRejectsTamperedFiles(t *testing.T) {
 	})
 }
 
-// The test acts as another user on a thread that is discarded afterward.
 func TestPermissionErrorMentionsFilesGroup(t *testing.T) {
 	w := newWorld(t)
 	w.acme()
@@ -264,18 +263,11 @@ func TestPermissionErrorMentionsFilesGroup(t *testing.T) {
 	if os.Geteuid() != 0 {
 		w.fatal(os.Chmod(w.data("tenants/acme"), 0))
 		defer os.Chmod(w.data("tenants/acme"), 0o700)
+	} else {
+		w.fatal(os.Chmod(w.dir, 0o711))
 	}
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
-		if os.Geteuid() == 0 {
-			os.Chmod(w.dir, 0o711)
-			syscall.Setfsuid(65534) // affects only this thread, and drops its file capabilities
-		}
-		_, err := r.Client("acme", "web")
-		result <- err
-	}()
-	err := <-result
+	var err error
+	privilege.Drop(t, func() { _, err = r.Client("acme", "web") })
 	if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "--files-group") {
 		t.Errorf("%v", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -211,7 +212,7 @@ func (w *world) exchange() {
 	w.t.Helper()
 	copied := w.dir + "/copy"
 	w.fatal(os.CopyFS(copied, os.DirFS(w.data(""))))
-	w.fatal(unix.Renameat2(unix.AT_FDCWD, copied, unix.AT_FDCWD, w.data(""), unix.RENAME_EXCHANGE))
+	w.fatal(disk.Real{}.Exchange(unix.AT_FDCWD, copied, unix.AT_FDCWD, w.data("")))
 }
 
 // deleteOldTree deletes the tree that exchange swapped out. Like the node, it deletes

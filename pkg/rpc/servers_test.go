@@ -43,10 +43,21 @@ func (d *dns) lookup(_ context.Context, host string) ([]string, error) {
 	return d.hosts, nil
 }
 
+// needLoopbackRange skips the test if 127.0.0.1 is the only loopback address, as it is on macOS.
+func needLoopbackRange(t *testing.T) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.9:0")
+	if err != nil {
+		t.Skipf("needs the addresses 127.0.0.2 to 127.0.0.9: %v", err)
+	}
+	l.Close()
+}
+
 // oneService proxies to the servers from one port on 127.0.0.2, 127.0.0.3 and so on,
 // so that one name can stand for all of them.
 func oneService(t *testing.T, servers ...string) (name string, hosts []string) {
 	t.Helper()
+	needLoopbackRange(t)
 	port := "0"
 	for i, server := range servers {
 		host := fmt.Sprintf("127.0.0.%d", i+2)
@@ -101,6 +112,7 @@ func TestClientTriesEveryAddressOfAName(t *testing.T) {
 // For a server found through DNS, errors give both the name and the address.
 func TestErrorsIncludeHostNameAndAddress(t *testing.T) {
 	t.Parallel()
+	needLoopbackRange(t)
 	ana := member(t, newAuthority(t), access.Operator, "ana", 1, time.Now())
 	names := &dns{hosts: []string{"127.0.0.2", "127.0.0.3"}}
 	_, port, _ := net.SplitHostPort(unusedAddress(t))

@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -21,23 +18,6 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
-
-// asNobody runs work as the user nobody if the test runs as root. Other users are
-// already subject to file modes. The raw system call affects only one thread, which
-// exits afterward.
-func asNobody(work func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread()
-		if os.Geteuid() == 0 {
-			const nobody, same = 65534, ^uintptr(0)
-			unix.RawSyscall(unix.SYS_SETRESUID, same, nobody, same)
-		}
-		work()
-	}()
-	<-done
-}
 
 // openToAll creates a directory that every user can traverse.
 func openToAll(t *testing.T) string {
@@ -106,7 +86,7 @@ func TestPermanentSocketErrorsFailImmediately(t *testing.T) {
 		for call, do := range calls {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 			client := NewClient(Options{Servers: []string{"unix:" + c.path}})
-			asNobody(func() { err = do(ctx, client) })
+			privilege.Drop(t, func() { err = do(ctx, client) })
 			cancel()
 
 			var e *store.Error
@@ -149,7 +129,7 @@ func TestSocketHangupOnAnotherUserIsNotRetried(t *testing.T) {
 	client := NewClient(Options{Servers: []string{"unix:" + path}})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
-	asNobody(func() { _, err = client.Status(ctx) })
+	privilege.Drop(t, func() { _, err = client.Status(ctx) })
 	if !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "belongs to the user root") {
 		t.Errorf("got %v", err)
 	}

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package cli_test runs end-to-end tests of the command line. Each script in
 // testdata is a test, and its first comment states the behavior that it checks. Nodes
 // are real processes with real sockets and files; nothing is mocked.

@@ -9,7 +9,7 @@ import (
 // ReserveAddress returns a loopback address on which a server can listen. While it is not running, a
 // bound socket keeps the kernel from giving the port to another test.
 func ReserveAddress(t testing.TB) string {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|closeOnExec, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/cpctl/cpctl/test/support/tempdir"
@@ -45,6 +46,9 @@ func New(t testing.TB) *Cluster {
 
 // newIn is [New] in a temporary directory of the test.
 func newIn(t testing.TB, dir string) *Cluster {
+	if runtime.GOOS != "linux" {
+		t.Skip("test clusters need Linux")
+	}
 	c := &Cluster{Dir: dir, t: t}
 	t.Cleanup(func() {
 		for _, n := range c.Nodes {

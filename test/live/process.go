@@ -21,7 +21,7 @@ func (th thread) launch(c *exec.Cmd) (*process, error) {
 	if c.SysProcAttr == nil {
 		c.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	c.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	killWithThread(c.SysProcAttr)
 	p := &process{cmd: c, exited: make(chan struct{})}
 	if err := th.do(c.Start); err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package live
 import (
 	"runtime"
 	"sync"
-	"syscall"
 )
 
 // thread runs functions one at a time on a dedicated OS thread. This is needed
@@ -24,7 +23,7 @@ var launches = sync.OnceValue(newThread)
 
 func (th thread) run(placed chan struct{}) {
 	runtime.LockOSThread()
-	if syscall.Gettid() == syscall.Getpid() { // avoid the main thread: it never exits, and /proc/self shows its namespace
+	if onMainThread() { // avoid the main thread: it never exits, and /proc/self shows its namespace
 		elsewhere := make(chan struct{})
 		go th.run(elsewhere)
 		<-elsewhere

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // withoutSources makes the first n sources of mount IDs fail, as on an old kernel.
@@ -48,12 +50,13 @@ func TestIsMountPoint(t *testing.T) {
 }
 
 func TestIsMountPointFindsABindMountWithoutStatx(t *testing.T) {
+	privilege.NeedRoot(t, "mount a directory")
 	runtime.LockOSThread() // never unlocked, so no other test runs in this namespace
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skipf("needs root for a mount namespace: %v", err)
+		t.Skipf("cannot create a mount namespace: %v", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		t.Skipf("needs root for a private mount: %v", err)
+		t.Skipf("cannot make the mounts private: %v", err)
 	}
 	dir := t.TempDir()
 	if err := unix.Mount(t.TempDir(), dir, "", unix.MS_BIND, ""); err != nil {

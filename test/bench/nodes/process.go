@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/internal/base/gorun"
 )
 
 // Patience is the timeout for a process to start or stop, and for a cluster to become
@@ -29,7 +31,7 @@ type Process struct {
 // log, and more is added to its environment.
 func Launch(name, log string, more []string, command ...string) (*Process, io.Reader, error) {
 	p := &Process{Name: name, cmd: exec.Command(command[0], command[1:]...), ended: make(chan struct{})}
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	p.cmd.SysProcAttr = gorun.ChildAttr()
 	p.cmd.Env = append(os.Environ(), more...)
 	out, stdout, err := os.Pipe()
 	if err != nil {

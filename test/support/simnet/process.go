@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"context"
+	"crypto/rand"
 	"net"
 	"net/netip"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/platform"
 )
 
 // process is the network as the node with one data directory sees it.
@@ -41,7 +44,7 @@ func (p process) Listen(network, address string) (net.Listener, error) {
 		return nil, opError("listen", syscall.EADDRINUSE)
 	}
 	if network == "unix" { // servers change the mode of the file, and clients check its type
-		if err := syscall.Mknod(address, syscall.S_IFSOCK|0o700, 0); err != nil {
+		if err := createSocketFile(address); err != nil {
 			return nil, opError("listen", err)
 		}
 	}
@@ -49,6 +52,30 @@ func (p process) Listen(network, address string) (net.Listener, error) {
 	l := &listener{owner: p, addr: addr, ready: sync.NewCond(&n.mu)}
 	n.listeners[addr.String()] = l
 	return l, nil
+}
+
+// createSocketFile creates a socket on which nobody listens. The path may be too long for a real one.
+func createSocketFile(path string) error {
+	if platform.Linux {
+		return syscall.Mknod(path, syscall.S_IFSOCK|0o700, 0)
+	}
+
+	// On macOS, mknod needs root. Bind a real socket instead, through a short link to its directory.
+	dir, err := filepath.Abs(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	link := "/tmp/cpctl-" + rand.Text()
+	if err := os.Symlink(dir, link); err != nil {
+		return err
+	}
+	defer os.Remove(link)
+	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(link, filepath.Base(path))})
+	if err != nil {
+		return err
+	}
+	socket.SetUnlinkOnClose(false)
+	return socket.Close()
 }
 
 // DialContext connects to a listener. It waits while either direction is cut.

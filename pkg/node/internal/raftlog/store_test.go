@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -204,6 +205,9 @@ func TestFailedWriteStopsTheLogEvenIfReadsWork(t *testing.T) {
 // refuseWrites replaces this process's descriptors for path with read-only ones.
 func refuseWrites(t *testing.T, path string) {
 	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("needs /proc")
+	}
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		t.Fatal(err)
@@ -223,9 +227,10 @@ func refuseWrites(t *testing.T, path string) {
 		if target, _ := os.Readlink("/proc/self/fd/" + e.Name()); err != nil || target != path || fd == int(readOnly.Fd()) {
 			continue
 		}
-		if err := unix.Dup3(int(readOnly.Fd()), fd, unix.O_CLOEXEC); err != nil {
+		if err := unix.Dup2(int(readOnly.Fd()), fd); err != nil {
 			t.Fatal(err)
 		}
+		unix.CloseOnExec(fd)
 		found = true
 	}
 	if !found {

@@ -1,3 +1,5 @@
+//go:build linux && !cpctl_portable
+
 package recovery
 
 import (

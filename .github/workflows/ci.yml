@@ -31,6 +31,10 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH
   user: # root sets up the environment, and then runs the tests without privileges
+    strategy:
+      fail-fast: false
+      matrix:
+        umask: ["002", "077"]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -38,7 +42,9 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true}
-      - run: sudo env "PATH=$PATH" bash .ci/run user
+      - run: sudo env "PATH=$PATH" "CPCTL_TEST_UMASK=$UMASK" bash .ci/run user
+        env:
+          UMASK: ${{ matrix.umask }}
   macos: # .ci/run and the other tests need Linux
     runs-on: macos-latest
     timeout-minutes: 60

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	netrpc "net/rpc"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +71,7 @@ func serveLogins(t *testing.T, h *enrolCluster, log *fakeAuditLog, login func(cl
 		t.Fatal(err)
 	}
 	s.RecordWith(log)
-	if err := s.Serve(filepath.Join(t.TempDir(), "s")); err != nil {
+	if err := s.Serve(socketPath(t)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { enrolPort.Close(); port.Close(); s.Close() })

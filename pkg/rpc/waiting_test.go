@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // Retrying a port that does not speak TLS would not help.
@@ -78,7 +79,7 @@ func TestClientReportsOnceThatItWaitsForAServer(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var notified atomic.Int32
-				dir := t.TempDir()
+				dir := tempdir.Short(t)
 				server := "unix:" + filepath.Join(dir, "none")
 				reason := "no such file or directory\nis the node running? start it with: cpctl node --data-dir " + dir
 				c := NewClient(Options{Servers: []string{server}, Waiting: func(at, why string) {

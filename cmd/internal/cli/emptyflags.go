@@ -30,12 +30,12 @@ func CheckEmptyFlags(e *Env, cmd *cobra.Command) error {
 		earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
 		switch {
 		case name == "tenant" && len(earlier) > 0:
-			e.warnOfSlip("--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
+			WarnOfSlip(e, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
 		case isAmong(cmd, refusedIfEmpty[name]):
 			return Usagef("--%s is empty; nothing was changed", name).
 				WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
 		default:
-			e.warnOfSlip("--%s is empty; check for an unset variable", name)
+			WarnOfSlip(e, "--%s is empty; check for an unset variable", name)
 		}
 	}
 	return nil

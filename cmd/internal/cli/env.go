@@ -88,7 +88,8 @@ type Env struct {
 	command          *cobra.Command        // the running command; set by CompleteFlags
 	commands         func() *cobra.Command // see SetCommands; may be nil
 	selectorsChecked bool                  // warnOfSelectors has run
-	lateWarnings     []string              // see warnOfSlip
+	lateSlips        []string              // see WarnOfSlip
+	lateWarnings     []string              // see WarnAlways
 
 	caller *pki.Credentials // credentials of the latest connection; nil for a socket
 

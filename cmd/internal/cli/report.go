@@ -46,6 +46,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	}
 	p = e.withSelection(p)
 	if e.wantsJSON() {
+		e.lateSlips = nil // the command may go on, and end without another error
 		e.Err.Write(p.json())
 		return
 	}
@@ -197,15 +198,25 @@ func Warn(e *Env, line string) {
 	io.WriteString(e.Err, e.styleOf(e.ErrTerminal).Message(b.String()))
 }
 
-// warnOfSlip prints a warning about the command line. With JSON output, the warning is deferred and printed
+// WarnOfSlip prints a warning about the command line. With JSON output, the warning is deferred and printed
 // only on success, because programs parse stderr for the error.
-func (e *Env) warnOfSlip(format string, args ...any) {
+func WarnOfSlip(e *Env, format string, args ...any) {
+	warning := "warning: " + fmt.Sprintf(format, args...)
+	if e.wantsJSON() {
+		e.lateSlips = append(e.lateSlips, warning)
+		return
+	}
+	e.Note("%s", warning)
+}
+
+// WarnAlways is like [WarnOfSlip], but prints the warning even with --quiet.
+func WarnAlways(e *Env, format string, args ...any) {
 	warning := "warning: " + fmt.Sprintf(format, args...)
 	if e.wantsJSON() {
 		e.lateWarnings = append(e.lateWarnings, warning)
 		return
 	}
-	e.Note("%s", warning)
+	Warn(e, warning)
 }
 
 // NoteLines is like [Env.Note] for several lines, whose indentation it preserves.

@@ -23,8 +23,11 @@ func (e *Env) End(ctx context.Context, err error) int {
 		defer e.Note("%s", e.lastNote)
 	}
 	if silent {
-		for _, warning := range e.lateWarnings {
+		for _, warning := range e.lateSlips {
 			e.Note("%s", warning)
+		}
+		for _, warning := range e.lateWarnings {
+			Warn(e, warning)
 		}
 	}
 	if err == nil {

@@ -128,7 +128,7 @@ func (e *Env) warnOfSelectors(servers []string) {
 
 	for _, flag := range []string{"context", "server", "data-dir", "config"} {
 		if s := e.GivenFlag(flag); s.Source == FromFlag && s.Value == "" {
-			e.warnOfSlip("--%s is empty, so this command uses %s", flag, target.text(0))
+			WarnOfSlip(e, "--%s is empty, so this command uses %s", flag, target.text(0))
 		}
 	}
 
@@ -138,7 +138,7 @@ func (e *Env) warnOfSelectors(servers []string) {
 	}
 	compare := func(flag, id string) {
 		if e.GivenFlag(flag).Source == FromFlag && id != "" && id != contextClusterID(c) {
-			e.warnOfSlip("--context and --%s select different clusters; this command uses %s", flag, target.text(0))
+			WarnOfSlip(e, "--context and --%s select different clusters; this command uses %s", flag, target.text(0))
 		}
 	}
 	compare("server", socketClusterID(servers[0]))

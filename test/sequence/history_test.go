@@ -3,6 +3,7 @@
 package sequence
 
 import (
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 var historySteps = []step{
 	{"undo", weights{secrets: 3, keys: 2, undo: 12, access: 1, registration: 3, mirrors: 1, logins: 2}, (*world).undo},
+	{"undo -t", weights{undo: 4}, (*world).undoOneTenant},
 	{"get --revision", weights{undo: 2, access: 1}, func(w *world) bool {
 		path, command := tenantPath(w.tenant), "tenant get "+w.tenant
 		if pick(w, true, false) {
@@ -88,6 +90,49 @@ func (w *world) compareHistories() {
 			w.violate(historyComplete, "the history lacks the change of %v in revision %d", change.paths, change.after.revision)
 		}
 	}
+}
+
+// undoOneTenant reverts the current tenant's part of an earlier change, or of a new one that renames both tenants.
+func (w *world) undoOneTenant() bool {
+	renames := pick(w, true, false)
+	if renames && !w.renameTenants() {
+		return false
+	}
+	changes := w.changesOf("")
+	if len(changes) == 0 {
+		return false
+	}
+	change := changes[len(changes)-1]
+	if !renames {
+		change = pickRecent(w, changes)
+	}
+
+	r := w.write("undo %s -t %s --yes", change.revision, w.tenant)
+	isOwn := func(path string) bool { return strings.Split(path, "/")[1] == w.tenant }
+	if others := slices.DeleteFunc(changedPaths(w.before, w.now), isOwn); len(others) > 0 {
+		w.violate(undoTenant, "the undo for %s has changed %v", w.tenant, others)
+	}
+	if r.ok() && !slices.ContainsFunc(change.paths, isOwn) {
+		w.violate(undoTenant, "the revision did not change %s, but undo returns %s", w.tenant, r)
+	}
+	if renames && w.now.tenants[w.tenant].DisplayName != change.before.tenants[w.tenant].DisplayName {
+		w.violate(undoTenant, "%s keeps its new display name: %s", w.tenant, r)
+	}
+	return r.ok()
+}
+
+// renameTenants changes the display names of both tenants in one revision.
+func (w *world) renameTenants() bool {
+	defer func(tenant string) { w.tenant = tenant }(w.tenant)
+	var manifests []string
+	for _, name := range tenantNames {
+		w.tenant = fmt.Sprint(name, w.id)
+		if !w.needTenant() {
+			return false
+		}
+		manifests = append(manifests, fmt.Sprintf("kind: tenant\nslug: %s\ndisplay_name: %s\nkey_policy: {alg: ES256}\n", w.tenant, w.unique("Name")))
+	}
+	return w.applied(w.write("apply -f %s --yes", w.writeFile("manifest", ".yaml", strings.Join(manifests, "---\n"))))
 }
 
 // undo reverts an earlier change. That must fail if the object or its tenant has been replaced

@@ -24,6 +24,7 @@ const (
 	keyImportPolicy   rule = "key-import-policy"  // operators cannot import keys once that is forbidden
 	keySetCache       rule = "jwks-max-age"       // a new key signs only after cached key sets have expired
 	undoUID           rule = "undo-uid"           // undo does not touch another object with the same name
+	undoTenant        rule = "undo-tenant"        // undo -t reverts that tenant, and no other
 	tenantBinding     rule = "tenant-binding"     // certificates and tokens are revoked with their tenant
 	tenantRecords     rule = "tenant-records"     // users see no records of another tenant with the same slug
 	registeredMark    rule = "registered-mark"    // a self-registered client keeps its "registered" flag and is not exported
@@ -50,7 +51,7 @@ var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
-	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin,
+	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant,
 }
 
 type violation struct {

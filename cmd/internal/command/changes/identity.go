@@ -46,7 +46,7 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 		switch {
 		case last.After == nil && !deletedByChange:
 			return nil, store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", last.Object, last.Revision).
-				WithHint("to restore it: cpctl undo %d", last.Revision)
+				WithHint("to restore it: cpctl undo %d -t %s", last.Revision, store.ShellWord(c.Ref().Tenant))
 		case last.After != nil && uidOf(then) != expect.TenantUID:
 			return nil, errOtherUID(last.Object, uidOf(then), expect.TenantUID)
 		}

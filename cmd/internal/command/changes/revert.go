@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -31,6 +32,9 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 		return store.Errorf(store.CodeNotFound, "revision %d does not exist yet; the newest is %d", revision, f.Revision)
 	case len(f.changes) == 0 || len(f.holes) > 0:
 		return errNotInHistory(revision, f.oldest)
+	}
+	if f.changes, err = u.limitToTenant(f.changes); err != nil {
+		return err
 	}
 	u.by = f.changes[0].Actor
 	u.restore = restoreHint(ctx, c, f.changes)
@@ -67,6 +71,43 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
 	}
 	return u.noteOverwrites(ctx, c)
+}
+
+// limitToTenant applies -t to the changes of the revision. It runs before any check, so that a conflict in
+// another tenant does not block the undo.
+func (u *undo) limitToTenant(changes []history.Change) ([]history.Change, error) {
+	if u.tenant == "" {
+		return changes, nil
+	}
+	var own []history.Change
+	others := map[string]bool{}
+	for _, c := range changes {
+		switch ref := c.Ref(); {
+		case ref.Tenant == u.tenant:
+			own = append(own, c)
+		case c.Object != "" && ref.Kind != kinds.Keyset: // undo never reverts keys
+			others[ref.Tenant] = true
+		}
+	}
+	u.excluded = slices.Sorted(maps.Keys(others))
+	if len(own) == 0 {
+		return nil, store.Errorf(store.CodeRefused, "revision %d has no changes in tenant %q; nothing was changed", u.args.Undo, u.tenant).
+			WithHint("%s", u.excludedHint())
+	}
+	return own, nil
+}
+
+// excludedHint explains how to revert the tenants that -t excludes. It does not suggest omitting the flag,
+// because an object that a partial undo has deleted or recreated would then be a conflict.
+func (u *undo) excludedHint() string {
+	switch len(u.excluded) {
+	case 0:
+		return "see: cpctl history -t " + store.ShellWord(u.tenant)
+	case 1:
+		return fmt.Sprintf("to revert the changes in %s, run: cpctl undo %d -t %[1]s", store.ShellWord(u.excluded[0]), u.args.Undo)
+	}
+	return fmt.Sprintf("to revert the changes in %s, undo each tenant, starting with: cpctl undo %d -t %s",
+		strings.Join(u.excluded, ", "), u.args.Undo, store.ShellWord(u.excluded[0]))
 }
 
 // findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
@@ -266,7 +307,7 @@ func checkConflict(c *history.Change, later []history.Change) error {
 	switch {
 	case now == nil && c.After != nil:
 		return store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
-			WithHint("to restore it: cpctl undo %d", later[len(later)-1].Revision)
+			WithHint("to restore it: cpctl undo %d -t %s", later[len(later)-1].Revision, store.ShellWord(c.Ref().Tenant))
 	case now != nil && c.After == nil:
 		return store.Errorf(store.CodeConflict, "%s was later recreated, at revision %d; nothing was changed", c.Object, later[0].Revision)
 	}

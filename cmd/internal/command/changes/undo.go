@@ -26,6 +26,9 @@ func NewUndo(env *cli.Env) *cobra.Command {
 "cpctl history" to find the revision. The command shows the diff and prompts for confirmation
 unless you pass --yes.
 
+With -t, it reverts only that tenant's part of the revision, and names the other tenants. It exits
+with 8 if the revision did not change that tenant. CPCTL_TENANT and a context's tenant do not limit it.
+
 If an affected field was modified later, the command reports the later revision, exits with 5
 and changes nothing. Later changes to other fields are kept. It also exits with 5 if the object
 or its tenant was replaced by another with the same name.
@@ -33,7 +36,7 @@ or its tenant was replaced by another with the same name.
 Revoked secrets and signing keys are never restored, and a deleted client is restored without
 its secrets. A deleted tenant can be restored only from an archive. In that case, undo prints
 the restore command for the archive that was saved before the deletion.`,
-		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
+		Example: "  cpctl undo 4712\n  cpctl undo 4712 -t acme --dry-run",
 		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: completeRevisions(env),
 	}
 	fs := cmd.Flags()
@@ -52,6 +55,9 @@ the restore command for the archive that was saved before the deletion.`,
 			}
 		}
 		u := &undo{env: env, args: cluster.ApplyRequest{RequestID: *requestID, DryRun: *dryRun, Undo: revision, MaxDeletes: -1}}
+		if env.Flags.TenantGiven {
+			u.tenant = env.Flags.Tenant
+		}
 		return u.run(cmd.Context(), *yes)
 	}
 	return cmd
@@ -67,15 +73,23 @@ type undo struct {
 	managed []managedRevert
 	by      string // who made the change
 	restore string // how to restore the tenants that the change deleted
+
+	// tenant is the value of -t, and excluded has the other tenants that the revision changed.
+	tenant   string
+	excluded []string
 }
 
 func (u *undo) run(ctx context.Context, yes bool) error {
+	what := "this change"
+	if u.tenant != "" {
+		what = fmt.Sprintf("the part for tenant %q of this change", u.tenant)
+	}
 	r := writing.Reviewed{
 		Env:  u.env,
 		Args: u.args,
 		Yes:  yes,
 		Seen: u.review,
-		What: func(*cluster.Applied) string { return "undo this change by " + u.by },
+		What: func(*cluster.Applied) string { return "undo " + what + " by " + u.by },
 		Show: u.show,
 	}
 	err := r.Run(ctx, func(ctx context.Context, c cli.Cluster) ([]plan.Wanted, error) {
@@ -126,6 +140,9 @@ func (u *undo) show(a *cluster.Applied) error {
 	writing.NoteSideEffects(u.env, a.SideEffects, a.DryRun)
 	for _, note := range u.notes {
 		u.env.Note("%s", note)
+	}
+	if len(u.excluded) > 0 {
+		cli.WarnAlways(u.env, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())
 	}
 	return err
 }

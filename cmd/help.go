@@ -135,8 +135,21 @@ func helpFlags(e *cli.Env) error {
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	_, err := io.WriteString(e.Out, output.Paragraphs(globalFlagsIntro, cmp.Or(width, pipeWidth))+"\n\n"+flagsText(flags, width))
+	intro := fmt.Sprintf(globalFlagsIntro, commandsWith(cli.TenantLimits), commandsWith(cli.TenantDefaults), commandsWith(cli.TenantIgnored))
+	_, err := io.WriteString(e.Out, output.Paragraphs(intro, cmp.Or(width, pipeWidth))+"\n\n"+flagsText(flags, width))
 	return err
+}
+
+// commandsWith lists the commands on which -t has the given effect.
+func commandsWith(effect cli.TenantEffect) string {
+	var names []string
+	for _, rule := range cli.TenantRules {
+		if rule.Effect == effect {
+			names = append(names, rule.Commands...)
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
 }
 
 const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
@@ -147,7 +160,14 @@ variable, and the variable takes precedence over the context.
 CPCTL_DATA_DIR selects it only if there is no context.
 
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
-limits a command that can cover all tenants, such as "restore", "token create" or "export".`
+limits these commands, which otherwise cover all tenants: %s.
+
+For manifests, -t only supplies a missing tenant. This applies to %s and "lint -f".
+
+-t limits no other command that covers several tenants. These commands warn about it: %s.
+
+If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
+and trusts of mirrors and gates, which take all the tenants that you name.`
 
 // helpExitCodes prints the table of exit codes.
 func helpExitCodes(e *cli.Env) error {

@@ -1,0 +1,96 @@
+package cmd
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func TestTenantFlagIsDeclaredForEveryCommand(t *testing.T) {
+	declared := map[string]int{}
+	for _, rule := range cli.TenantRules {
+		for _, name := range rule.Commands {
+			declared["cpctl "+name]++
+		}
+	}
+
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+		if cmd.HasSubCommands() {
+			return
+		}
+		if n := declared[cmd.CommandPath()]; n != 1 {
+			t.Errorf("cli.TenantRules lists %q %d times, want once", cmd.CommandPath(), n)
+		}
+		delete(declared, cmd.CommandPath())
+	}
+	root := newRoot(new(cli.Env))
+	root.InitDefaultHelpCmd()
+	visit(root)
+	for name := range declared {
+		t.Errorf("cli.TenantRules lists %q, which is a group or does not exist", name)
+	}
+}
+
+func TestTenantFlagWarnsWhereItDoesNotLimit(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, line := range []string{
+		"snapshot save a.tgz", "snapshot copy backups b.tgz", "snapshot diff c.tgz", "tenants ls",
+		"cert list", "cert revoke kim", "token list", "token revoke abcd", "trust list", "trust delete ci",
+		"cluster policy", "cluster export-key --out a.key", "cluster dismiss --all", "context export prod",
+		"apply -f tenants --prune-tenants", "diff -f tenants --prune-tenants",
+	} {
+		// The warning must come before the command acts, so it does not depend on a response.
+		run := func(flags, variable string) clitest.Result {
+			w := clitest.NewWorld()
+			w.Fail, w.Env["CPCTL_TENANT"] = store.Errorf(store.CodeRefused, "refused"), variable
+			return w.Run(strings.Fields(line + flags)...)
+		}
+		plain, typed := run("", ""), run(" -t acme", "")
+		warning, rest, _ := strings.Cut(typed.Err, "\n")
+		if !strings.HasPrefix(warning, "warning: -t does not limit") || rest != plain.Err || typed.Code != plain.Code {
+			t.Errorf("%s -t acme = %+v, want a warning and %+v", line, typed, plain)
+		}
+		if silent := run(" -t acme -q", "").Err + run("", "acme").Err; strings.Contains(silent, "warning") {
+			t.Errorf("%s warns with -q or CPCTL_TENANT: %s", line, silent)
+		}
+		if r := run(" -t acme -o json", ""); r.Code != 0 && !json.Valid([]byte(r.Err)) {
+			t.Errorf("%s: stderr is not a JSON error: %s", line, r.Err)
+		}
+	}
+}
+
+func TestTenantFlagWarnsIfItReplacesAnother(t *testing.T) {
+	for line, want := range map[string]bool{
+		"-t globex client list -t acme":                           true,
+		"-t globex client list -t acme -o json":                   true,
+		"-t acme -t globex session revoke -t acme --all --yes":    true,
+		"-t globex token create --name a --role operator -t acme": true,
+		"-t globex token create --name a --role mirror -t acme":   false,
+		"-t globex token create --name a --role gate -t acme":     false,
+		"-t globex export -t acme":                                false,
+		"-t globex version -t acme":                               false,
+		"-t globex client list -t acme -q":                        false,
+		"-t globex client get missing -t acme -o json":            false,
+		"-t globex client get missing absent -t acme -o json":     false,
+		"-t tenant/acme client list -t acme":                      false,
+	} {
+		w := clitest.NewWorld()
+		if strings.Contains(line, "token create") {
+			w.Fail = store.Errorf(store.CodeRefused, "the fake has no token to return")
+		}
+		r := w.Run(strings.Fields(line)...)
+		if strings.Contains(r.Err, "the last -t") != want || strings.Contains(r.Err, "replaces globex with acme") != want {
+			t.Errorf("%s prints %q, want a warning: %t", line, r.Err, want)
+		}
+	}
+}

@@ -6,6 +6,15 @@ import (
 	"strings"
 )
 
+// field returns the value of the column's field in a document, or nil.
+func (c Column) field(members map[string]json.RawMessage) json.RawMessage {
+	value := lookup(members, c.Field)
+	if value == nil && c.fallback != "" {
+		return lookup(members, c.fallback)
+	}
+	return value
+}
+
 // lookup returns the value at path, or nil. Label keys may contain dots.
 func lookup(members map[string]json.RawMessage, path string) json.RawMessage {
 	if value, found := members[path]; found {
@@ -23,22 +32,22 @@ func lookup(members map[string]json.RawMessage, path string) json.RawMessage {
 	return lookup(below, rest)
 }
 
-// hasField reports whether path is a valid field path for type t.
-func hasField(t reflect.Type, path string) bool {
+// fieldType returns the type of the field at path in t, or nil if there is no such field. The values in a map
+// may have any type.
+func fieldType(t reflect.Type, path string) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if t.Kind() == reflect.Map {
-		return path != ""
+	if t.Kind() == reflect.Map && path != "" {
+		return reflect.TypeFor[any]()
 	}
 
 	head, rest, nested := strings.Cut(path, ".")
-	for name, field := range members(t) {
-		if name == head {
-			return !nested || hasField(field, rest)
-		}
+	field := members(t)[head]
+	if field == nil || !nested {
+		return field
 	}
-	return false
+	return fieldType(field, rest)
 }
 
 // members returns the types of a struct's JSON fields by name, including embedded fields.

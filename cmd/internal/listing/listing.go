@@ -1,4 +1,4 @@
-// Package listing sorts the documents of a list and selects the table columns.
+// Package listing filters and sorts the documents of a list, and selects the table columns.
 //
 // It does no I/O and does not read flags. Start reading at [Layout].
 package listing
@@ -19,6 +19,9 @@ type Layout struct {
 	Columns  []Column
 	Document any    // zero value of the document type, used to find field names
 	Example  string // a field that is not a column, shown in help
+
+	// Fallbacks maps a field to another one, in which some documents store its value instead.
+	Fallbacks map[string]string
 }
 
 // Column describes how one document field is shown in a table.
@@ -35,6 +38,8 @@ type Column struct {
 
 	// Format, if set, computes the cell from the whole document. Field is then used only for sorting.
 	Format func(doc json.RawMessage, when func(store.Time) string) string
+
+	fallback string // see [Layout.Fallbacks]
 }
 
 // TenantColumn comes first in a list of all tenants.
@@ -70,8 +75,8 @@ func (l Layout) Find(name string) (Column, bool) {
 		}
 	}
 
-	if hasField(reflect.TypeOf(l.Document), name) {
-		return Column{Title: strings.ToUpper(name), Field: name}, true
+	if fieldType(reflect.TypeOf(l.Document), name) != nil {
+		return Column{Title: strings.ToUpper(name), Field: name, fallback: l.Fallbacks[name]}, true
 	}
 
 	for _, c := range l.Columns {
@@ -130,7 +135,7 @@ func Table(columns []Column, docs []json.RawMessage, when func(store.Time) strin
 				row[i] = c.Format(doc, when)
 				continue
 			}
-			row[i] = c.text(lookup(members, c.Field), when)
+			row[i] = c.text(c.field(members), when)
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -21,7 +21,7 @@ func Order(docs []json.RawMessage, by Column, descending bool) ([]int, error) {
 		if err := json.Unmarshal(doc, &members); err != nil {
 			return nil, err
 		}
-		keys[i] = by.key(lookup(members, by.Field))
+		keys[i] = by.key(by.field(members))
 		places[i] = i
 	}
 

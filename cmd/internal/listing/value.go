@@ -55,31 +55,29 @@ func text(value json.RawMessage) string {
 	case '"':
 		s, _ := output.Text(value)
 		return s
-	case '[':
-		var list []json.RawMessage
-		if json.Unmarshal(value, &list) != nil {
-			return string(value)
-		}
-		all := make([]string, len(list))
-		for i, v := range list {
-			all[i] = inner(v)
-		}
-		return strings.Join(all, ",")
-	case '{':
-		var object map[string]json.RawMessage
-		if json.Unmarshal(value, &object) != nil {
-			return string(value)
-		}
+	case '[', '{':
+		return strings.Join(entries(value), ",")
+	}
 
-		all := make([]string, 0, len(object))
+	return string(value)
+}
+
+// entries formats the elements of a list, or the fields of an object as NAME=VALUE. Other values have none.
+func entries(value json.RawMessage) (all []string) {
+	var list []json.RawMessage
+	var object map[string]json.RawMessage
+	switch {
+	case json.Unmarshal(value, &list) == nil:
+		for _, v := range list {
+			all = append(all, inner(v))
+		}
+	case json.Unmarshal(value, &object) == nil:
 		for name, v := range object {
 			all = append(all, name+"="+inner(v))
 		}
 		slices.Sort(all)
-		return strings.Join(all, ",")
 	}
-
-	return string(value)
+	return all
 }
 
 // inner formats an element of a list or an object.

@@ -30,6 +30,9 @@ type ListFlags struct {
 	Within  cli.Duration // --expiring; 0 disables the filter
 
 	expiring   *pflag.Flag
+	selectors  []string // the values of --field-selector
+	conditions []listing.Condition
+	now        time.Time      // for conditions on ages
 	by         listing.Column // the column of --sort
 	descending bool
 	Shown      []listing.Column
@@ -60,6 +63,12 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		return cli.Usagef("--expiring must be greater than zero")
 	}
 
+	a.now = e.CurrentTime()
+	for _, selector := range a.selectors {
+		if err := a.parseSelector(e, selector); err != nil {
+			return err
+		}
+	}
 	if a.Sort != "" {
 		name, descending := strings.CutPrefix(a.Sort, "-")
 		by, err := a.column("sort", name)
@@ -110,17 +119,19 @@ func (a *ListFlags) column(flag, name string) (listing.Column, error) {
 	return column, err.WithHint("the columns are %s; fields are named as in -o json", strings.Join(a.layout.Titles(), ", "))
 }
 
-// Needs reports whether a field is used for sorting or in a column of the table.
+// Needs reports whether a field is used for filtering, for sorting or in a column of the table.
 func (a *ListFlags) Needs(e *cli.Env, field string) bool {
 	isTable := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
 	shown := isTable && slices.ContainsFunc(a.Shown, func(c listing.Column) bool { return c.Field == field })
-	return shown || a.by.Field == field
+	filtered := slices.ContainsFunc(a.conditions, func(c listing.Condition) bool { return c.Column.Field == field })
+	return shown || filtered || a.by.Field == field
 }
 
-// Order sorts objects according to --sort.
+// Order applies --field-selector and --sort.
 func (a *ListFlags) Order(objects []Listed) ([]Listed, error) {
-	if a.Sort == "" {
-		return objects, nil
+	objects, err := a.filter(objects)
+	if err != nil || a.Sort == "" {
+		return objects, err
 	}
 
 	places, err := listing.Order(documents(objects), a.by, a.descending)

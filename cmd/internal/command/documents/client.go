@@ -27,7 +27,7 @@ var clients = &noun{
 
   # A machine client: no users, and its secret in a file
   cpctl client create batch -t acme --confidential --grant-type client_credentials --secret-out batch.secret`,
-		"list":   "  cpctl client list -t acme\n  cpctl client list -A --sort -updated_at --limit 10",
+		"list":   "  cpctl client list -t acme\n  cpctl client list -A --sort -updated_at --limit 10\n  cpctl client list -A --field-selector scopes=orders:read,enabled=true",
 		"update": "  cpctl client update web -t acme --add scopes=orders:read",
 	},
 	create: mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,

@@ -2,6 +2,8 @@ package documents
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +18,7 @@ import (
 func newList(env *cli.Env, n *noun) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List " + n.plural,
+		Long: "List " + n.plural + ".\n\n" + reading.FieldSelectorHelp,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var labels []string
@@ -23,6 +26,7 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 	read := reading.NewFlags(cmd)
 	from := reading.NewFromFlag(env, cmd)
 	arrange := reading.NewListFlags(cmd, n.layout)
+	arrange.AddFieldSelector(cmd)
 	fs := cmd.Flags()
 	fs.StringArrayVarP(&labels, "selector", "l", nil, "filter by label `KEY=VALUE` (repeatable: all must match)")
 	fs.IntVar(&args.Limit, "limit", 0, "list at most `N` objects; 0 means no limit")
@@ -40,6 +44,9 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 		}
 		if args.Continue != "" && (arrange.All || arrange.Sort != "") {
 			return cli.Usagef("--continue cannot be used with --sort or --all-tenants")
+		}
+		if args.Continue != "" && arrange.HasFieldSelector() {
+			return cli.Usagef("--continue cannot be used with --field-selector").WithHint("to see more, raise --limit")
 		}
 
 		args.Labels, err = input.Selector(labels)
@@ -63,9 +70,9 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 
 // listNoun prints the documents of a kind, or one page of them.
 func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args cluster.ListRequest, read *reading.Flags, arrange *reading.ListFlags) error {
-	// 1. Read the documents. With --sort, read all of them and apply the limit afterward.
+	// 1. Read the documents. To filter or sort, read all of them and apply the limit afterward.
 	limit := args.Limit
-	if arrange.Sort != "" {
+	if arrange.Sort != "" || arrange.HasFieldSelector() {
 		args.Limit = 0
 	}
 	r, left, err := readPage(ctx, c, args, arrange.All)
@@ -74,7 +81,7 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 	}
 	reading.NoteAge(e, read, r.ReadInfo)
 
-	// 2. Sort and truncate.
+	// 2. Filter, sort and truncate.
 	objects := make([]reading.Listed, len(r.Items))
 	for i, item := range r.Items {
 		objects[i] = reading.Listed{Name: cli.ObjectName(output.RefOf(item)), Document: item}
@@ -94,8 +101,17 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 
 	// 3. Print in the requested format.
 	l := cli.Listing{Kind: n.kind + "_list", Index: r.Index, Continue: r.Continue}
-	if err := arrange.Print(e, l, n.plural, objects); err != nil {
+	sought := n.plural
+	if arrange.HasFieldSelector() {
+		sought = "matching " + n.plural
+	} else if len(args.Labels) > 0 {
+		sought += " with these labels"
+	}
+	if err := arrange.Print(e, l, sought, objects); err != nil {
 		return err
+	}
+	if len(r.Items) == 0 {
+		suggestFieldSelector(e, n, args.Labels)
 	}
 	if r.Continue != "" {
 		e.Note("to get the next page, pass --continue %s", store.ShellWord(r.Continue))
@@ -105,6 +121,15 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 	}
 
 	return nil
+}
+
+// suggestFieldSelector prints a note for each label that has the name of a column or field.
+func suggestFieldSelector(e *cli.Env, n *noun, labels map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		if _, isField := n.layout.Find(key); isField {
+			e.Note("-l matches only labels; to match the field, use --field-selector %s", store.ShellWord(key+"="+labels[key]))
+		}
+	}
 }
 
 // readList reads the documents of a kind in a tenant, or in all of them.

@@ -16,7 +16,7 @@ var scopes = &noun{
 	sample: "orders:read -t acme",
 	examples: map[string]string{
 		"create": `  cpctl scope create orders:read -t acme --display-name "Read orders" --claim orders_tier`,
-		"list":   "  cpctl scope list -t acme",
+		"list":   "  cpctl scope list -t acme\n  cpctl scope list -A --field-selector 'name=orders:*'",
 		"update": "  cpctl scope update orders:read -t acme --consent required",
 	},
 	create: mutation.OpScopeCreate, update: mutation.OpScopeUpdate, delete: mutation.OpScopeDelete,

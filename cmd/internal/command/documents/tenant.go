@@ -17,7 +17,7 @@ var tenants = &noun{
 	sample: "acme",
 	examples: map[string]string{
 		"create": `  cpctl tenant create acme --display-name "Acme Inc."`,
-		"list":   "  cpctl tenant list",
+		"list":   "  cpctl tenant list\n  cpctl tenant list --field-selector login.upstream=corp",
 		"update": "  cpctl tenant update acme --issuer https://id.acme.example\n  cpctl tenant update acme --set token_policy.access_token_ttl=15m",
 	},
 	create: mutation.OpTenantCreate, update: mutation.OpTenantUpdate, delete: mutation.OpTenantDelete,
@@ -36,9 +36,14 @@ func NewTenant(env *cli.Env) *cobra.Command {
 }
 
 // tenantLayout defines the columns of "tenant list".
-var tenantLayout = listing.Layout{Document: store.Tenant{}, Example: "key_policy.alg", Columns: withMeta(
-	listing.Column{Title: "SLUG", Field: "slug", Shown: listing.Always},
-	listing.Column{Title: "STATE", Field: "state", Shown: listing.Always},
-	listing.Column{Title: "NAME", Field: "display_name", Shown: listing.Always, Minor: 2},
-	listing.Column{Title: "ISSUER", Field: "issuer", Shown: listing.Always},
-)}
+var tenantLayout = listing.Layout{
+	Document:  store.Tenant{},
+	Example:   "key_policy.alg",
+	Fallbacks: map[string]string{"login.upstream": "login.guarded_upstream"},
+	Columns: withMeta(
+		listing.Column{Title: "SLUG", Field: "slug", Shown: listing.Always},
+		listing.Column{Title: "STATE", Field: "state", Shown: listing.Always},
+		listing.Column{Title: "NAME", Field: "display_name", Shown: listing.Always, Minor: 2},
+		listing.Column{Title: "ISSUER", Field: "issuer", Shown: listing.Always},
+	),
+}

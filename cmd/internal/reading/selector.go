@@ -1,0 +1,78 @@
+package reading
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// The command applies --field-selector itself, so that it works with archives and with nodes of any version.
+
+// FieldSelectorHelp describes --field-selector, for the help of a command.
+const FieldSelectorHelp = `-l matches only labels. --field-selector matches the columns and fields that --columns accepts.
+Write NAME=VALUE, NAME==VALUE or NAME!=VALUE, and separate several terms with commas. All of them
+must match. A list matches if any entry does, and with != if none does.
+
+In a value, * matches any text. A missing value is empty, so NAME!= finds the objects that have
+one. Booleans are true, false, yes or no. Put a backslash before a literal comma, equals sign,
+asterisk or backslash.`
+
+// AddFieldSelector adds the --field-selector flag.
+func (a *ListFlags) AddFieldSelector(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&a.selectors, "field-selector", nil, "filter by column or field, as `NAME=VALUE` or NAME!=VALUE (repeatable: all must match)")
+	cli.CompleteFlag(cmd, "field-selector", completeColumns(a.layout))
+}
+
+// HasFieldSelector reports whether --field-selector is set.
+func (a *ListFlags) HasFieldSelector() bool { return len(a.selectors) > 0 }
+
+// parseSelector adds the conditions of one --field-selector.
+func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
+	if selector == "" {
+		return cli.Usagef("--field-selector is empty").WithHint("check for an unset variable, or omit the flag to list everything")
+	}
+	terms, err := listing.ParseSelector(selector)
+	if err != nil {
+		return cli.Usagef("--field-selector: %v", err).
+			WithHint(`write NAME=VALUE or NAME!=VALUE, with commas between terms; in a value, the escapes are \, \= \* and \\`)
+	}
+	for _, term := range terms {
+		column, err := a.column("field-selector", term.Name)
+		if err != nil {
+			return err
+		}
+		condition, err := a.layout.Condition(column, term)
+		if err != nil {
+			return cli.Usagef("--field-selector: %v", err)
+		}
+		if condition.MatchesEmptyByAccident() {
+			cli.WarnOfSlip(e, "* also matches a missing value; to require a value, write %s", store.ShellWord(term.Name+"!="))
+		}
+		a.conditions = append(a.conditions, condition)
+	}
+	return nil
+}
+
+// filter returns the objects that match --field-selector.
+func (a *ListFlags) filter(objects []Listed) ([]Listed, error) {
+	if len(a.conditions) == 0 {
+		return objects, nil
+	}
+	// Env.When would make the result depend on the output format.
+	age := func(t store.Time) string { return output.Span(max(a.now.Sub(t.Std()), 0)) }
+
+	var matching []Listed
+	for _, o := range objects {
+		matches, err := listing.Matches(a.conditions, o.Document, age)
+		if err != nil {
+			return nil, err
+		}
+		if matches {
+			matching = append(matching, o)
+		}
+	}
+	return matching, nil
+}

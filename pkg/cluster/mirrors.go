@@ -43,6 +43,9 @@ type Mirror struct {
 // MirrorsRequest asks for a page of the mirrors of all members.
 type MirrorsRequest struct {
 	Continue string `json:"continue,omitempty"` // from the previous page
+
+	// Stopped selects the mirrors of [WaitAnswer.Stopped] instead.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // MirrorList lists the mirrors of all members that respond.
@@ -50,6 +53,9 @@ type MirrorList struct {
 	Index    uint64   `json:"index"`
 	Items    []Mirror `json:"items"`
 	Continue string   `json:"continue,omitempty"` // set if there is another page
+
+	// Stopped confirms [MirrorsRequest.Stopped], which versions before 1.1.0 ignore.
+	Stopped bool `json:"stopped,omitempty"`
 
 	// Unknown lists the members that did not respond, whose mirrors are missing from Items.
 	Unknown []Unconfirmed `json:"unknown,omitempty"`

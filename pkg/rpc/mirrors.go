@@ -16,19 +16,28 @@ import (
 // Mirrors lists the connected and the disconnected mirrors of all members, sorted by token name
 // and mirror name.
 func (c *Client) Mirrors(ctx context.Context) (*cluster.MirrorList, error) {
-	all := &cluster.MirrorList{}
+	return c.ListMirrors(ctx, cluster.MirrorsRequest{})
+}
+
+// ListMirrors is like [Client.Mirrors], but lists the mirrors that args selects.
+func (c *Client) ListMirrors(ctx context.Context, args cluster.MirrorsRequest) (*cluster.MirrorList, error) {
+	all := &cluster.MirrorList{Stopped: args.Stopped}
 	for {
-		page, err := callRetrying(ctx, c, server.ClusterMirrors, cluster.MirrorsRequest{Continue: all.Continue})
+		page, err := callRetrying(ctx, c, server.ClusterMirrors, args)
 		if err != nil {
 			return nil, err
 		}
-		all.Index, all.Items, all.Continue = page.Index, append(all.Items, page.Items...), page.Continue
+		if args.Stopped && !page.Stopped {
+			return nil, store.Errorf(store.CodeUnavailable, "the node runs an earlier version, which cannot list stopped mirrors").
+				WithHint("use another node with --server, or upgrade this one")
+		}
+		all.Index, all.Items, args.Continue = page.Index, append(all.Items, page.Items...), page.Continue
 		for _, member := range page.Unknown {
 			if !slices.ContainsFunc(all.Unknown, func(u cluster.Unconfirmed) bool { return u.Name == member.Name }) {
 				all.Unknown = append(all.Unknown, member)
 			}
 		}
-		if all.Continue == "" {
+		if args.Continue == "" {
 			break
 		}
 		stall.Progress(ctx)

@@ -122,6 +122,7 @@ func TestWaitAllWarnsAboutStoppedMirrors(t *testing.T) {
 	if list := live.Decode[cluster.MirrorList](t, w.run("cluster mirrors -o json")); len(list.Items) > 0 {
 		t.Errorf("the list has %+v", list.Items)
 	}
+	wantOutput(t, w.run("cluster mirrors --stopped -o name"), 0, "^mirror/own/a\nmirror/shared/b\n$")
 
 	token := filepath.Join(w.Dir, "ana.token")
 	w.run("token create --role operator --name ana -t acme --out", token)
@@ -132,6 +133,7 @@ func TestWaitAllWarnsAboutStoppedMirrors(t *testing.T) {
 	shared.Start()
 	w.mirrorIs("b", cluster.MirrorCurrent)
 	wantStderr(w.run(change, "acme --wait-all"), "^$")
+	wantOutput(t, w.run("cluster mirrors --stopped -o name -q"), 0, "^$")
 }
 
 func TestDismissFailsWhileAMemberIsDown(t *testing.T) {

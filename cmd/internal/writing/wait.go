@@ -315,6 +315,7 @@ func stoppedWarning(stopped *cluster.Tally) string {
 		which += " (" + listSome(names, stopped.Absent) + ")"
 	}
 	return "warning: --wait-all no longer waits for " + which + ", whose files may still be in use without the change; " +
+		"see: cpctl cluster mirrors --stopped; " +
 		"if one is expected back, start it with --permanent; if it is gone for good, an admin can run: cpctl cluster dismiss NAME"
 }
 

@@ -11,11 +11,13 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
 )
 
 func newClusterMirrors(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "mirrors", Short: "List the mirrors and gates, and their lag",
 		Long: "List the mirrors that are connected to any member, and the disconnected ones that --wait-all\n" +
 			"still waits for. This works even without a leader. Gates are listed too, with the ROLE gate.\n\n" +
@@ -23,19 +25,30 @@ func newClusterMirrors(env *cli.Env) *cobra.Command {
 			"that is five seconds or more. REVISION is the last revision that it confirmed; changes to other\n" +
 			"tenants do not advance it. SINCE is the time since it connected or disconnected.\n\n" +
 			"A mirror is incomplete if one of its tenants was deleted and created again. To receive the\n" +
-			"new tenant, it needs a new token or trust.",
-		Example: "  cpctl cluster mirrors\n  cpctl cluster mirrors -o json | jq -r '.items[] | select(.state != \"current\") | .name'",
+			"new tenant, it needs a new token or trust.\n\n" +
+			"Ten minutes after a mirror without --permanent has stopped, --wait-all only warns about it, and\n" +
+			"only --stopped lists it.",
+		Example: "  cpctl cluster mirrors\n  cpctl cluster mirrors --stopped\n  cpctl cluster mirrors -o json | jq -r '.items[] | select(.state != \"current\") | .name'",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-				return runClusterMirrors(ctx, env, c)
-			})
-		},
 	}
+	stopped := cmd.Flags().Bool("stopped", false, "list only the stopped mirrors and gates that --wait-all warns about")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			return runClusterMirrors(ctx, env, c, *stopped)
+		})
+	}
+	return cmd
 }
 
-func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	list, err := c.Mirrors(ctx)
+func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped bool) (err error) {
+	var list *cluster.MirrorList
+	plural := "mirrors"
+	if stopped {
+		plural = "stopped mirrors that --wait-all warns about"
+		list, err = writing.Call(ctx, e, c, (*rpc.Client).ListMirrors, cluster.MirrorsRequest{Stopped: true})
+	} else {
+		list, err = c.Mirrors(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -52,7 +65,7 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		}
 		l.Items, names = append(l.Items, item), append(names, "mirror/"+m.TokenName+"/"+m.Name)
 	}
-	return e.List(l, "mirrors", func() []string { return names }, func() output.Table { return mirrorTable(e, list.Items) })
+	return e.List(l, plural, func() []string { return names }, func() output.Table { return mirrorTable(e, list.Items) })
 }
 
 func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {

@@ -375,9 +375,12 @@ func (s *Server) fetchReport(ctx context.Context, m cluster.Member, wait *cluste
 // listMirrors lists the mirrors of all members. It needs no leader.
 func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsRequest) (*cluster.MirrorList, error) {
 	all := s.surveyMembers(ctx, nil, reportTimeout)
+	if req.Stopped {
+		all.mirrors = all.lapsed
+	}
 	all.markIncomplete(s.node.Image(), nil)
 	page, next := pageOfMirrors(all.mirrors, req.Continue)
-	list := &cluster.MirrorList{Index: s.node.Image().Index, Items: []cluster.Mirror{}, Continue: next, Unknown: all.unreachable}
+	list := &cluster.MirrorList{Index: s.node.Image().Index, Items: []cluster.Mirror{}, Continue: next, Stopped: req.Stopped, Unknown: all.unreachable}
 	for _, m := range page {
 		list.Items = append(list.Items, m.Mirror)
 	}

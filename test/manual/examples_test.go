@@ -73,6 +73,7 @@ END
 			verify: "cpctl client get shop -t acme; cpctl key get OLD-KID -t acme; grep -rF 'https://${HOST}/cb' config",
 			skip:   []string{"hydra", "a0deploy", "$UAA"},
 		},
+		{name: "everyday", setup: everydaySetup, verify: everydayVerification},
 		{name: "keys", verify: "test -s es256.jwk"},
 		{name: "audit"},
 		{name: "relying-parties", verify: "cpctl client get web -t acme -o json | grep -w groups"},

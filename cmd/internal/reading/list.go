@@ -32,7 +32,6 @@ type ListFlags struct {
 	expiring   *pflag.Flag
 	selectors  []string // the values of --field-selector
 	conditions []listing.Condition
-	now        time.Time      // for conditions on ages
 	by         listing.Column // the column of --sort
 	descending bool
 	Shown      []listing.Column
@@ -63,7 +62,6 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		return cli.Usagef("--expiring must be greater than zero")
 	}
 
-	a.now = e.CurrentTime()
 	for _, selector := range a.selectors {
 		if err := a.parseSelector(e, selector); err != nil {
 			return err
@@ -127,9 +125,9 @@ func (a *ListFlags) Needs(e *cli.Env, field string) bool {
 	return shown || filtered || a.by.Field == field
 }
 
-// Order applies --field-selector and --sort.
-func (a *ListFlags) Order(objects []Listed) ([]Listed, error) {
-	objects, err := a.filter(objects)
+// FilterAndSort applies --field-selector and --sort.
+func (a *ListFlags) FilterAndSort(e *cli.Env, objects []Listed) ([]Listed, error) {
+	objects, err := a.filter(e, objects)
 	if err != nil || a.Sort == "" {
 		return objects, err
 	}
@@ -148,7 +146,7 @@ func (a *ListFlags) Order(objects []Listed) ([]Listed, error) {
 
 // List prints objects in the order of --sort.
 func (a *ListFlags) List(e *cli.Env, l cli.Listing, plural string, objects []Listed) error {
-	sorted, err := a.Order(objects)
+	sorted, err := a.FilterAndSort(e, objects)
 	if err != nil {
 		return err
 	}

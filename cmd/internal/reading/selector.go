@@ -57,12 +57,12 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 }
 
 // filter returns the objects that match --field-selector.
-func (a *ListFlags) filter(objects []Listed) ([]Listed, error) {
+func (a *ListFlags) filter(e *cli.Env, objects []Listed) ([]Listed, error) {
 	if len(a.conditions) == 0 {
 		return objects, nil
 	}
 	// Env.When would make the result depend on the output format.
-	age := func(t store.Time) string { return output.Span(max(a.now.Sub(t.Std()), 0)) }
+	age := func(t store.Time) string { return output.Span(max(e.CurrentTime().Sub(t.Std()), 0)) }
 
 	var matching []Listed
 	for _, o := range objects {

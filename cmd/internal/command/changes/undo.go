@@ -82,7 +82,7 @@ type undo struct {
 func (u *undo) run(ctx context.Context, yes bool) error {
 	what := "this change"
 	if u.tenant != "" {
-		what = fmt.Sprintf("the part for tenant %q of this change", u.tenant)
+		what = fmt.Sprintf("%s's part of this change", u.tenant)
 	}
 	r := writing.Reviewed{
 		Env:  u.env,

@@ -48,9 +48,9 @@ func noteLastReport(e *cli.Env, tenant string, arrived store.Time) {
 	}
 }
 
-// orderWithLastUse sorts clients after adding the fields of [reading.LastUse] to their documents. Only
-// tables keep those fields, because JSON and YAML output must remain valid input for apply.
-func orderWithLastUse(e *cli.Env, uses reading.Usage, clients []reading.Listed, arrange *reading.ListFlags) ([]reading.Listed, error) {
+// arrangeWithLastUse filters and sorts clients after adding the fields of [reading.LastUse] to their
+// documents. Only tables keep those fields, because JSON and YAML output must remain valid input for apply.
+func arrangeWithLastUse(e *cli.Env, uses reading.Usage, clients []reading.Listed, arrange *reading.ListFlags) ([]reading.Listed, error) {
 	original := map[string]json.RawMessage{}
 	for i, c := range clients {
 		var client clientSecrets
@@ -62,7 +62,7 @@ func orderWithLastUse(e *cli.Env, uses reading.Usage, clients []reading.Listed, 
 		original[c.Name], clients[i].Document = c.Document, slices.Concat(use[:len(use)-1], []byte(","), fields)
 	}
 
-	sorted, err := arrange.Order(clients)
+	sorted, err := arrange.FilterAndSort(e, clients)
 	if e.Flags.Output != cli.FormatTable && e.Flags.Output != cli.FormatWide {
 		for i := range sorted {
 			sorted[i].Document = original[sorted[i].Name]

@@ -87,9 +87,9 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 		objects[i] = reading.Listed{Name: cli.ObjectName(output.RefOf(item)), Document: item}
 	}
 	if arrange.Needs(e, lastUseField) {
-		objects, err = orderWithLastUse(e, reading.ReadUsage(ctx, e, c, args.Tenant, ""), objects, arrange)
+		objects, err = arrangeWithLastUse(e, reading.ReadUsage(ctx, e, c, args.Tenant, ""), objects, arrange)
 	} else {
-		objects, err = arrange.Order(objects)
+		objects, err = arrange.FilterAndSort(e, objects)
 	}
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	netrpc "net/rpc"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -27,7 +26,7 @@ func TestStoppedMirrorsOfAnOlderServerAreUnavailable(t *testing.T) {
 	if err := older.RegisterName("Cluster", clusterWithoutStopped{}); err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	l, err := net.Listen("unix", socketPath(t))
 	if err != nil {
 		t.Fatal(err)
 	}

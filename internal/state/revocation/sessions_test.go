@@ -88,3 +88,77 @@ func TestMergeSessionsRevokesAllIfTheListsDoNotFit(t *testing.T) {
 		t.Errorf("the expired list was not deleted: %v", err)
 	}
 }
+
+func TestRevokeSessionsOfEveryoneFitsANearlyFullTenant(t *testing.T) {
+	for sub, want := range map[string]bool{"": true, "ben": false} {
+		tenant := tenantWith()
+		tenant.DisplayName = strings.Repeat("x", store.MaxDocument-lockoutReserve-len(store.Encode(tenant)))
+		if got := RevokeSessions(tenant, sessionsOf(sub, "r1", now)); got != want {
+			t.Errorf("RevokeSessions(sub=%q) = %t, want %t", sub, got, want)
+		}
+	}
+}
+
+// sessionsOf returns a revocation of one user's sessions, or of all if sub is empty.
+func sessionsOf(sub, id string, at store.Time) store.SessionRevocation {
+	r := store.SessionRevocation{ID: id, RevokedAt: at}
+	if sub != "" {
+		r.Claims = map[string]string{"sub": sub}
+	}
+	return r
+}
+
+func tenantWith(revocations ...store.SessionRevocation) *store.Tenant {
+	return &store.Tenant{Slug: "acme", UID: "uid", SessionRevocations: revocations}
+}
+
+func TestKeepsSessions(t *testing.T) {
+	old := tenantWith(sessionsOf("ben", "r1", past))
+	for _, tt := range []struct {
+		name string
+		next *store.Tenant
+		at   store.Time
+		want bool
+	}{
+		{"unchanged", old, now, true},
+		{"removed", tenantWith(), past.Add(sessionsKept) - 1, false},
+		{"removed at its expiry", tenantWith(), past.Add(sessionsKept), true},
+		{"replaced by a later one", tenantWith(sessionsOf("ben", "r2", now)), now, true},
+		{"replaced by one that is not later", tenantWith(sessionsOf("ben", "r2", past)), now, false},
+		{"replaced by another user's", tenantWith(sessionsOf("eve", "r2", now)), now, false},
+	} {
+		if got := KeepsSessions(old, tt.next, tt.at); got != tt.want {
+			t.Errorf("KeepsSessions(%s) = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestMergeSessions(t *testing.T) {
+	namesake := tenantWith(sessionsOf("eve", "foreign", now))
+	namesake.UID = "another uid"
+	for _, tt := range []struct {
+		name  string
+		state contents
+		want  string
+	}{
+		{"deleted tenant", nil, "archived saved"},
+		{"recreated tenant", contents{namesake}, "archived saved"},
+		{"same tenant", contents{tenantWith(sessionsOf("eve", "current", now))}, "archived current"},
+		{"replaced revocation", contents{tenantWith(sessionsOf("ben", "current", now))}, "current"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			tx := tt.state.image(t).Overlay()
+			must(t, SaveSessions(tx, tenantWith(sessionsOf("eve", "saved", now)), now))
+			must(t, SaveSessions(tx, namesake, now))
+			archived := tenantWith(sessionsOf("ben", "archived", past))
+			must(t, MergeSessions(tx, archived, now))
+			var ids []string
+			for _, r := range archived.SessionRevocations {
+				ids = append(ids, r.ID)
+			}
+			if got := strings.Join(ids, " "); got != tt.want {
+				t.Errorf("got the revocations %q, want %q", got, tt.want)
+			}
+		})
+	}
+}

@@ -28,19 +28,21 @@ var keyOrder = map[string]int{store.KeyActive: 0, store.KeyNext: 1, store.KeyRet
 // SortKeys sorts keys by state, and within a state from newest to oldest. It drops the oldest
 // revoked keys if there are more than a keyset may list.
 func SortKeys(ks *store.Keyset) {
-	byUse := func(a, b store.Key) int {
-		return cmp.Or(cmp.Compare(keyOrder[a.State], keyOrder[b.State]), -cmp.Compare(max(a.RetiringAt, a.RevokedAt), max(b.RetiringAt, b.RevokedAt)))
-	}
-	slices.SortStableFunc(ks.Keys, byUse)
-	slices.SortStableFunc(ks.More, func(a, b store.Key) int { return cmp.Or(cmp.Compare(a.Alg, b.Alg), byUse(a, b)) })
+	ks.Keys = sortAndTrim(ks.Keys)
+	// Group by algorithm only after trimming, which needs the revoked keys at the end.
+	ks.More = sortAndTrim(ks.More)
+	slices.SortStableFunc(ks.More, func(a, b store.Key) int { return cmp.Compare(a.Alg, b.Alg) })
+}
 
-	for _, keys := range []*[]store.Key{&ks.Keys, &ks.More} {
-		revoked := 0
-		*keys = slices.DeleteFunc(*keys, func(k store.Key) bool {
-			if k.State == store.KeyRevoked {
-				revoked++
-			}
-			return revoked > doclimit.RevokedKeys
-		})
+// sortAndTrim is [SortKeys] for one list, without regard to algorithms.
+func sortAndTrim(keys []store.Key) []store.Key {
+	endedAt := func(k store.Key) store.Time { return max(k.RetiringAt, k.RevokedAt) }
+	slices.SortStableFunc(keys, func(a, b store.Key) int {
+		return cmp.Or(cmp.Compare(keyOrder[a.State], keyOrder[b.State]), cmp.Compare(endedAt(b), endedAt(a)))
+	})
+	firstRevoked := slices.IndexFunc(keys, func(k store.Key) bool { return k.State == store.KeyRevoked })
+	if firstRevoked < 0 {
+		return keys
 	}
+	return keys[:min(len(keys), firstRevoked+doclimit.RevokedKeys)]
 }

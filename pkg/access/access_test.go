@@ -26,6 +26,8 @@ func TestCheckPermissionsByRole(t *testing.T) {
 		"bound auditor":  {Role: Auditor, Name: "siem", Tenant: "acme"},
 		"registrar":      {Role: Registrar, Name: "anyone", Tenant: "acme"},
 		"node":           {Role: Node, Name: "n1"},
+		"mirror":         {Role: Mirror, Name: "edge"},
+		"gate":           {Role: Gate, Name: "ledger", Tenant: "acme"},
 		"newcomer":       Newcomer("00112233445566ff", "10.0.0.9:4711"),
 		"nobody":         {},
 		"a later role":   {Role: "owner", Name: "eve"},
@@ -132,6 +134,49 @@ func TestJWTLoginCannotRenewOrGrantAccess(t *testing.T) {
 		lasting := row.Action == Renew || row.Action == Grant
 		if err := Check(admin, row.Action, ""); errors.Is(err, store.ErrDenied) != lasting {
 			t.Errorf("%s: got %v", row.Action, err)
+		}
+	}
+}
+
+func TestCheckExplainsADenial(t *testing.T) {
+	bound := Actor{Role: Operator, Name: "ana", Tenant: "acme"}
+	for _, tt := range []struct {
+		name           string
+		actor          Actor
+		action         Action
+		tenant, ending string
+	}{
+		{"role", bound, Save, "acme", "operator/ana@acme may not save an archive"},
+		{"another tenant", bound, Verify, "globex", `secrets in tenant "globex": it is bound to tenant "acme"`},
+		{"all tenants", bound, Verify, "", `secrets: it is bound to tenant "acme"`},
+		{"cluster-wide action", bound, Tenants, "acme", `delete tenants: it is bound to tenant "acme"`},
+		{"trust", Actor{Role: Admin, Trust: "0011"}, Renew, "", "its certificate is from a trust"},
+		{"unknown action", Local("0"), "later", "", "unix/0 may not perform action later"},
+	} {
+		err := Check(tt.actor, tt.action, tt.tenant)
+		if denial, ok := errors.AsType[*store.Error](err); !ok || !strings.HasSuffix(denial.Message, tt.ending) {
+			t.Errorf("Check(%s) = %v, want a denial that ends in %q", tt.name, err, tt.ending)
+		}
+	}
+}
+
+func TestActorSubjectIsLoggedButNotPublished(t *testing.T) {
+	const holder = "operator/ci@acme"
+	for _, subject := range []string{"", "ada@example.com", "acme/shop (run 42)"} {
+		name := Actor{Role: Operator, Name: "ci", Tenant: "acme", Subject: subject}.String()
+		if gotHolder, gotSubject := CutSubject(name); gotHolder != holder || gotSubject != subject {
+			t.Errorf("CutSubject(%q) = %q, %q, want %q, %q", name, gotHolder, gotSubject, holder, subject)
+		}
+		if got := Author(name); got != holder {
+			t.Errorf("Author(%q) = %q, want %q", name, got, holder)
+		}
+	}
+}
+
+func TestRoleMirrors(t *testing.T) {
+	for role, want := range map[Role]bool{Mirror: true, Gate: true, Node: false, Admin: false, Reader: false, "": false} {
+		if got := role.Mirrors(); got != want {
+			t.Errorf("Role(%q).Mirrors() = %t, want %t", role, got, want)
 		}
 	}
 }

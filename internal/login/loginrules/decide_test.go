@@ -47,6 +47,18 @@ func TestDecideAppliesAllowAndDeny(t *testing.T) {
 		{allow + `"deny": [{"groups": "temps"}]`, `"_partial": true`, "the ID token lacks it"},
 		{allow + `"deny": [{"groups": "temps"}]`, `"_partial": true, "groups": []`, ""},
 		{allow + `"deny": [{"groups": "temps"}]`, `"hasgroups": true`, "too large"},
+		{allow + `"deny": [{"roles": "temps"}]`, `"hasgroups": true`, ""},
+		{allow + `"deny": [{"groups": "temps"}]`, `"hasgroups": false`, ""},
+		{allow + `"deny": [{"roles": "temps"}]`, `"_claim_names": {"roles": "src1"}`, "too large"},
+		{allow + `"subject_prefix": "p-", "deny": [{"sub": "p-u1"}]`, `"groups": []`, "rule 1 of login.deny"},
+		{`"allow": []`, `"groups": []`, "allows nobody"},
+		{`"allow": [{}]`, `"groups": []`, "no rule of login.allow"},
+		{`"allow": [{"email": ""}]`, `"email": ""`, "no rule of login.allow"},
+		{`"allow": [{"email": "az@acme.example"}]`, `"email": "AZ@acme.example", "email_verified": true`, ""},
+		{`"allow": [{"groups": "eng"}]`, `"groups": "ENG"`, "no rule of login.allow"},
+		{allow + `"restrict": [{"client": "a", "scope": "b"}]`, `"groups": []`, `requires "restrict[0]"`},
+		{allow + `"restrict": [{"client": "a", "resource": "b"}]`, `"groups": []`, `requires "restrict[0]"`},
+		{allow + `"restrict": [{"scope": "a", "resource": "b"}]`, `"groups": []`, `requires "restrict[0]"`},
 		{allow + `"requires": ["restrict", "hours"]`, `"groups": []`, `requires "hours"`},
 		{allow + `"restrict": [{"tool": "x", "allow": []}]`, `"groups": []`, `requires "restrict[0]"`},
 	} {
@@ -190,6 +202,53 @@ func TestRevokedByMatchesAClaimThatUserinfoMightHaveHad(t *testing.T) {
 		user := parseUser(t, fields)
 		if revoked := RevokedBy(login, user, nil) != nil; revoked != want || RevokedBy(login, user, MatchingRevocations(login, user)) != nil {
 			t.Errorf("%s: the old session is revoked: %t; a new one must not be", fields, revoked)
+		}
+	}
+}
+
+func TestDecideExplainsItsScopes(t *testing.T) {
+	login := parseLogin(t, `"allow": [{"sub": "u1"}], "restrict": [{"scope": "admin", "allow": [{"groups": "sre"}]}]`)
+	request := Request{Scopes: []string{"root"}, DependsOn: func(string) []string { return []string{"admin"} }}
+	for user, reason := range map[string]string{
+		`"groups": "sales"`: "scope root depends on admin, and no rule of login.restrict for scope admin matches",
+		`"hasgroups": true`: "too large",
+	} {
+		dropped := Decide(login, parseUser(t, user), request).Dropped
+		if len(dropped) != 1 || dropped[0].Target != "root" {
+			t.Fatalf("%s: dropped %v, want the scope root", user, dropped)
+		}
+		wantError(t, user, dropped[0], reason)
+	}
+
+	rules := Decide(login, parseUser(t, `"groups": "sre"`), Request{Scopes: []string{"admin"}}).Rules
+	if got, want := fmt.Sprint(rules), "[map[sub:u1] map[groups:sre]]"; got != want {
+		t.Errorf("the admitting rules are %s, want %s", got, want)
+	}
+}
+
+func TestEmailVerified(t *testing.T) {
+	for _, tt := range []struct {
+		claim       string
+		trust, want bool
+	}{
+		{`true`, false, true},
+		{`"True"`, false, true},
+		{`null`, false, false},
+		{`null`, true, true},
+		{`false`, true, false},
+	} {
+		user := parseUser(t, `"email_verified": `+tt.claim)
+		user.TrustEmail = tt.trust
+		if got := user.EmailVerified(); got != tt.want {
+			t.Errorf("EmailVerified(%s, trust_email=%t) = %t, want %t", tt.claim, tt.trust, got, tt.want)
+		}
+	}
+}
+
+func TestMissingClaim(t *testing.T) {
+	for user, want := range map[string]string{`"groups": []`: "", `"roles": []`: "groups"} {
+		if got := parseUser(t, user).MissingClaim([]Rule{{"sub": "u2"}, {"groups": "eng"}}); got != want {
+			t.Errorf("MissingClaim(%s) = %q, want %q", user, got, want)
 		}
 	}
 }

@@ -150,3 +150,29 @@ func TestStampWithTooManyFactsEndsWithEveryRelevantChange(t *testing.T) {
 		}
 	}
 }
+
+func TestStampCheckPerson(t *testing.T) {
+	const allow = `"allow": [{"groups": "eng"}]`
+	var stamp Stamp
+	stamp.SetPerson(&reader.Tenant{Login: parseLogin(t, allow)}, "id", parseUser(t, `"groups": "eng"`), Request{})
+	if person, service := stamp.IsPerson(), new(Stamp).IsPerson(); !person || service {
+		t.Errorf("IsPerson() = %t for a person and %t for a service, want true and false", person, service)
+	}
+	for _, tt := range []struct {
+		name   string
+		change func(*reader.Login)
+		reason string
+	}{
+		{"unchanged", func(*reader.Login) {}, ""},
+		{"later feature", func(l *reader.Login) { l.Requires = []string{"hours"} }, `requires "hours"`},
+		{"upstream", func(l *reader.Login) { l.Upstream, l.SubjectPrefix = "other", new("corp|") }, "has changed"},
+		{"subject prefix", func(l *reader.Login) { l.SubjectPrefix = new("") }, "has changed"},
+		{"revocation", func(l *reader.Login) { l.Revocations = []reader.SessionRevocation{{ID: "r1"}} }, "revocation r1"},
+		{"deny rule", func(l *reader.Login) { l.Deny = []Rule{{"sub": "u1"}} }, "login.deny"},
+	} {
+		login := parseLogin(t, allow)
+		tt.change(login)
+		_, err := stamp.CheckPerson(&reader.Tenant{Login: login}, "id", Request{})
+		wantError(t, tt.name, err, tt.reason)
+	}
+}

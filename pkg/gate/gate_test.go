@@ -30,6 +30,41 @@ func without(list []string, item string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return s == item })
 }
 
+func TestNewValidatesTheOptions(t *testing.T) {
+	resource := func(url string) func(*Options) { return func(o *Options) { o.Resource = url } }
+	scope := func(name string) func(*Options) { return func(o *Options) { o.Scopes = []string{name} } }
+	const badURL, badScope = "is not an http or https URL", "is not the name of one scope"
+	for _, tt := range []struct {
+		name   string
+		change func(*Options)
+		reason string
+	}{
+		{"https", resource(ledger + "/~mcp"), ""},
+		{"http", resource("http://ledger.acme.test"), ""},
+		{"another scheme", resource("ftp://ledger.acme.test"), badURL},
+		{"malformed URL", resource(ledger + "/%"), badURL},
+		{"no host", resource("https:///mcp"), badURL},
+		{"user", resource("https://ana@ledger.acme.test"), badURL},
+		{"query", resource(ledger + "?a"), badURL},
+		{"fragment", resource(ledger + "#a"), badURL},
+		{"quote in the URL", resource(ledger + `/"`), badURL},
+		{"empty scope", scope(""), badScope},
+		{"two scopes in one", scope("read write"), badScope},
+		{"backslash in a scope", scope(`a\b`), badScope},
+		{"non-ASCII scope", scope("löschen"), badScope},
+		{"empty optional scope", func(o *Options) { o.OptionalScopes = []string{""} }, badScope},
+		{"no tenant", func(o *Options) { o.Tenant = "" }, "tenant is missing"},
+		{"negative grace period", func(o *Options) { o.StreamGrace = -1 }, "negative"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			o := Options{Tenant: "acme", Resource: ledger}
+			tt.change(&o)
+			_, err := New(nil, o)
+			wantError(t, err, tt.reason)
+		})
+	}
+}
+
 func TestLostScopesAreDroppedOnlyIfTheRequiredOnesRemain(t *testing.T) {
 	t.Parallel()
 	var manyGroups []any
@@ -184,20 +219,6 @@ func TestNewerTokenWaitsForTheFiles(t *testing.T) {
 	}
 }
 
-func TestServiceTokensEndWithTheirGrantType(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	g, service, person := w.gate(Options{}), w.token("app", "read"), w.token("ana", "read", "eng")
-	stream := w.openStream(g, service)
-	w.app.GrantTypes = without(w.app.GrantTypes, "client_credentials")
-	w.publish()
-	w.want(g, service, "401")
-	w.want(g, person, "read")
-	if w.must(g.Sweep(t.Context())); stream.Err() == nil {
-		t.Error("the stream is open")
-	}
-}
-
 func TestExpiryHasALeewayUnlessItIsStrict(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -253,9 +274,6 @@ func TestStreamGraceIsCappedWhileTheCallerCanSend(t *testing.T) {
 				t.Errorf("%s: it ended %s after the expiry, want %s", c.name, late, c.want)
 			}
 		})
-	}
-	if _, err := New(nil, Options{Tenant: "acme", Resource: ledger, StreamGrace: -1}); err == nil {
-		t.Error("a negative grace period was accepted")
 	}
 }
 

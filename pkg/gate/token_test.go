@@ -133,3 +133,30 @@ func FuzzVerify(f *testing.F) {
 		}
 	})
 }
+
+func TestVerifyUsesAKeyOnlyWithItsAlgorithm(t *testing.T) {
+	key := testKeys.keys[0]
+	key.Algorithm = "ES256"
+	keys := &keySet{keys: []jose.JSONWebKey{key}}
+	if _, err := keys.verify(signed(t, gatedHeader, stamped)); err != errSignature {
+		t.Errorf("got %v, want %v", err, errSignature)
+	}
+}
+
+func TestVerifyRefusesAClaimOfTheWrongType(t *testing.T) {
+	for payload, want := range map[string]error{
+		`{"cpctl":{},"cpctl_chain":[{},{}],"nbf":"soon"}`: errNotGated,
+		`{"cpctl":{},"cpctl_chain":[{},{},{"aud":7}]}`:    errMalformed,
+	} {
+		if _, err := testKeys.verify(signed(t, chainHeader, payload)); err != want {
+			t.Errorf("%s: got %v, want %v", payload, err, want)
+		}
+	}
+}
+
+func TestTokenListsItsEarlierClients(t *testing.T) {
+	const payload = `{"cpctl":{},"cpctl_chain":[{"client":"web"},{"client":"shop"},{"client":"stock"}]}`
+	if token, err := testKeys.verify(signed(t, chainHeader, payload)); err != nil || token.EarlierClients != "web shop" {
+		t.Errorf("got %+v, %v, want the earlier clients web and shop", token, err)
+	}
+}

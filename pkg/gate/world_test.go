@@ -136,6 +136,9 @@ func (w *world) token(subject, scope string, groups ...any) string {
 	}
 	maps.Copy(all, w.moreClaims)
 	payload, _ := json.Marshal(all)
+	if all["cpctl_chain"] != nil {
+		return signed(w.t, chainHeader, string(payload))
+	}
 	return signed(w.t, gatedHeader, string(payload))
 }
 

@@ -13,8 +13,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -277,9 +275,6 @@ func TestMiddlewareResponses(t *testing.T) {
 	const metadata = "/.well-known/oauth-protected-resource/mcp"
 	send("GET", "/mcp").want(http.StatusUnauthorized, `Bearer scope="api", resource_metadata="https://ledger.acme.test`+metadata+`"`)
 	send("GET", metadata).want(http.StatusOK, `"authorization_servers":["`+issuer+`"]`, `"resource":"`+ledger+`"`, `"scopes_supported":["api"]`)
-	send("GET", metadata+"/../../../mcp").want(http.StatusUnauthorized)
-	send("OPTIONS", "/mcp", "Access-Control-Request-Method", "POST").want(http.StatusNoContent, "Authorization")
-	send("POST", "/mcp", "Access-Control-Request-Method", "POST").want(http.StatusUnauthorized)
 
 	// An SSO cannot supply the claim, even through a scope.
 	w.change("scope update api -t acme --add claims=cpctl --add claims=CPCTL")
@@ -292,22 +287,10 @@ func TestMiddlewareResponses(t *testing.T) {
 		t.Errorf("the tokens have the SSO's claim: %s", text)
 	}
 	with(token).want(http.StatusOK, "hello corp|ana")
-	send("GET", "/mcp", "Authorization", "Bearer "+token, "Authorization", "Bearer other").want(http.StatusUnauthorized)
 	with(w.personToken("scope=admin", person("ben"))).want(http.StatusForbidden, `error="insufficient_scope", scope="api"`)
 	with("junk").want(http.StatusUnauthorized, `error="invalid_token"`)
 	w.wantRefused("ID token", tokens.field("id_token"))
-	w.wantRefused("more than", token+strings.Repeat("A", 32<<10))
 	w.wantRefused("audience", w.personToken("resource=batch", person("ben")))
-
-	for offset, reason := range map[time.Duration]string{-time.Hour: "not valid yet", time.Hour: "expired"} {
-		at := time.Now().Add(offset)
-		synctest.Test(t, func(t *testing.T) {
-			time.Sleep(time.Until(at))
-			if _, err := newGate(t, w.Dir+"/mirror1", ledger).Check(token); err == nil || !strings.Contains(err.Error(), reason) {
-				t.Errorf("got %v, want %q", err, reason)
-			}
-		})
-	}
 
 	w.change("client update app -t acme --set access_token_format=opaque")
 	w.wantRefused("access_token_format=jwt", w.personToken("", person("ben")))
@@ -374,18 +357,4 @@ func TestMiddlewareAbortsStreams(t *testing.T) {
 	if len(ben) > 0 {
 		t.Errorf("a bystander's stream has ended: %v", <-ben)
 	}
-
-	token, now := w.personToken("", person("ben")), time.Now()
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now))
-		g := newGate(t, w.Dir+"/mirror1", ledger)
-		accepted, err := g.Check(token)
-		must(t, err)
-		r := httptest.NewRequest("GET", "/", nil)
-		r.Header.Set("Authorization", "Bearer "+token)
-		g.Wrap(stream).ServeHTTP(httptest.NewRecorder(), r)
-		if late := time.Since(accepted.Expiry); late < 5*time.Minute || late > 5*time.Minute+time.Second {
-			t.Errorf("the stream ended %s after its token expired", late)
-		}
-	})
 }

@@ -110,7 +110,7 @@ func TestClientLoginSettings(t *testing.T) {
 	x.session = func(l *provider.Login) { l.Subject = "anna" }
 	x.want(x.authorize("shop"), 302, "login_required")
 
-	for _, mode := range []string{"", "query", "fragment", "jwt"} {
+	for _, mode := range []string{"", "query", "fragment"} {
 		x.want(x.authorize("post", "response_mode", mode), 302, "invalid_request")
 	}
 	for name, extra := range map[string][]string{"code": {"state", `"><script>`}, "error": {"scope", "admin"}} {

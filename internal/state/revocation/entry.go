@@ -98,8 +98,17 @@ func decode[T any](doc *store.Doc) (*T, error) {
 func endedInClient(old, next *store.Client, by Change) []Entry {
 	var entries []Entry
 	addSecret := func(s store.EndedSecret) {
-		e := Entry{Kind: kindSecret, Tenant: old.Tenant, Client: old.ClientID, ID: s.ID,
-			Mark: s.Mark, Hash: s.Hash, Expired: s.EndedBy == "", At: s.EndedAt, By: s.EndedBy}
+		e := Entry{
+			Kind:    kindSecret,
+			Tenant:  old.Tenant,
+			Client:  old.ClientID,
+			ID:      s.ID,
+			Mark:    s.Mark,
+			Hash:    s.Hash,
+			Expired: s.EndedBy == "",
+			At:      s.EndedAt,
+			By:      s.EndedBy,
+		}
 		if !slices.ContainsFunc(next.Secrets, e.isSecret) {
 			entries = append(entries, e)
 		}
@@ -140,14 +149,22 @@ func endedInKeyset(old, next *store.Keyset, by Change) []Entry {
 	for _, key := range old.All() {
 		successor := findKey(next, key.KID)
 		remains := successor != nil && sameKey(key, successor)
-		newlyRevoked := key.State != store.KeyRevoked && remains && successor.State == store.KeyRevoked
-		forgotten := key.State == store.KeyRevoked && !remains
+		wasRevoked := key.State == store.KeyRevoked
+		isRevoked := remains && successor.State == store.KeyRevoked
+		newlyRevoked := isRevoked && !wasRevoked
+		forgotten := wasRevoked && !remains
 		if !newlyRevoked && !forgotten {
 			continue
 		}
 
-		e := Entry{Kind: kindKey, Tenant: old.Tenant, ID: key.KID, Thumbprint: Thumbprint(key),
-			VerifyOnly: key.ActivatedAt == 0 && key.RetiringAt != 0, At: key.RevokedAt}
+		e := Entry{
+			Kind:       kindKey,
+			Tenant:     old.Tenant,
+			ID:         key.KID,
+			Thumbprint: Thumbprint(key),
+			VerifyOnly: key.ActivatedAt == 0 && key.RetiringAt != 0, // it was retiring without ever having signed
+			At:         key.RevokedAt,
+		}
 		if newlyRevoked {
 			e.At, e.By = successor.RevokedAt, by.Actor
 		}
@@ -169,7 +186,8 @@ func Thumbprint(k *store.Key) string {
 // sameKey reports whether two keys with the same kid can have the same key material.
 func sameKey(a, b *store.Key) bool {
 	first, second := Thumbprint(a), Thumbprint(b)
-	return first == second || first == "" || second == ""
+	erased := first == "" || second == ""
+	return erased || first == second
 }
 
 // findKey returns the key with the given kid, or nil.
@@ -185,15 +203,21 @@ func findKey(ks *store.Keyset, kid string) *store.Key {
 // hasValidKey reports whether ks contains k and has not revoked it.
 func hasValidKey(ks *store.Keyset, k *store.Key) bool {
 	found := findKey(ks, k.KID)
-	return found != nil && found.State != store.KeyRevoked && sameKey(found, k)
+	if found == nil {
+		return false
+	}
+	return found.State != store.KeyRevoked && sameKey(found, k)
 }
 
 func expired(s store.Secret, now store.Time) bool { return s.ExpiresAt != 0 && s.ExpiresAt <= now }
 
 // isSecret reports whether the entry is for the secret s of its client.
 func (e Entry) isSecret(s store.Secret) bool {
+	if e.Kind != kindSecret {
+		return false
+	}
 	sameMark := e.Mark != "" && e.Mark == s.Mark
-	return e.Kind == kindSecret && (sameMark || e.Hash == s.Hash)
+	return sameMark || e.Hash == s.Hash
 }
 
 // isToken reports whether the entry is for the registration access token with the given hash.

@@ -50,6 +50,7 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(current, k.now) })
 	object := store.Ref{Kind: kinds.Client, Tenant: c.Tenant, Name: c.ClientID}.String()
 	sameClient := current.UID == c.UID
+	hasReplacement := sameClient && len(current.Secrets) > 0
 
 	// 1. Remove revoked secrets.
 	var withheld []Withheld
@@ -63,20 +64,23 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 		w := Withheld{Object: object, Path: "secret " + s.ID, Reason: entries[i].describe()}
 		if s.State == store.SecretActive {
 			lostActive = true
-			w.Remedy = fmt.Sprintf("create a new secret: cpctl client secret rotate %s -t %s", store.ShellWord(c.ClientID), store.ShellWord(c.Tenant))
-			if sameClient && len(current.Secrets) > 0 {
+			w.Remedy = fmt.Sprintf("create a new secret: cpctl client secret rotate %s -t %s",
+				store.ShellWord(c.ClientID), store.ShellWord(c.Tenant))
+			if hasReplacement {
 				w.Remedy = "the client keeps its current secret"
 			}
 		}
 		withheld = append(withheld, w)
 		return true
 	})
-	if lostActive && sameClient && len(current.Secrets) > 0 {
+	if lostActive && hasReplacement {
 		c.Secrets = k.mergeSecrets(c, current)
 	}
-	if lostActive && len(c.Secrets) == 1 && c.Secrets[0].State == store.SecretRetiring && !expired(c.Secrets[0], k.now) {
-		last := &withheld[len(withheld)-1]
-		last.Remedy = fmt.Sprintf("its only secret, %s, expires at %s; %s", c.Secrets[0].ID, c.Secrets[0].ExpiresAt, last.Remedy)
+	if lostActive && len(c.Secrets) == 1 {
+		if only := c.Secrets[0]; only.State == store.SecretRetiring && !expired(only, k.now) {
+			last := &withheld[len(withheld)-1]
+			last.Remedy = fmt.Sprintf("its only secret, %s, expires at %s; %s", only.ID, only.ExpiresAt, last.Remedy)
+		}
 	}
 	if len(withheld) > 0 || k.keepInDocuments() {
 		k.keepEndedSecrets(c, current)
@@ -85,8 +89,9 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 	// 2. Remove a revoked registration access token. A client's token is never reissued, so if the
 	// same client no longer has the archived token, that token was revoked.
 	hash := c.RegistrationTokenHash
+	validInArchive := hash != "" && !c.TakenOver()
 	stillValid := hash == current.RegistrationTokenHash && !current.TakenOver()
-	if hash != "" && !stillValid && !c.TakenOver() {
+	if validInArchive && !stillValid {
 		reason := "was revoked"
 		i := slices.IndexFunc(entries, func(e Entry) bool { return e.isToken(hash) })
 		if i >= 0 {
@@ -140,7 +145,8 @@ func (k *Known) keepEndedSecrets(c, current *store.Client) {
 	for _, e := range endedInClient(current, c, Change{Time: k.now, Restore: true}) {
 		ended := e.endedSecret()
 		// An Entry has no reason, so copy it from the document.
-		if i := slices.IndexFunc(current.EndedSecrets, func(s store.EndedSecret) bool { return s.ID == e.ID && s.Hash == e.Hash }); i >= 0 {
+		sameSecret := func(s store.EndedSecret) bool { return s.ID == e.ID && s.Hash == e.Hash }
+		if i := slices.IndexFunc(current.EndedSecrets, sameSecret); i >= 0 {
 			ended.Reason = current.EndedSecrets[i].Reason
 		}
 		missing = append(missing, ended)
@@ -215,12 +221,16 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 	for _, w := range withheld {
 		next := keyOf(replacements, store.KeyNext, w.alg)
 		vacant := w.state != store.KeyRetiring && keyOf(ks, store.KeyNext, w.alg) == nil
-		if vacant && next != nil && findKey(ks, next.KID) == nil {
+		available := next != nil && findKey(ks, next.KID) == nil
+		if vacant && available {
 			putKey(ks, *next, w.alg)
 		}
 	}
-	if next := keyOf(ks, store.KeyNext, ""); ks.Rotation != nil && (next == nil || next.KID != ks.Rotation.KID) {
-		ks.Rotation = nil
+	if ks.Rotation != nil {
+		// Cancel a scheduled rotation to a key that is no longer the next one.
+		if next := keyOf(ks, store.KeyNext, ""); next == nil || next.KID != ks.Rotation.KID {
+			ks.Rotation = nil
+		}
 	}
 
 	// 3. Below cluster level 4, a keyset is the only place that remembers its revoked keys. Copy
@@ -259,7 +269,10 @@ func keyOf(ks *store.Keyset, state, alg string) *store.Key {
 	if alg != "" {
 		keys = ks.More
 	}
-	i := slices.IndexFunc(keys, func(k store.Key) bool { return k.State == state && (alg == "" || k.Alg == alg) })
+	i := slices.IndexFunc(keys, func(k store.Key) bool {
+		hasAlg := alg == "" || k.Alg == alg
+		return hasAlg && k.State == state
+	})
 	if i < 0 {
 		return nil
 	}

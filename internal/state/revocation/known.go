@@ -26,7 +26,7 @@ func In(img *store.Image, now store.Time) *Known {
 	k.listedKeys = sync.OnceValue(func() map[string][]Entry {
 		listed := map[string][]Entry{}
 		for doc := range img.Scan("keys/") {
-			if !bytes.Contains(doc.Bytes, []byte(`"`+store.KeyRevoked+`"`)) {
+			if !mentions(doc, store.KeyRevoked) {
 				continue
 			}
 			entries, _ := Ended(doc, nil, Change{Time: now}) // cannot fail: the image already decoded this keyset
@@ -63,7 +63,8 @@ func (k *Known) CheckKey(tenant string, key *store.Key) error {
 		return nil
 	}
 	// The revocation may be another tenant's, so the message names neither the tenant nor the actor.
-	return store.Errorf(store.CodeRefused, "key %s was revoked at %s, and a revoked key cannot be imported again", key.KID, e.At).
+	return store.Errorf(store.CodeRefused,
+		"key %s was revoked at %s, and a revoked key cannot be imported again", key.KID, e.At).
 		WithHint("generate a new key: cpctl key rotate -t %s", store.ShellWord(tenant))
 }
 
@@ -106,7 +107,8 @@ func (k *Known) CheckSecret(ref store.Ref, matches func(store.Secret) bool) erro
 		}
 		s := e.endedSecret()
 		c.EndedSecrets = append(c.EndedSecrets, s)
-		if s.Mark != "" && s.Hash != "" && len(unmarked) < maxRehashed {
+		canRehash := s.Mark != "" && s.Hash != ""
+		if canRehash && len(unmarked) < maxRehashed {
 			s.Mark = ""
 			unmarked = append(unmarked, s)
 		}
@@ -144,6 +146,13 @@ func (k *Known) AffectsClient(ref store.Ref) bool {
 	if current == nil {
 		return false
 	}
-	return current.Head.(*store.ClientHead).Registered ||
-		bytes.Contains(current.Bytes, []byte(`"ended_secrets"`)) || bytes.Contains(current.Bytes, []byte(`"`+store.SecretRetiring+`"`))
+	if current.Head.(*store.ClientHead).Registered { // its registration access token may have been revoked
+		return true
+	}
+	return mentions(current, "ended_secrets") || mentions(current, store.SecretRetiring)
+}
+
+// mentions reports whether a document has the given field name or string value, without decoding it.
+func mentions(doc *store.Doc, word string) bool {
+	return bytes.Contains(doc.Bytes, []byte(`"`+word+`"`))
 }

@@ -182,8 +182,10 @@ func Check(state State, old, next *store.Doc, now store.Time) error {
 	}
 
 	ref, _ := store.ParsePath(next.Path) // cannot fail: revived already parsed the path
+	kind := strings.ReplaceAll(found[0].Kind, "_", " ")
+	withoutActor := Entry{Expired: found[0].Expired, At: found[0].At}
 	return store.Errorf(store.CodeRefused, "%s would contain a %s that %s; nothing was changed",
-		ref, strings.ReplaceAll(found[0].Kind, "_", " "), Entry{Expired: found[0].Expired, At: found[0].At}.describe())
+		ref, kind, withoutActor.describe())
 }
 
 // Reinstate deletes the recorded revocations of the credentials that the new version of a document
@@ -228,7 +230,10 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 		}
 		// Whether an existing secret has expired is for the leader to decide, so ignore it here.
 		const ignoreExpiry = 0
-		return slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(before, ignoreExpiry) || !e.validIn(after, now) }), nil
+		return slices.DeleteFunc(entries, func(e Entry) bool {
+			becomesValid := !e.validIn(before, ignoreExpiry) && e.validIn(after, now)
+			return !becomesValid
+		}), nil
 
 	case kinds.Keyset:
 		before, after, err := decodeBoth[store.Keyset](old, next)
@@ -249,6 +254,8 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 // validIn reports whether the client holds the entry's credential and that credential is still
 // valid at now.
 func (e Entry) validIn(c *store.Client, now store.Time) bool {
-	hasToken := e.isToken(c.RegistrationTokenHash) && !c.TakenOver()
-	return hasToken || slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return e.isSecret(s) && !expired(s, now) })
+	if e.isToken(c.RegistrationTokenHash) && !c.TakenOver() {
+		return true
+	}
+	return slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return e.isSecret(s) && !expired(s, now) })
 }

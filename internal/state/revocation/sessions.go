@@ -27,7 +27,8 @@ type savedSessions struct {
 
 // UnexpiredSessions returns the revocations that may still have a session to end.
 func UnexpiredSessions(list []store.SessionRevocation, now store.Time) []store.SessionRevocation {
-	return slices.DeleteFunc(slices.Clone(list), func(r store.SessionRevocation) bool { return r.RevokedAt.Add(sessionsKept) <= now })
+	isExpired := func(r store.SessionRevocation) bool { return r.RevokedAt.Add(sessionsKept) <= now }
+	return slices.DeleteFunc(slices.Clone(list), isExpired)
 }
 
 // covers reports whether the revocation r matches every user that other matches.
@@ -43,7 +44,10 @@ func covers(r, other store.SessionRevocation) bool {
 // isCovered reports whether a list has the revocation old, or a later one that covers it.
 func isCovered(old store.SessionRevocation, list []store.SessionRevocation) bool {
 	return slices.ContainsFunc(list, func(r store.SessionRevocation) bool {
-		return r.ID == old.ID || (r.RevokedAt > old.RevokedAt && covers(r, old))
+		if r.ID == old.ID {
+			return true
+		}
+		return r.RevokedAt > old.RevokedAt && covers(r, old)
 	})
 }
 
@@ -62,11 +66,11 @@ func RevokeSessions(t *store.Tenant, r store.SessionRevocation) (fits bool) {
 			kept = append(kept, old)
 		}
 	}
-	grows := len(r.Claims) > 0 && len(kept) == len(t.SessionRevocations)
+	mayUseReserve := len(r.Claims) == 0 || len(kept) < len(t.SessionRevocations) // it is for all, or replaces another
 	if !t.SetSessionRevocations(append(kept, r)) {
 		return false
 	}
-	return !grows || len(store.Encode(t)) <= store.MaxDocument-lockoutReserve
+	return mayUseReserve || len(store.Encode(t)) <= store.MaxDocument-lockoutReserve
 }
 
 // KeepsSessions reports whether the next version of a tenant still has each unexpired session revocation
@@ -109,12 +113,12 @@ func MergeSessions(state State, archived *store.Tenant, now store.Time) error {
 
 	// A revocation that has been replaced must not return. Newer sessions have not stored its ID, so it
 	// would end them.
-	merged := slices.DeleteFunc(UnexpiredSessions(archived.SessionRevocations, now), func(old store.SessionRevocation) bool {
-		return isCovered(old, known.Revocations)
-	})
+	isReplaced := func(old store.SessionRevocation) bool { return isCovered(old, known.Revocations) }
+	merged := slices.DeleteFunc(UnexpiredSessions(archived.SessionRevocations, now), isReplaced)
 	merged = append(merged, known.Revocations...)
 	if !archived.SetSessionRevocations(merged) {
-		RevokeSessions(archived, store.SessionRevocation{ID: digest(merged[len(merged)-1].ID, now.String()), RevokedAt: now})
+		id := digest(merged[len(merged)-1].ID, now.String())
+		RevokeSessions(archived, store.SessionRevocation{ID: id, RevokedAt: now})
 	}
 	return nil
 }

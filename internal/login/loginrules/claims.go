@@ -29,7 +29,8 @@ func newClaimEvidence(login *reader.Login, user User) claimEvidence {
 
 func (c claimEvidence) has(name, want string) bool {
 	if name == "email" && want != "" {
-		return slices.ContainsFunc(claims.Texts(c.Claims[name]), func(got string) bool { return lowerASCII(got) == lowerASCII(want) })
+		sameAddress := func(got string) bool { return lowerASCII(got) == lowerASCII(want) }
+		return slices.ContainsFunc(claims.Texts(c.Claims[name]), sameAddress)
 	}
 	return c.Claims.Has(name, want)
 }
@@ -51,11 +52,21 @@ func lowerASCII(s string) string {
 // values, and a name that is ambiguous matches if any of its claims does.
 func (c claimEvidence) mentions(name, want string) bool {
 	equal := func(got string) bool {
-		rest, hasPrefix := strings.CutPrefix(got, want)
-		isSubgroup := hasPrefix && strings.HasPrefix(want, "/") && strings.HasPrefix(rest, "/")
-		return got == want || isSubgroup || (name == "email" && strings.EqualFold(got, want))
+		if got == want || isSubgroup(got, want) {
+			return true
+		}
+		return name == "email" && strings.EqualFold(got, want)
 	}
 	return containsText(c.Claims.Lookup(name), equal) || containsText(c.overridden().Lookup(name), equal)
+}
+
+// isSubgroup reports whether a group's path, such as /eng/backend, is below that of parent.
+func isSubgroup(group, parent string) bool {
+	if !strings.HasPrefix(parent, "/") {
+		return false
+	}
+	rest, hasPrefix := strings.CutPrefix(group, parent)
+	return hasPrefix && strings.HasPrefix(rest, "/")
 }
 
 func (c claimEvidence) overridden() claims.Set {
@@ -82,7 +93,10 @@ func containsText(value any, equal func(string) bool) bool {
 // isTruncated reports whether the upstream refers to another source for a claim (OpenID Connect Core
 // section 5.6.2). Entra ID does that, or sets hasgroups, for a user with too many groups.
 func (c claimEvidence) isTruncated(name string) bool {
-	return c.elsewhere()[name] != nil || (name == "groups" && c.Claims.Text("hasgroups") == "true")
+	if c.elsewhere()[name] != nil {
+		return true
+	}
+	return name == "groups" && c.Claims.Text("hasgroups") == "true"
 }
 
 func (c claimEvidence) elsewhere() map[string]any {

@@ -39,7 +39,8 @@ func SigningAlgorithms(t *reader.Tenant, keys []reader.Key) (algorithms []string
 
 // LogsInPeople reports whether a client with the given grant types can start a person's login.
 func LogsInPeople(grantTypes []string) bool {
-	return slices.Contains(grantTypes, "authorization_code") || slices.Contains(grantTypes, "urn:ietf:params:oauth:grant-type:device_code")
+	return slices.Contains(grantTypes, "authorization_code") ||
+		slices.Contains(grantTypes, "urn:ietf:params:oauth:grant-type:device_code")
 }
 
 // CheckUpstream returns an error if a client does not accept people from an upstream.
@@ -58,5 +59,6 @@ func TrustsHost(t *reader.Tenant, host string) bool {
 // ImpliesResource reports whether a person's request that names no resource is treated as naming the allowed
 // ones. Some MCP clients name none, so that holds for a self-registered client if there is only one.
 func ImpliesResource(c *reader.Client, allowed []string) bool {
-	return c.Registered && len(c.Audience) == 0 && len(allowed) == 1
+	usesTenantResources := c.Registered && len(c.Audience) == 0
+	return usesTenantResources && len(allowed) == 1
 }

@@ -99,7 +99,8 @@ func Decide(login *reader.Login, user User, request Request) Decision {
 
 func checkSupported(login *reader.Login) *Refusal {
 	if feature := Unsupported(login); feature != "" {
-		return &Refusal{Kind: KindUnsupported, Reason: fmt.Sprintf("the tenant's login requires %q, which this version does not support; upgrade it", feature)}
+		reason := fmt.Sprintf("the tenant's login requires %q, which this version does not support; upgrade it", feature)
+		return &Refusal{Kind: KindUnsupported, Reason: reason}
 	}
 	return nil
 }
@@ -130,8 +131,9 @@ func decide(login *reader.Login, user subject, request Request) Decision {
 
 // Unsupported returns something that a login requires and this version does not implement, or "".
 func Unsupported(login *reader.Login) string {
+	supported := []string{reader.FeatureRestrict, reader.FeatureSessionRevocations, reader.FeatureSubjectPrefix}
 	for _, feature := range login.Requires {
-		if !slices.Contains([]string{reader.FeatureRestrict, reader.FeatureSessionRevocations, reader.FeatureSubjectPrefix}, feature) {
+		if !slices.Contains(supported, feature) {
 			return feature
 		}
 	}
@@ -146,12 +148,14 @@ func Unsupported(login *reader.Login) string {
 // Target returns what a restriction applies to. The kind is KindUnsupported unless there is exactly one
 // target.
 func Target(r reader.Restriction) (Kind, string) {
-	switch {
-	case r.Client != "" && r.Scope == "" && r.Resource == "":
+	type targets struct{ client, scope, resource bool }
+	given := targets{client: r.Client != "", scope: r.Scope != "", resource: r.Resource != ""}
+	switch given {
+	case targets{client: true}:
 		return KindClient, r.Client
-	case r.Client == "" && r.Scope != "" && r.Resource == "":
+	case targets{scope: true}:
 		return KindScope, r.Scope
-	case r.Client == "" && r.Scope == "" && r.Resource != "":
+	case targets{resource: true}:
 		return KindResource, r.Resource
 	}
 	return KindUnsupported, ""
@@ -161,13 +165,18 @@ func Target(r reader.Restriction) (Kind, string) {
 // KindAudience, pass the result of [AudienceNames], each of which may be restricted as a client or a resource.
 func Applies(r reader.Restriction, kind Kind, names ...string) bool {
 	restricted, target := Target(r)
-	if kind == KindAudience && (restricted == KindClient || restricted == KindResource) {
+	canBeAudience := restricted == KindClient || restricted == KindResource
+	if kind == KindAudience && canBeAudience {
 		kind = restricted
 	}
+	if restricted != kind {
+		return false
+	}
+	if kind == KindScope {
+		return slices.Contains(names, target)
+	}
 	// The ID of a client with a metadata document is a URL, and its server may accept other spellings.
-	return restricted == kind && slices.ContainsFunc(names, func(name string) bool {
-		return target == name || (kind != KindScope && sameResource(target, name))
-	})
+	return slices.ContainsFunc(names, func(name string) bool { return target == name || sameResource(target, name) })
 }
 
 // decider holds the state of one call to [Decide].
@@ -242,7 +251,8 @@ next:
 		for _, needed := range WithDependencies(scope, dependsOn) {
 			if refusal := d.check(KindScope, needed); refusal != nil {
 				if needed != scope {
-					refusal.Target, refusal.Reason = scope, fmt.Sprintf("scope %s depends on %s, and %s", scope, needed, refusal.Reason)
+					refusal.Target = scope
+					refusal.Reason = fmt.Sprintf("scope %s depends on %s, and %s", scope, needed, refusal.Reason)
 				}
 				d.Dropped = append(d.Dropped, refusal)
 				continue next

@@ -92,7 +92,9 @@ func CheckExchange(t *reader.Tenant, c *reader.Client, ref string, previous Step
 	if err := CanExchange(c); err != nil {
 		return err
 	}
-	isRecipient := slices.Contains(previous.Audience, c.ClientID) || len(ExchangeAudience(t, c, previous.Audience)) == len(previous.Audience)
+	// The client must be named in the previous token's audience, or introspect for every item of it.
+	isNamed := slices.Contains(previous.Audience, c.ClientID)
+	isRecipient := isNamed || len(ExchangeAudience(t, c, previous.Audience)) == len(previous.Audience)
 	switch {
 	case !isRecipient:
 		return errors.New("the client is no longer the introspection_client of the resource whose token it exchanged")

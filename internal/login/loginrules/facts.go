@@ -52,15 +52,22 @@ func (f *facts) tag(kind byte, name, value string) [tagSize]byte {
 	} else if name == "email" {
 		value = fold(value)
 	}
-	text := append(append(make([]byte, 0, 128), f.key[:]...), kind)
-	text = append(strconv.AppendInt(text, int64(len(name)), 10), ' ')
-	sum := sha256.Sum256(append(append(text, name...), value...))
+	text := make([]byte, 0, 128)
+	text = append(text, f.key[:]...)
+	text = append(text, kind)
+	text = strconv.AppendInt(text, int64(len(name)), 10) // so that a name cannot run into its value
+	text = append(text, ' ')
+	text = append(text, name...)
+	text = append(text, value...)
+	sum := sha256.Sum256(text)
 	return [tagSize]byte(sum[:])
 }
 
 func (f *facts) contains(kind byte, name, value string) bool {
 	tag := f.tag(kind, name, value)
-	_, found := sort.Find(len(f.tags)/tagSize, func(i int) int { return strings.Compare(string(tag[:]), f.tags[i*tagSize:][:tagSize]) })
+	_, found := sort.Find(len(f.tags)/tagSize, func(i int) int {
+		return strings.Compare(string(tag[:]), f.tags[i*tagSize:][:tagSize])
+	})
 	return found
 }
 

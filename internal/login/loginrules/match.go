@@ -130,7 +130,10 @@ func (s subject) findAllowing(rules []Rule, list string) (Rule, error) {
 }
 
 func (s subject) isAllowedBy(rule Rule) bool {
-	return s.hasClaims(rule) && (rule["email"] == "" || s.emailVerified())
+	if !s.hasClaims(rule) {
+		return false
+	}
+	return rule["email"] == "" || s.emailVerified()
 }
 
 func (s subject) hasClaims(rule Rule) bool {
@@ -154,7 +157,11 @@ func (s subject) isDeniedBy(rule Rule) bool {
 // isRevokedBy matches as a deny rule does. A truncated or unknown claim may have any value, so it matches too.
 func (s subject) isRevokedBy(r reader.SessionRevocation) bool {
 	for name, want := range r.Claims {
-		if !s.mentions(name, want) && !s.isTruncated(name) && !s.isUnknown(name) {
+		if s.mentions(name, want) {
+			continue
+		}
+		mayHaveAnyValue := s.isTruncated(name) || s.isUnknown(name)
+		if !mayHaveAnyValue {
 			return false
 		}
 	}

@@ -50,11 +50,12 @@ func NormalizeResource(uri string) string {
 	host, resourcePath, _ := strings.Cut(rest, "/")
 	scheme = strings.ToLower(scheme)
 	host = strings.TrimSuffix(strings.ToLower(host), defaultPorts[scheme])
-	host = strings.Replace(host+":", ".:", ":", 1)
+	host = strings.Replace(host+":", ".:", ":", 1) // removes a dot after the name, with or without a port
+	host = strings.TrimRight(host, ":")
 	if unescaped, err := url.PathUnescape(resourcePath); err == nil {
 		resourcePath = unescaped
 	}
-	return scheme + "://" + strings.TrimRight(host, ":") + path.Clean("/"+resourcePath) + "?" + strings.TrimRight(query, "/")
+	return scheme + "://" + host + path.Clean("/"+resourcePath) + "?" + strings.TrimRight(query, "/")
 }
 
 var defaultPorts = map[string]string{"http": ":80", "https": ":443"}

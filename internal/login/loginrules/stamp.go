@@ -47,7 +47,8 @@ func digestRules(t *reader.Tenant, request Request) []byte {
 		needed = append(needed, WithDependencies(scope, request.DependsOn))
 	}
 	l := t.Login
-	text, _ := json.Marshal([]any{l.Upstream, l.Subject(""), l.Allow, l.Deny, l.Restrict, l.Revocations, t.Resources, needed})
+	inputs := []any{l.Upstream, l.Subject(""), l.Allow, l.Deny, l.Restrict, l.Revocations, t.Resources, needed}
+	text, _ := json.Marshal(inputs)
 	sum := sha256.Sum256(text)
 	return sum[:12]
 }

@@ -48,12 +48,14 @@ func (c *Cache) put(g *Gate, token string, v *verdict) {
 		c.size -= footprint(token, replaced)
 	}
 	c.verdicts[key] = v
-	if c.size += footprint(token, v); c.size <= c.limit {
+	c.size += footprint(token, v)
+	if c.size <= c.limit {
 		return
 	}
 	for key, evicted := range c.verdicts {
 		delete(c.verdicts, key)
-		if c.size -= footprint(key.token, evicted); c.size <= c.limit {
+		c.size -= footprint(key.token, evicted)
+		if c.size <= c.limit {
 			break
 		}
 	}

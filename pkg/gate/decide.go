@@ -31,14 +31,16 @@ func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(token.audience, func(uri string) bool { return loginrules.SameAudience(uri, g.options.Resource) })
+	isThisResource := func(uri string) bool { return loginrules.SameAudience(uri, g.options.Resource) }
+	i := slices.IndexFunc(token.audience, isThisResource)
 	switch {
 	case t.State != "active":
 		return nil, invalid("the tenant is suspended")
 	case token.issuer != t.Issuer:
 		return nil, invalid("its issuer is %q, but the tenant's is %q", token.issuer, t.Issuer)
 	case i < 0:
-		return nil, invalid("its audience is %.200q; a client that has this resource in its audience must request a token for it, and a server that calls for its user must use token exchange", token.audience)
+		return nil, invalid("its audience is %.200q; a client that has this resource in its audience must request a token for it, "+
+			"and a server that calls for its user must use token exchange", token.audience)
 	}
 
 	lost, err := decideChain(files, t, token, token.audience[i])
@@ -54,7 +56,8 @@ func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (
 
 	// Without required scopes, the gate cannot tell whether the lost ones were the token's right to use the API.
 	// A digest of the rules says nothing about a part of the scopes.
-	if mayDropScopes && len(g.options.Scopes) > 0 && len(token.stamp.Rules) == 0 {
+	canDecideRemainder := len(g.options.Scopes) > 0 && len(token.stamp.Rules) == 0
+	if mayDropScopes && canDecideRemainder {
 		narrowed := withoutScopes(token.Token, lost, loginrules.Dependencies(files, t, &files.err))
 		if missing(g.options.Scopes, strings.Fields(narrowed.Scope)) == "" {
 			return narrowed, nil
@@ -83,7 +86,11 @@ func withoutScopes(token Token, lost []lostScope, dependsOn func(string) []strin
 // token's scopes, so a scope that one of them has lost affects only the tokens that have it.
 func decideChain(files *recorder, t *reader.Tenant, token *signedToken, resource string) (lost []lostScope, err error) {
 	chain := append(slices.Clip(token.earlier), loginrules.Step{
-		Client: token.ClientID, ClientUID: token.stamp.ClientUID, Secret: token.stamp.Secret, TokenID: token.ID, Audience: []string{resource},
+		Client:    token.ClientID,
+		ClientUID: token.stamp.ClientUID,
+		Secret:    token.stamp.Secret,
+		TokenID:   token.ID,
+		Audience:  []string{resource},
 	})
 	s := step{stamp: token.stamp, originalID: chain[0].TokenID}
 	for i := len(chain) - 1; i >= 0; i-- {
@@ -173,7 +180,13 @@ func stepClient(files *recorder, t *reader.Tenant, s step) (*reader.Client, erro
 	case !loginrules.TrustsHost(t, metadata.Hostname()):
 		return nil, invalid("the client's host is no longer in the tenant's client_metadata_hosts")
 	}
-	return &reader.Client{ClientID: s.Client, UID: s.ClientUID, Enabled: true, Registered: true, Scopes: t.RegistrationScopes}, nil
+	return &reader.Client{
+		ClientID:   s.Client,
+		UID:        s.ClientUID,
+		Enabled:    true,
+		Registered: true,
+		Scopes:     t.RegistrationScopes,
+	}, nil
 }
 
 // decideService returns the roles and scopes that the settings of a token's service take away.
@@ -210,12 +223,16 @@ func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *si
 		return nil, invalid("%v", err)
 	}
 	dropped, err := s.stamp.CheckPerson(t, s.originalID, loginrules.Request{
-		Client: c.ClientID, Scopes: strings.Fields(token.Scope), Named: s.Audience, Resources: t.Resources,
+		Client:    c.ClientID,
+		Scopes:    strings.Fields(token.Scope),
+		Named:     s.Audience,
+		Resources: t.Resources,
 		DependsOn: loginrules.Dependencies(files, t, &files.err),
 	})
 	if refusal, ok := errors.AsType[*loginrules.Refusal](err); ok && refusal.Kind == loginrules.KindUnsupported {
-		return nil, err
-	} else if err != nil {
+		return nil, err // the gate cannot decide, so the token may be valid
+	}
+	if err != nil {
 		return nil, invalid("%v", err)
 	}
 	for _, refusal := range dropped {

@@ -24,6 +24,9 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
+// isRefusal reports whether err is a decision against a token, and not a failure to decide.
+func isRefusal(err error) bool { return errors.Is(err, ErrInvalid) || errors.Is(err, ErrScope) }
+
 // Options describes the API that a [Gate] protects.
 type Options struct {
 	// Tenant is the slug of the tenant that issues the tokens.
@@ -105,12 +108,8 @@ type Gate struct {
 
 // New returns a gate that reads a mirror's or a node's files. Several gates can share the files.
 func New(files *reader.Cache, o Options) (*Gate, error) {
-	resource, err := url.Parse(o.Resource)
-	isSafe := func(text string) bool { // for a quoted string in a header
-		return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\\' })
-	}
-	isWebURL := err == nil && (resource.Scheme == "https" || resource.Scheme == "http") && resource.Host != "" && resource.User == nil
-	if !isWebURL || !isSafe(o.Resource) || strings.ContainsAny(o.Resource, "?#") {
+	resource, ok := parseResource(o.Resource)
+	if !ok {
 		return nil, fmt.Errorf("the resource %q is not an http or https URL without a query and a fragment", o.Resource)
 	}
 	if o.Tenant == "" {
@@ -118,7 +117,7 @@ func New(files *reader.Cache, o Options) (*Gate, error) {
 	}
 	var scopes []string
 	for _, scope := range slices.Concat(o.Scopes, o.OptionalScopes) {
-		if !isSafe(scope) {
+		if !isQuotableWord(scope) {
 			return nil, fmt.Errorf("%q is not the name of one scope", scope)
 		}
 		if !slices.Contains(scopes, scope) {
@@ -132,12 +131,42 @@ func New(files *reader.Cache, o Options) (*Gate, error) {
 	if o.Cache == nil {
 		o.Cache = NewCache(o.CacheSize)
 	}
-	metadata := &url.URL{Scheme: resource.Scheme, Host: resource.Host, Path: metadataPath + strings.TrimSuffix(resource.Path, "/")}
+	metadata := &url.URL{
+		Scheme: resource.Scheme,
+		Host:   resource.Host,
+		Path:   metadataPath + strings.TrimSuffix(resource.Path, "/"),
+	}
 	g := &Gate{options: o, files: files, metadata: metadata, scopes: scopes}
 	if !o.StrictExpiry {
 		g.leeway = expiryLeeway
 	}
 	return g, nil
+}
+
+// parseResource parses an http or https URL without a user, a query and a fragment.
+func parseResource(text string) (resource *url.URL, ok bool) {
+	if !isQuotableWord(text) || strings.ContainsAny(text, "?#") {
+		return nil, false
+	}
+	resource, err := url.Parse(text)
+	if err != nil {
+		return nil, false
+	}
+	isWeb := resource.Scheme == "https" || resource.Scheme == "http"
+	hasPlainHost := resource.Host != "" && resource.User == nil
+	return resource, isWeb && hasPlainHost
+}
+
+// isQuotableWord reports whether text is one word that a quoted string in a header can hold without escapes.
+func isQuotableWord(text string) bool {
+	for _, r := range text {
+		isVisibleASCII := r > ' ' && r <= '~'
+		needsEscape := r == '"' || r == '\\'
+		if !isVisibleASCII || needsEscape {
+			return false
+		}
+	}
+	return text != ""
 }
 
 const (

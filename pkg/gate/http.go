@@ -157,18 +157,21 @@ func (g *Gate) challenge(w http.ResponseWriter, r *http.Request, status int, cod
 func (g *Gate) log(message string, v *verdict, err error) {
 	level, key := slog.LevelInfo, message+err.Error()
 	attributes := []any{"tenant", g.options.Tenant, "resource", g.options.Resource, "reason", err.Error()}
-	if !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrScope) {
+	if !isRefusal(err) {
 		level = slog.LevelWarn
 	}
 	if v != nil {
 		key += v.Subject
 		attributes = append(attributes, "client", v.ClientID, "subject", v.Subject)
 	}
-	if first, repeats := g.logged.First(key, ""); first && repeats > 0 {
-		slog.Log(context.Background(), level, message, append(attributes, "repeats", repeats)...)
-	} else if first {
-		slog.Log(context.Background(), level, message, attributes...)
+	first, repeats := g.logged.First(key, "")
+	if !first {
+		return
 	}
+	if repeats > 0 {
+		attributes = append(attributes, "repeats", repeats)
+	}
+	slog.Log(context.Background(), level, message, attributes...)
 }
 
 // ServePublic responds to a request for the resource's metadata (RFC 9728) and to a CORS preflight, and reports
@@ -178,7 +181,8 @@ func (g *Gate) ServePublic(w http.ResponseWriter, r *http.Request) bool {
 	case r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "":
 		methods, headers := "*", "Authorization, *" // the wildcard does not cover Authorization
 		if g.AllowOrigin(h, r) {
-			methods, headers = r.Header.Get("Access-Control-Request-Method"), strings.Join(r.Header["Access-Control-Request-Headers"], ", ")
+			methods = r.Header.Get("Access-Control-Request-Method")
+			headers = strings.Join(r.Header["Access-Control-Request-Headers"], ", ")
 		}
 		h.Set("Access-Control-Allow-Methods", methods)
 		h.Set("Access-Control-Allow-Headers", headers)
@@ -219,7 +223,11 @@ func (g *Gate) serveMetadata(w http.ResponseWriter) {
 		http.Error(w, "The metadata is unavailable. Please try again later.", http.StatusServiceUnavailable)
 		return
 	}
-	document := map[string]any{"resource": g.options.Resource, "authorization_servers": []string{t.Issuer}, "bearer_methods_supported": []string{"header"}}
+	document := map[string]any{
+		"resource":                 g.options.Resource,
+		"authorization_servers":    []string{t.Issuer},
+		"bearer_methods_supported": []string{"header"},
+	}
 	if len(g.scopes) > 0 {
 		document["scopes_supported"] = g.scopes
 	}

@@ -108,7 +108,8 @@ type upload struct {
 
 func (u *upload) Read(p []byte) (int, error) {
 	n, err := u.ReadCloser.Read(p)
-	if u.remaining -= int64(n); u.remaining == 0 || err == io.EOF {
+	u.remaining -= int64(n)
+	if u.remaining == 0 || err == io.EOF {
 		u.request.hasInput.Store(false)
 	}
 	return n, err

@@ -67,7 +67,10 @@ func (s *keySet) has(keyID string) bool {
 }
 
 var algorithms = []jose.SignatureAlgorithm{
-	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+	jose.RS256, jose.RS384, jose.RS512,
+	jose.PS256, jose.PS384, jose.PS512,
+	jose.ES256, jose.ES384, jose.ES512,
+	jose.EdDSA,
 }
 
 // verify parses a gated access token, and checks its signature.
@@ -127,11 +130,18 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 	}
 	t := &signedToken{
 		Token: Token{
-			Subject: claims.Subject, ClientID: claims.ClientID, IsService: !claims.Stamp.IsPerson(), Scope: claims.Scope, Expiry: time.Unix(claims.Expiry, 0),
-			ID: claims.ID,
+			Subject:   claims.Subject,
+			ClientID:  claims.ClientID,
+			IsService: !claims.Stamp.IsPerson(),
+			ID:        claims.ID,
+			Scope:     claims.Scope,
+			Expiry:    time.Unix(claims.Expiry, 0),
 		},
-		verifiedBy: s, issuer: claims.Issuer, audience: loginrules.Without(claims.Audience, claims.RoleAudience),
-		notBefore: time.Unix(claims.NotBefore, 0), stamp: *claims.Stamp,
+		verifiedBy: s,
+		issuer:     claims.Issuer,
+		audience:   loginrules.Without(claims.Audience, claims.RoleAudience),
+		notBefore:  time.Unix(claims.NotBefore, 0),
+		stamp:      *claims.Stamp,
 	}
 	if t.IsService {
 		t.roles = loginrules.Roles(claims.RealmAccess, claims.ResourceAccess)

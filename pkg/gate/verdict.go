@@ -35,7 +35,8 @@ func (g *Gate) currentVerdict(token string, earlier *verdict) (*verdict, error) 
 		return earlier, nil
 	}
 	cached := g.options.Cache.get(g, token)
-	if cached != nil && cached != earlier && g.holds(cached, version) {
+	isUntried := cached != nil && cached != earlier
+	if isUntried && g.holds(cached, version) {
 		return cached, nil
 	}
 	return g.judge(token, cmp.Or(cached, earlier), version)
@@ -44,10 +45,13 @@ func (g *Gate) currentVerdict(token string, earlier *verdict) (*verdict, error) 
 // currentVersion fails if the files are too old or have been withdrawn.
 func (g *Gate) currentVersion() (reader.Marker, error) {
 	version, err := g.files.Marker()
-	if err == nil && version.Settled && g.settled.Load() != version.Revision {
+	if err != nil {
+		return version, err
+	}
+	if version.Settled && g.settled.Load() != version.Revision {
 		g.settled.Store(version.Revision)
 	}
-	return version, err
+	return version, nil
 }
 
 // holds reports whether a verdict is still correct. The caller has just read the version.
@@ -92,7 +96,7 @@ func (g *Gate) judge(token string, outdated *verdict, version reader.Marker) (*v
 	}
 	v.used = files.used
 	v.confirmed.Store(&version)
-	if v.err == nil || errors.Is(v.err, ErrInvalid) || errors.Is(v.err, ErrScope) {
+	if v.err == nil || isRefusal(v.err) {
 		g.options.Cache.put(g, token, v)
 	}
 	return v, nil

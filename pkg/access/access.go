@@ -110,20 +110,24 @@ func Author(actor string) string {
 // Check returns nil if the actor may perform the action in the tenant, and otherwise a
 // [*store.Error] with CodeDenied. tenant is "" for an action that is not specific to one tenant.
 func Check(a Actor, do Action, tenant string) error {
+	isBound := a.Tenant != ""
+	inOwnTenant := isBound && a.Tenant == tenant
 	for _, r := range table {
 		if r.Action != do {
 			continue
 		}
 
 		switch {
-		case a.Tenant != "" && a.Tenant == tenant && slices.Contains(r.onlyBound, a.Role):
+		case inOwnTenant && slices.Contains(r.onlyBound, a.Role):
 			return nil
 		case !r.Allows(a.Role):
 			return denied(a, "%s may not %s", a, r.Words)
 		case a.Trust != "" && slices.Contains(lasting, do):
 			return store.Errorf(store.CodeDenied, "%s may not %s: its certificate is from a trust", a, r.Words).
 				WithHint("a login with a trust cannot lead to longer access; log in again, or use a node's socket")
-		case a.Tenant == "", r.Bound && a.Tenant == tenant:
+		case !isBound:
+			return nil
+		case r.Bound && inOwnTenant:
 			return nil
 		case r.Bound && tenant != "":
 			return denied(a, "%s may not %s in tenant %q: it is bound to tenant %q", a, r.Words, tenant, a.Tenant)

@@ -241,3 +241,22 @@ func TestRestrictKeyURLsBlocksPrivateJWKSAddresses(t *testing.T) {
 	x.equal("with AllowedNetworks", statuses(provider.Options{AllowedNetworks: private}), "[200 401 200]")
 	x.equal("with KeyNetworks", statuses(provider.Options{KeyNetworks: private}), "[200 200 401]")
 }
+
+func TestNewRejectsAZeroSecretKey(t *testing.T) {
+	files, err := testNode.Files(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, wantErr := range map[[32]byte]bool{{}: true, {1}: false} {
+		_, err := provider.New(files, provider.Options{
+			SecretKey: key,
+			Store:     provider.NewMemory(),
+			KeyDir:    testNode.KeyDir(),
+			Pages:     http.NotFoundHandler(),
+			Claims:    func(context.Context, string, string) (object, error) { return nil, nil },
+		})
+		if (err != nil) != wantErr {
+			t.Errorf("New(key %x) = %v, want an error: %t", key, err, wantErr)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -82,6 +83,20 @@ func TestResume(t *testing.T) {
 	}
 }
 
+// racingStore calls rival once, after the next Get has read its value. It is not a [provider.Swapper].
+type racingStore struct {
+	provider.Store
+	rival func()
+}
+
+func (s *racingStore) Get(ctx context.Context, key string) ([]byte, error) {
+	if rival := s.rival; rival != nil {
+		s.rival = nil
+		defer rival()
+	}
+	return s.Store.Get(ctx, key)
+}
+
 func TestLoginMethods(t *testing.T) {
 	newScenario := newScenarios(t)
 	t.Run("SignIn works once", func(t *testing.T) {
@@ -93,6 +108,16 @@ func TestLoginMethods(t *testing.T) {
 			s.must(s.provider.SignIn(s.pageRequest, first, "anna"))
 			s.equal("the second result", s.provider.SignIn(s.pageRequest, &second, "bert"), provider.ErrNoLogin)
 		}
+	})
+	t.Run("SignIn loses a race", func(t *testing.T) {
+		s := newScenario(t)
+		store := &racingStore{Store: s.store}
+		s.options.Store = store
+		s.restart()
+		first := s.startLogin()
+		second := *first
+		store.rival = func() { s.must(s.provider.SignIn(s.pageRequest, first, "anna")) }
+		s.equal("the loser's result", s.provider.SignIn(s.pageRequest, &second, "bert"), provider.ErrNoLogin)
 	})
 	t.Run("Grant repeats its code only to the same browser", func(t *testing.T) {
 		s := newScenario(t)

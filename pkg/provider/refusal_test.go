@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -245,6 +247,18 @@ func TestRefusalsOfGrants(t *testing.T) {
 	})
 	claimsOnlyInIDTokens := option(func(o *provider.Options) { o.UserClaimsInAccessTokens = false })
 	tables.run("ID token", redeeming().after(claimsOnlyInIDTokens), []refusal{damagedScope})
+	gated := redeeming("scope", "profile").after(
+		claimsOnlyInIDTokens,
+		field(tenantFile, "gated", true),
+		field(tenantFile, "login", object{"upstream": "corp"}),
+		option(func(o *provider.Options) {
+			o.Handles = []string{"login"}
+			o.SessionClaims = func(context.Context, provider.Session) (object, time.Time, error) {
+				return object{"groups": strings.Repeat("/sub", 400)}, time.Time{}, nil
+			}
+		}),
+	)
+	tables.run("too many claims for a gate", gated, []refusal{damagedScope})
 	tables.run("plain OAuth", redeeming("scope", "profile"), []refusal{damagedScope})
 	withoutPKCE := redeeming("code_challenge", "").after(field(webFile, "require_pkce", false), parameter("code_verifier", ""))
 	tables.run("code without PKCE", withoutPKCE, []refusal{
@@ -314,6 +328,11 @@ func TestRefusalsOfAssertions(t *testing.T) {
 	})
 	tables.run("jwks_uri", asserting.after(field(jobFile, "jwks_uri", "https://app.test/keys")), []refusal{
 		{"outage", serving(http.StatusServiceUnavailable), unavailable, "cannot load"},
+		{"too many keys before the right one", func(s *scenario) {
+			_, other := newClientKey(s.t)
+			wrong, right := other["keys"].([]any), s.document.(object)["keys"].([]any)
+			s.document = object{"keys": append(slices.Repeat(wrong, 20), right...)}
+		}, "invalid_client", "not signed"},
 		{"not found", serving(http.StatusNotFound), "invalid_client", "cannot load"},
 	})
 	tables.run("workload", asserting.after(field(jobFile, "workload", object{"issuer": "job", "subject": "job"})), []refusal{
@@ -326,6 +345,12 @@ func TestRefusalsOfAssertions(t *testing.T) {
 		field(jobFile, "grant_types", []string{"refresh_token", "authorization_code", deviceGrant}),
 		field(tenantFile, "registration_scopes", []string{"openid", "offline_access"}),
 	}
+	var revoking flow = func(s *scenario) func() response {
+		return func() response {
+			return s.post("/revoke", "job", append(s.assertion(s.key, "job", nil), "token", "unknown")...)
+		}
+	}
+	tables.run("self-registered without a grant", revoking.after(selfRegistered...), nil)
 	for name, obtainGrant := range map[string]func(s *scenario, assertion []string) []string{
 		"self-registered device": func(s *scenario, assertion []string) []string {
 			return []string{"grant_type", deviceGrant, "device_code", s.approveDevice("job", assertion...)}
@@ -416,6 +441,86 @@ func TestRefusalsOfRevocationsAndLogouts(t *testing.T) {
 	tables.run("logout by a server", withHint.after(keycloakMode, logoutPage, backend(nil)), []refusal{
 		{"invalid hint", parameter("id_token_hint", "junk"), "invalid_request", "not an ID token"},
 		{"failing application", backend(errInjected), unavailable, "injected"},
+	})
+}
+
+func TestRefusalsInKeycloakMode(t *testing.T) {
+	newScenario := newScenarios(t)
+	t.Run("login older than the record of logouts", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScenario(t)
+			keycloakMode(s)
+			field(webFile, "refresh_token_ttl", "2400h")(s)
+			field(tenantFile, "token_policy", object{"access_token_ttl": "1h", "max_refresh_token_ttl": "2400h"})(s)
+			refresh := refreshing("scope", "openid")(s)
+			time.Sleep(90 * 24 * time.Hour)
+			s.ok(refresh())
+			time.Sleep(time.Second)
+			s.events = nil
+			s.wantRefusal(refresh(), "invalid_grant", "older than 90 days")
+		})
+	})
+	t.Run("claims of a self-registered service", func(t *testing.T) {
+		s := newScenario(t)
+		keycloakMode(s)
+		field(webFile, "settings", object{"cpctl/service-claims": object{"team": "sre"}})(s)
+		for registered, want := range map[bool]any{false: "sre", true: nil} {
+			field(webFile, "registered", registered)(s)
+			s.equal("the claim team", claims(t, s.ok(s.machineToken("web")).get("access_token"))["team"], want)
+		}
+	})
+
+	var introspectingByRole flow = func(s *scenario) func() response {
+		token := s.tokens("web").get("access_token")
+		return func() response { return s.post("/oauth/introspect", "server", "token", token) }
+	}
+	roleAtServer := option(func(o *provider.Options) {
+		o.SessionClaims = func(context.Context, provider.Session) (object, time.Time, error) {
+			return object{"resource_access": object{"server": object{"roles": []string{"call"}}}}, time.Time{}, nil
+		}
+	})
+	failForServer := func(err error) change {
+		return option(func(o *provider.Options) {
+			o.Restrict = func(_ context.Context, _ provider.Session, _ object, a provider.Access) (provider.Access, error) {
+				if slices.Contains(a.Audience, "server") {
+					return a, err
+				}
+				return a, nil
+			}
+		})
+	}
+	refusalTables{t, newScenario}.run("audience from a role", introspectingByRole.after(
+		keycloakMode,
+		roleAtServer,
+		field(tenantFile, "resources", nil),
+		field(scopeFile, "claims", []string{"resource_access"}),
+		field(webFile, "settings", object{"cpctl/role-audiences": true}),
+	), []refusal{
+		{"dropped", restriction("server", nil), "invalid_token", "neither in the token's audience"},
+		{"refused", failForServer(new(provider.Restriction)), "invalid_token", "neither in the token's audience"},
+		{"failing restriction", failForServer(errInjected), unavailable, "injected"},
+	})
+}
+
+func TestRefusalOfAnIssuerThatCoversAnotherTenantsEndpoint(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"web": confidential(nil)})
+	x.cpctl("tenant", "create", x.slug+"-nested", "--issuer", x.base+"/oauth")
+	defer x.cpctl("tenant", "delete", x.slug+"-nested", "--yes")
+	x.equal("the issuer", claims(t, x.ok(x.machineToken("web")).get("access_token"))["iss"], x.issuer)
+}
+
+func TestRefusalOfAClientThatIsDisabledWhileItsSecretIsQueued(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"chosen-shop": confidential(nil)})
+	synctest.Test(t, func(t *testing.T) {
+		x.t = t
+		x.start(provider.Options{DisableUseReports: true, Observe: x.observe})
+		release, waiting := x.provider.BlockSlowHashes(), make(chan response, 1)
+		go func() { waiting <- x.machineToken("chosen-shop") }()
+		synctest.Wait()
+		x.cpctl("client", "disable", "chosen-shop", "-t", x.slug)
+		release()
+		x.want(<-waiting, http.StatusUnauthorized, "invalid_client")
+		x.equal("the reason", x.events[0].Reason, "the client is disabled")
 	})
 }
 

@@ -51,6 +51,7 @@ func TestDecideAppliesAllowAndDeny(t *testing.T) {
 		{allow + `"deny": [{"groups": "temps"}]`, `"hasgroups": false`, ""},
 		{allow + `"deny": [{"roles": "temps"}]`, `"_claim_names": {"roles": "src1"}`, "too large"},
 		{allow + `"subject_prefix": "p-", "deny": [{"sub": "p-u1"}]`, `"groups": []`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": ["temps/design"]`, ""},
 		{`"allow": []`, `"groups": []`, "allows nobody"},
 		{`"allow": [{}]`, `"groups": []`, "no rule of login.allow"},
 		{`"allow": [{"email": ""}]`, `"email": ""`, "no rule of login.allow"},
@@ -155,7 +156,7 @@ func TestNormalizeResourceJoinsOnlyTheSpellingsOfOneResource(t *testing.T) {
 		{"https://a.example", "https://a.example/"},
 		{"https://a.example/MCP"}, {"https://a.example:8443/mcp"}, {"http://a.example/mcp"}, {"https://a.example/mcp?v=2"},
 		{"urn:acme:ledger", "URN:Acme:ledger"},
-		{"ledger"}, {"Ledger"},
+		{"ledger"}, {"Ledger"}, {"urn:ledger"},
 	} {
 		want := NormalizeResource(spellings[0])
 		if seen[want] || slices.ContainsFunc(spellings, func(s string) bool { return NormalizeResource(s) != want }) {
@@ -223,6 +224,15 @@ func TestDecideExplainsItsScopes(t *testing.T) {
 	rules := Decide(login, parseUser(t, `"groups": "sre"`), Request{Scopes: []string{"admin"}}).Rules
 	if got, want := fmt.Sprint(rules), "[map[sub:u1] map[groups:sre]]"; got != want {
 		t.Errorf("the admitting rules are %s, want %s", got, want)
+	}
+}
+
+func TestAppliesComparesScopesExactly(t *testing.T) {
+	r := reader.Restriction{Scope: "urn:acme:admin"}
+	for scope, want := range map[string]bool{"urn:acme:admin": true, "URN:acme:admin": false} {
+		if got := Applies(r, KindScope, scope); got != want {
+			t.Errorf("Applies(%s) = %t, want %t", scope, got, want)
+		}
 	}
 }
 

@@ -176,3 +176,27 @@ func TestStampCheckPerson(t *testing.T) {
 		wantError(t, tt.name, err, tt.reason)
 	}
 }
+
+// Providers and gates of different versions must compute the same hashes.
+func TestFactsKeepTheirEncoding(t *testing.T) {
+	var stamp Stamp
+	tenant := &reader.Tenant{UID: "uid", Login: parseLogin(t, "")}
+	stamp.SetPerson(tenant, "id", parseUser(t, `"groups": "/eng/web"`), Request{})
+	const want = "154cbdc2567404f4ad0896759c2c18b88bba8bd1e71d5b8c61"
+	if got := fmt.Sprintf("%x", stamp.Facts); got != want {
+		t.Errorf("got the facts %s, want %s", got, want)
+	}
+}
+
+// The search for nested names stops at the limit, so facts could miss a claim that a later rule denies.
+func TestStampWithTooManyClaimNamesHasNoFacts(t *testing.T) {
+	user := User{Claims: claims.Set{"sub": "u1"}}
+	for i := range maxFacts {
+		user.Claims[fmt.Sprint("empty", i)] = ""
+	}
+	var stamp Stamp
+	stamp.SetPerson(&reader.Tenant{Login: parseLogin(t, "")}, "id", user, Request{})
+	if stamp.Facts != nil || stamp.Rules == nil {
+		t.Errorf("got %+v, want only a digest of the rules", stamp)
+	}
+}

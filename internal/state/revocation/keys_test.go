@@ -60,3 +60,12 @@ func TestSortKeysDropsOnlyTheOldestRevokedKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestSortKeysKeepsAllValidKeys(t *testing.T) {
+	const count = 2 * doclimit.RevokedKeys
+	ks := keyset(slices.Repeat([]store.Key{key("k", "retiring")}, count)...)
+	SortKeys(ks)
+	if len(ks.Keys) != count {
+		t.Errorf("got %d keys, want %d", len(ks.Keys), count)
+	}
+}

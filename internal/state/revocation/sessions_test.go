@@ -27,6 +27,9 @@ func fullTenant(t *testing.T, prefix string) *store.Tenant {
 
 func TestRevokeSessionsOfEveryoneFitsAFullListAndAnEarlierClock(t *testing.T) {
 	full := fullTenant(t, "a")
+	if got := len(full.SessionRevocations); got != doclimit.SessionRevocations {
+		t.Fatalf("%d revocations fit, want %d", got, doclimit.SessionRevocations)
+	}
 	next := *full
 	if fits := RevokeSessions(&next, store.SessionRevocation{ID: "all", RevokedAt: 50}); !fits || len(next.SessionRevocations) != 1 {
 		t.Fatalf("got %v", next.SessionRevocations)

@@ -111,7 +111,10 @@ type Role struct{ API, Name string }
 
 // Has reports whether the service has a role.
 func (s KeycloakService) Has(r Role) bool {
-	return slices.Contains(s.ClientRoles[r.API], r.Name) || (r.API == "" && slices.Contains(s.RealmRoles, r.Name))
+	if r.API == "" && slices.Contains(s.RealmRoles, r.Name) {
+		return true
+	}
+	return slices.Contains(s.ClientRoles[r.API], r.Name)
 }
 
 // Roles returns the roles in the claims realm_access and resource_access, sorted by API. It skips values of
@@ -181,8 +184,12 @@ func AllowsServiceClaim(name string, value any) bool {
 	if strings.EqualFold(name, "email_verified") {
 		return value == false // gates pass a verified address on as a person's
 	}
-	reserved := slices.Concat(TokenClaims, LoginClaims, IntrospectionFields, ClaimNames{"typ", "secret_ref", "realm_access", "resource_access"})
-	return !reserved.Has(name) && !IsKeycloakRoleClaim(name) && !hasSecret(map[string]any{name: value})
+	reserved := slices.Concat(TokenClaims, LoginClaims, IntrospectionFields,
+		ClaimNames{"typ", "secret_ref", "realm_access", "resource_access"})
+	if reserved.Has(name) || IsKeycloakRoleClaim(name) {
+		return false
+	}
+	return !hasSecret(map[string]any{name: value})
 }
 
 // hasSecret reports whether a value in settings has an encrypted part.

@@ -62,14 +62,15 @@ var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|azp|role.?audie
 
 // unknownSettings describes the other keys that are probably meant for cpctl.
 func unknownSettings(settings Settings, known ...string) (mistakes []string) {
+	add := func(format string, args ...any) { mistakes = append(mistakes, fmt.Sprintf(format, args...)) }
 	for key, value := range settings {
 		if slices.Contains(known, key) || !isSet(value) {
 			continue
 		}
 		if reservedKey.MatchString(key) {
-			mistakes = append(mistakes, fmt.Sprintf("the setting %q is ignored, because cpctl reads only %s here", key, strings.Join(known, ", ")))
+			add("the setting %q is ignored, because cpctl reads only %s here", key, strings.Join(known, ", "))
 		} else if key == "withheld_scopes" || bytes.Contains(value, []byte(`"withheld_scopes":`)) {
-			mistakes = append(mistakes, fmt.Sprintf("the setting %q withholds nothing, because withheld_scopes belongs inside a client's %s", key, KeycloakSetting))
+			add("the setting %q withholds nothing, because withheld_scopes belongs inside a client's %s", key, KeycloakSetting)
 		}
 	}
 	slices.Sort(mistakes)

@@ -224,10 +224,11 @@ func withoutHashes(doc []byte) []byte {
 		return doc
 	}
 
-	_, rest, _ := bytes.Cut(doc, []byte("\n  \"secrets\": ["))
+	// The final newline excludes an empty list, after which the next "\n  ]" would end another field.
+	_, rest, _ := bytes.Cut(doc, []byte("\n  \"secrets\": [\n"))
 	secrets, after, found := bytes.Cut(rest, []byte("\n  ]"))
 	if !found {
-		return doc // not a client
+		return doc // not a client, or one without secrets
 	}
 
 	b := append(make([]byte, 0, len(doc)), doc[:len(doc)-len(rest)]...)

@@ -181,3 +181,11 @@ func TestViewHidesEachKindOfSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestViewKeepsASettingNamedHashInAClientWithoutSecrets(t *testing.T) {
+	doc := Encode(patchedClient(t, nil, `{"token_endpoint_auth_method": "none", "redirect_uris": ["https://a.example/cb"],
+		"settings": {"bundle": {"file": "app.js", "hash": "abc"}}, "default_scopes": ["openid"]}`))
+	if got := mustView(t, doc); !bytes.Equal(got, doc) {
+		t.Errorf("View = %s, want %s", got, doc)
+	}
+}

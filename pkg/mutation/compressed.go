@@ -17,10 +17,6 @@ const compressedVersion = 2
 // of disk blocks either way.
 const minCompressed = 4 << 10
 
-// maxKeptBuffer is the size of the largest buffer that a [Decoder] keeps for reuse. Typical entries
-// are smaller.
-const maxKeptBuffer = 512 << 10
-
 // compressBuffers holds scratch buffers for [CompressedEntry].
 var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
@@ -59,8 +55,6 @@ func (e *Decoder) decompress(compressed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: decompress: %w", ErrUnreadable, err)
 	}
-	if len(entry) <= maxKeptBuffer {
-		e.buf = entry
-	}
+	e.buf = entry
 	return entry, nil
 }

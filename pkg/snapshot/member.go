@@ -81,14 +81,14 @@ func systemPath(name string) bool {
 		return false
 	}
 	rest, ok := strings.CutPrefix(name, store.SystemPrefix)
-	return ok && !strings.HasPrefix(rest, "requests") && !strings.HasPrefix(rest, ".")
+	return ok && !strings.HasPrefix(rest, "requests")
 }
 
 // localName reports whether name is a safe relative path on every operating system: each element
 // is non-empty, contains only safe characters, and does not begin with a dot. An archive from a
 // newer version may contain unknown names, but they must still have this form.
 func localName(name string) bool {
-	if name == "" || len(name) > maxName {
+	if len(name) > maxName {
 		return false
 	}
 

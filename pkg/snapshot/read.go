@@ -186,11 +186,7 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 
 // nextMember checks a tar entry's position and size, reads its content and records its checksum.
 func (rd *reader) nextMember(name string, size int64) error {
-	first := rd.name == ""
 	rd.name = name
-	if first && name != headName {
-		return damaged("not a cpctl archive: the first file is %q, expected %s", name, headName)
-	}
 	if rd.section == sumsMember {
 		return damaged("unexpected file %q after %s", name, sumsName)
 	}

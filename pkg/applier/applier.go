@@ -277,7 +277,8 @@ func Look(ref store.Ref) string {
 	case kinds.Keyset:
 		return "cpctl key list -t " + store.ShellWord(ref.Tenant)
 	}
-	return "cpctl " + store.ShellWord(ref.Kind) + " get " + store.ShellWord(nameArgument(ref)) + " -t " + store.ShellWord(ref.Tenant)
+	return "cpctl " + store.ShellWord(ref.Kind) + " get " + store.ShellWord(nameArgument(ref)) +
+		" -t " + store.ShellWord(ref.Tenant)
 }
 
 // tenant returns the tenant with the given slug, or an error if it does not exist.

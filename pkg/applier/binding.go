@@ -48,7 +48,8 @@ func (ch *change) stampBindings() error {
 
 	for _, t := range slices.Collect(records[mutation.TokenRecord](ch, TokensPrefix)) {
 		t.TenantUID = ch.bindingUID(t.Tenant)
-		if t.TenantUID == "" || t.UsedAt != 0 || t.RevokedAt != 0 {
+		usedOrRevoked := t.UsedAt != 0 || t.RevokedAt != 0
+		if t.TenantUID == "" || usedOrRevoked {
 			continue
 		}
 		if err := ch.PutSystem(TokenPath(t.ID), t); err != nil {

@@ -17,8 +17,11 @@ const (
 // observeByHand collects a write for recordByHand. Every write counts as one by hand unless it is known
 // not to be, so that a new kind of mutation is covered too.
 func (ch *change) observeByHand(old, next *store.Doc) {
+	if ch.Level < mutation.ByHandLevel {
+		return
+	}
 	isByHand := ch.Op != applyOp && ch.Actor != systemActor
-	if ch.Level >= mutation.ByHandLevel && isByHand && strings.HasPrefix(cmp.Or(old, next).Path, "tenants/") {
+	if isByHand && strings.HasPrefix(cmp.Or(old, next).Path, "tenants/") {
 		ch.byHand = append(ch.byHand, byhand.Write{Old: old, New: next})
 	}
 }
@@ -26,7 +29,8 @@ func (ch *change) observeByHand(old, next *store.Doc) {
 // recordByHand records the collected writes of a mutation. A full restore is not a change by hand, so that
 // a pipeline can catch up after it, and neither is encrypting values with a new cluster key.
 func (ch *change) recordByHand(kind mutation.Kind) {
-	if len(ch.byHand) > 0 && kind != mutation.SysStageCommit && kind != mutation.SysRewrap {
+	exempt := kind == mutation.SysStageCommit || kind == mutation.SysRewrap
+	if len(ch.byHand) > 0 && !exempt {
 		byhand.Note(ch.Tx, ch.byHand, ch.revision)
 	}
 	ch.byHand = nil

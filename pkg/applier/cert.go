@@ -29,7 +29,7 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 
 	known := c.Line == ""
 	for other := range ch.certificates() {
-		if !other.Revoked && other.Role == c.Role && other.Name == c.Name && other.NodeID != c.NodeID {
+		if holdsName(other, c.Role, c.Name) && other.NodeID != c.NodeID {
 			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", c.Role, c.Name).
 				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s", store.ShellWord(c.Name))
 		}
@@ -55,6 +55,11 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 		return store.Errorf(store.CodeDenied, "cannot renew the certificate: original certificate %s not found", c.Line)
 	}
 	return nil
+}
+
+// holdsName reports whether c is an unrevoked certificate for the given role and name. It may have expired.
+func holdsName(c mutation.Certificate, role, name string) bool {
+	return !c.Revoked && c.Role == role && c.Name == name
 }
 
 // storeCertificate stores the record of a certificate and deletes expired records.
@@ -97,7 +102,10 @@ func (ch *change) deleteExpiredCertificates(now store.Time) {
 
 // Newer reports whether a was issued after b. Both must belong to the same holder.
 func Newer(a, b mutation.Certificate) bool {
-	return a.IssuedAt > b.IssuedAt || (a.IssuedAt == b.IssuedAt && a.Serial > b.Serial)
+	if a.IssuedAt != b.IssuedAt {
+		return a.IssuedAt > b.IssuedAt
+	}
+	return a.Serial > b.Serial
 }
 
 // revokeCertificates applies sys.revoke. It revokes every certificate in the renewal chain r.Line,
@@ -105,9 +113,7 @@ func Newer(a, b mutation.Certificate) bool {
 func (ch *change) revokeCertificates(r mutation.Revoke) error {
 	var found []mutation.Certificate
 	for c := range ch.certificates() {
-		switch {
-		case r.Line != "" && c.LineOf() == r.Line && !c.Revoked,
-			r.Line == "" && c.NodeID == r.NodeID && (!c.Revoked || c.LineRevoked):
+		if revocationChanges(r, c) {
 			found = append(found, c)
 		}
 	}
@@ -118,6 +124,15 @@ func (ch *change) revokeCertificates(r mutation.Revoke) error {
 		}
 	}
 	return ch.revoke(found, r.Line != "", r.Why)
+}
+
+// revocationChanges reports whether r covers the certificate c and has not been applied to it yet.
+func revocationChanges(r mutation.Revoke, c mutation.Certificate) bool {
+	if r.Line != "" {
+		return c.LineOf() == r.Line && !c.Revoked
+	}
+	alreadyRemoved := c.Revoked && !c.LineRevoked
+	return c.NodeID == r.NodeID && !alreadyRemoved
 }
 
 // revoke marks certificates as revoked. If the parameter line is true, the nodes that hold the
@@ -155,7 +170,8 @@ func (ch *change) revokeTenantBindings(slug string) error {
 
 	var tokens []mutation.TokenRecord
 	for t := range records[mutation.TokenRecord](ch, TokensPrefix) {
-		if t.Tenant == slug && t.UsedAt == 0 && t.RevokedAt == 0 {
+		usedOrRevoked := t.UsedAt != 0 || t.RevokedAt != 0
+		if t.Tenant == slug && !usedOrRevoked {
 			tokens = append(tokens, t)
 		}
 	}

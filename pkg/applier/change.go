@@ -58,8 +58,11 @@ func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.Stage
 	}
 
 	err := ch.replaceDocuments(wanted)
+	if err == nil || errors.Is(err, errStale) {
+		return nil
+	}
 	var refusal *store.Error
-	if err != nil && !errors.Is(err, errStale) && !errors.As(err, &refusal) {
+	if !errors.As(err, &refusal) {
 		refusal = store.Errorf(store.CodeInternal, "%v", err)
 	}
 	return refusal
@@ -307,8 +310,11 @@ func (v *validator) checkIssuer(r replacement, t *store.Tenant) {
 	// index lists now. If the change assigns the issuer to several tenants, that is the one written
 	// last.
 	for _, slug := range []string{v.before.issuers[t.Issuer], v.currentIssuerOwner(t.Issuer)} {
+		if slug == t.Slug {
+			continue
+		}
 		other := v.Get(store.TenantPath(slug))
-		if other != nil && slug != t.Slug && other.Head.(*store.Tenant).Issuer == t.Issuer {
+		if other != nil && other.Head.(*store.Tenant).Issuer == t.Issuer {
 			v.add(r.ref, "issuer", "%s %s %q", t.Issuer, errtext.IssuerTaken, slug)
 			return
 		}
@@ -417,7 +423,11 @@ func (v *validator) checkTenantLimits(slug string, before tenantCounts) error {
 	scopes := v.Count(slug, kinds.Scope)
 	d := v.Get(store.TenantPath(slug))
 	if d == nil {
-		if v.total == 0 && slug != store.GlobalOwner && (clients+registered > 0 || scopes > 0 || v.Get(store.KeysetPath(slug)) != nil) {
+		if slug == store.GlobalOwner {
+			return nil
+		}
+		hasOrphans := clients+registered+scopes > 0 || v.Get(store.KeysetPath(slug)) != nil
+		if hasOrphans && v.total == 0 {
 			return errStale // objects were added to the tenant after its deletion was prepared
 		}
 		return nil

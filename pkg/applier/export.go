@@ -46,7 +46,10 @@ func (ch *change) recordExport(e mutation.Export) error {
 // returns an error if the key does not exist or no longer has a private part.
 func Exportable(ks *store.Keyset, kid string) (*store.Key, error) {
 	for _, k := range ks.All() { // keys of the default algorithm come first
-		matches := (kid == "" && k.State == store.KeyActive) || (kid != "" && k.KID == kid)
+		matches := k.KID == kid
+		if kid == "" {
+			matches = k.State == store.KeyActive
+		}
 		if !matches {
 			continue
 		}

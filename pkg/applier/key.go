@@ -65,20 +65,35 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 
 	for _, was := range before.All() {
 		is, kept := remaining[was.KID]
-		switch {
-		case !kept && was.State == store.KeyRevoked: // only the most recently revoked keys are kept
-		case !kept && was.State == store.KeyNext: // the key has never signed a token
-		case !kept && was.State == store.KeyRetiring && was.VerifyUntil <= ch.Time:
-		case !kept:
+		if !kept && ch.mayRemoveKey(was) {
+			continue
+		}
+		if !kept {
 			return store.Errorf(store.CodeRefused, "key %s of tenant %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
-		case was.State == store.KeyRetiring && is.State == store.KeyRetiring && is.VerifyUntil < was.VerifyUntil:
+		}
+		stillRetiring := was.State == store.KeyRetiring && is.State == store.KeyRetiring
+		if stillRetiring && is.VerifyUntil < was.VerifyUntil {
 			return store.Errorf(store.CodeRefused, "key %s of tenant %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
-		case stateRank(is.State) < stateRank(was.State):
+		}
+		if stateRank(is.State) < stateRank(was.State) {
 			return store.Errorf(store.CodeRefused, "key %s of tenant %q is in state %s and cannot return to state %s", was.KID, after.Tenant, was.State, is.State)
 		}
 	}
 
 	return nil
+}
+
+// mayRemoveKey reports whether no valid token can have been signed with k.
+func (ch *change) mayRemoveKey(k *store.Key) bool {
+	switch k.State {
+	case store.KeyRevoked: // only the most recently revoked keys are kept
+		return true
+	case store.KeyNext: // the key has never signed a token
+		return true
+	case store.KeyRetiring:
+		return k.VerifyUntil <= ch.Time
+	}
+	return false
 }
 
 // stateRank returns the position of a state in a signing key's life cycle.

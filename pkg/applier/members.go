@@ -75,7 +75,8 @@ func (ch *change) recordVoteRequest(v mutation.Vote) error {
 // is unknown or has been removed.
 func (ch *change) memberCertificates(nodeID, name string) (certificates []mutation.Certificate, err error) {
 	for c := range ch.certificates() {
-		if nodeID != "" && c.NodeID == nodeID && !c.Removed() {
+		ofMember := c.NodeID != "" && !c.Removed()
+		if ofMember && c.NodeID == nodeID {
 			certificates = append(certificates, c)
 		}
 	}

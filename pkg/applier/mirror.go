@@ -18,8 +18,11 @@ func MirrorPath(id string) string { return MirrorsPrefix + id + ".json" }
 func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 	var existing mutation.MirrorRecord
 	exists := ch.System(MirrorPath(t.ID), &existing)
-	if exists && existing.Hash == t.Hash && existing.Name == t.Name && existing.Gate == t.Gate && existing.CreatedBy == ch.Actor {
-		return nil
+	if exists {
+		sameToken := existing.Hash == t.Hash && existing.Name == t.Name && existing.Gate == t.Gate
+		if sameToken && existing.CreatedBy == ch.Actor {
+			return nil // a retry
+		}
 	}
 
 	switch {

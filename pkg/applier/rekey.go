@@ -46,14 +46,17 @@ func (ch *change) rotateClusterKey(r mutation.Rekey) error {
 // beginRekey records the new cluster key. It can also replace the new key of an unfinished
 // rotation, which is necessary when no remaining node has that key.
 func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
+	replacesNextKey := r.Replaces != "" && r.Replaces == roll.Next.ID
 	switch {
-	case roll.Phase == mutation.RollBegun && r.Replaces != "" && r.Replaces == roll.Next.ID:
+	case roll.Phase == mutation.RollBegun && replacesNextKey:
 		roll.Past = append(roll.Past, mutation.PastKey{KeyName: roll.Next, Roll: roll.Roll, By: r.Key.ID, Replaced: true, At: ch.Time})
 	case roll.Phase != "" || r.Replaces != "":
 		return rolloverConflict(roll)
 	}
 
-	if r.Key.ID == "" || r.Key.ID == f.KeyID || r.Key.Check == f.KeyCheck || roll.Knows(r.Key.Check) {
+	isCurrent := r.Key.ID == f.KeyID || r.Key.Check == f.KeyCheck
+	alreadyUsed := isCurrent || roll.Knows(r.Key.Check)
+	if r.Key.ID == "" || alreadyUsed {
 		return store.Errorf(store.CodeConflict, "cluster key %s has already been used by this cluster and cannot be reused", r.Key.ID)
 	}
 	if f.RequestKey == nil {
@@ -69,7 +72,8 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 // keepKey records an older cluster key that is still needed for decryption. It is used when a
 // cluster is initialized with two keys.
 func (ch *change) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
-	if roll.Phase != "" || len(roll.Past) > 0 || r.Key.ID == f.KeyID {
+	everRotated := roll.Phase != "" || len(roll.Past) > 0
+	if everRotated || r.Key.ID == f.KeyID {
 		return rolloverConflict(roll)
 	}
 	*roll = mutation.Rollover{Phase: mutation.RollSwitched, Roll: r.Roll, Old: r.Key, Since: ch.Time, Actor: ch.Actor}
@@ -78,7 +82,7 @@ func (ch *change) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.R
 
 // switchKey starts using the new cluster key for encryption.
 func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
-	if roll.Phase != mutation.RollBegun || roll.Roll != r.Roll || roll.Next != r.Key {
+	if !isInPhase(roll, r.Roll, mutation.RollBegun) || roll.Next != r.Key {
 		return rolloverConflict(roll)
 	}
 	roll.Phase = mutation.RollSwitched
@@ -91,7 +95,7 @@ func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 
 // retireKey completes the rotation. It fails if any value is still encrypted with the old key.
 func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
-	if roll.Phase != mutation.RollSwitched || roll.Roll != r.Roll || roll.Old != r.Key {
+	if !isInPhase(roll, r.Roll, mutation.RollSwitched) || roll.Old != r.Key {
 		return rolloverConflict(roll)
 	}
 	if path := findSealedUnder(ch.Tx, roll.Old.ID); path != "" {
@@ -102,6 +106,11 @@ func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 	past := mutation.PastKey{KeyName: roll.Old, Roll: roll.Roll, By: f.KeyID, Values: roll.Values, At: ch.Time}
 	*roll = mutation.Rollover{Past: append(roll.Past, past)}
 	return nil
+}
+
+// isInPhase reports whether the rotation in progress has the given ID and phase.
+func isInPhase(roll *mutation.Rollover, id, phase string) bool {
+	return roll.Roll == id && roll.Phase == phase
 }
 
 // rolloverConflict returns the error for a rotation step that does not match the current phase.
@@ -150,7 +159,8 @@ func (ch *change) unknownSealKey(path string, doc []byte) (keyID string) {
 	}
 
 	for _, s := range sealed {
-		if s.KeyID != f.KeyID && (roll.Phase != mutation.RollSwitched || s.KeyID != roll.Old.ID) {
+		awaitsRetirement := roll.Phase == mutation.RollSwitched && s.KeyID == roll.Old.ID
+		if s.KeyID != f.KeyID && !awaitsRetirement {
 			return s.KeyID
 		}
 	}

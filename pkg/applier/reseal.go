@@ -13,7 +13,8 @@ import (
 func (ch *change) resealValues(w mutation.Rewrap) error {
 	var f mutation.Found
 	var roll mutation.Rollover
-	if !ch.System(ClusterPath, &f) || !ch.System(RekeyPath, &roll) || roll.Phase != mutation.RollSwitched || roll.Roll != w.Roll {
+	everRotated := ch.System(ClusterPath, &f) && ch.System(RekeyPath, &roll)
+	if !everRotated || !isInPhase(&roll, w.Roll, mutation.RollSwitched) {
 		return rolloverConflict(&roll)
 	}
 
@@ -47,7 +48,8 @@ func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]by
 	b := doc.Bytes
 	for _, v := range w.Values {
 		was, ok := before[v.From]
-		if !ok || was.KeyID != oldKeyID || v.Now.KeyID != newKeyID {
+		fromOldToNewKey := was.KeyID == oldKeyID && v.Now.KeyID == newKeyID
+		if !ok || !fromOldToNewKey {
 			return nil, store.Errorf(store.CodeInternal, "%s has no value with nonce %s to re-encrypt with cluster key %s", w.Path, v.From, newKeyID)
 		}
 

@@ -25,7 +25,8 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 		return err
 	}
 
-	if (p.Packed != nil || p.Complete) && ch.Level < mutation.PackedLevel {
+	needsPackedLevel := p.Packed != nil || p.Complete
+	if needsPackedLevel && ch.Level < mutation.PackedLevel {
 		return store.Errorf(store.CodeRefused, "uploading objects in packed form requires cluster level %d", mutation.PackedLevel)
 	}
 	docs, err := p.Documents()
@@ -74,7 +75,10 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	}
 
 	decoded, err := store.DecodeDoc(d.Path, d.Bytes)
-	if err != nil && (ch.Level < storedLevel || errors.Is(err, store.ErrNewer)) {
+	if errors.Is(err, store.ErrNewer) {
+		return s, err
+	}
+	if err != nil && ch.Level < storedLevel {
 		return s, err
 	}
 	if err == nil {

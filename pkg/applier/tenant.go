@@ -67,10 +67,14 @@ func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.D
 	}
 
 	t := d.Head.(*store.Tenant)
-	if t.Slug != m.Tenant || (old != nil && old.Head.(*store.Tenant).UID != t.UID) {
+	changesUID := old != nil && old.Head.(*store.Tenant).UID != t.UID
+	if t.Slug != m.Tenant || changesUID {
 		return nil, store.Errorf(store.CodeInternal, "the payload for tenant %q describes a different tenant", m.Tenant)
 	}
-	if owner, taken := ch.IssuerOf(t.Issuer); t.Issuer != "" && taken && owner != t.Slug {
+	if t.Issuer == "" {
+		return d, nil
+	}
+	if owner, taken := ch.IssuerOf(t.Issuer); taken && owner != t.Slug {
 		return nil, store.Invalid(fmt.Sprintf("tenant %q", t.Slug), []store.Field{{Path: "issuer",
 			Message: fmt.Sprintf("%s %s %q", t.Issuer, errtext.IssuerTaken, owner)}})
 	}

@@ -176,7 +176,7 @@ func (ch *change) checkBinding(tenant string) error {
 // until it is removed. An operator holds a name until the certificate expires or is revoked.
 func (ch *change) checkNameFree(role, name string) error {
 	for c := range ch.certificates() {
-		if c.Revoked || c.Role != role || c.Name != name {
+		if !holdsName(c, role, name) {
 			continue
 		}
 		if c.NodeID != "" {

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -243,7 +242,9 @@ func (f *FSM) apply(e *raft.Log, replaying bool) (*Outcome, error) {
 		} else {
 			o.Results[i] = applier.Apply(f.tx, e.Index, &commands[i])
 		}
-		f.trustChanged = f.trustChanged || slices.ContainsFunc(commands[i].Mutations, func(m mutation.Mutation) bool { return m.Kind.Trust() })
+		for _, m := range commands[i].Mutations {
+			f.trustChanged = f.trustChanged || m.Kind.Trust()
+		}
 	}
 	return o, nil
 }

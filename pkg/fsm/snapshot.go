@@ -19,8 +19,12 @@ const (
 // own threshold counts entries, but a few entries can change every document. If quiet is true, the
 // log is idle and fewer changes are enough.
 func (f *FSM) SnapshotDue(quiet bool) bool {
-	if f.delivered.Load() < f.Image().Index || (f.cfg.Hold != nil && f.cfg.Hold() != nil) {
-		return false // Snapshot would fail
+	// Snapshot would fail while Raft is catching up, and during a hold.
+	if f.delivered.Load() < f.Image().Index {
+		return false
+	}
+	if f.cfg.Hold != nil && f.cfg.Hold() != nil {
+		return false
 	}
 
 	n := f.Image().Counts()

@@ -164,7 +164,7 @@ func (d *decoder) command() Command {
 	c.Time = store.Time(d.uvarint())
 	c.Asked = store.Time(d.uvarint())
 	level := d.uvarint()
-	if d.err == nil && (level == 0 || level > uint64(Level)) {
+	if level == 0 || level > uint64(Level) {
 		d.fail("command requires cluster level %d, but this version of cpctl supports up to level %d", level, Level)
 	}
 	c.Level = uint32(level)
@@ -226,7 +226,8 @@ func (d *decoder) uvarint() uint64 {
 	}
 
 	v, n := binary.Uvarint(d.b)
-	if n <= 0 || (n > 1 && d.b[n-1] == 0) {
+	padded := n > 1 && d.b[n-1] == 0
+	if n <= 0 || padded {
 		d.fail("truncated or non-minimal varint")
 		return 0
 	}

@@ -94,10 +94,13 @@ var errPackedTruncated = errors.New("packed documents are truncated")
 // uvarint. Subtracting the parameter extra from it gives the length of the string.
 func cutLengthPrefixed(b []byte, extra uint64) (counted, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
-	if size <= 0 || n < extra || n-extra > uint64(len(b)-size) {
+	if size <= 0 || n < extra {
 		return nil, nil, false
 	}
 	b = b[size:]
 	n -= extra
+	if n > uint64(len(b)) {
+		return nil, nil, false
+	}
 	return b[:n:n], b[n:], true
 }

@@ -80,7 +80,8 @@ func stableRecord(read func([]byte) (int, error)) (r appliedRecord, err error) {
 		}
 
 		newest, known, torn := newestSlot(buf[:n])
-		if !torn || (try > 0 && buf == before) {
+		sameAsBefore := try > 0 && buf == before
+		if !torn || sameAsBefore {
 			if !known {
 				return appliedRecord{}, notReady("data/%s contains no valid record", appliedName)
 			}

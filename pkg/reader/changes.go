@@ -54,9 +54,12 @@ const kindAll = "all"
 // the list of changes is no longer available.
 func (r *Reader) changes(d dir, before, now appliedRecord) (all []Ref, ok bool) {
 	// The list continues in a new data/ only if the node has listed the tenants that differ in it.
-	continues := before.Changes != 0 && (before.inode == now.inode || before.Skipped < now.Skipped)
+	sameList := before.inode == now.inode || before.Skipped < now.Skipped
+	if before.Changes == 0 || !sameList {
+		return nil, false
+	}
 	from, to := before.position(), now.position()
-	if !continues || from > to || to-from > changesSize/2 {
+	if from > to || to-from > changesSize/2 {
 		return nil, false
 	}
 	if from == to {
@@ -105,14 +108,18 @@ func readRing(path string, from, to uint64) (text string, ok bool) {
 // refOf parses a path relative to data/ into a document reference.
 func refOf(path string) (ref Ref, ok bool) {
 	part := strings.Split(path, "/")
+	inTenantDir := len(part) == 3 && part[0] == "tenants"
+	inTenantSubdir := len(part) == 4 && part[0] == "tenants"
 	switch {
-	case len(part) == 3 && part[0] == "tenants" && part[2] == "tenant.json":
+	case inTenantDir && part[2] == "tenant.json":
 		return Ref{kinds.Tenant, part[1], ""}, true
-	case len(part) == 3 && part[0] == "tenants" && part[2] == "":
+	case inTenantDir && part[2] == "":
 		return Ref{kindAll, part[1], ""}, true
 	case len(part) == 3 && part[0] == "keys":
 		return Ref{kinds.Keyset, part[1], ""}, true
-	case len(part) != 4 || part[0] != "tenants" || (part[2] != "clients" && part[2] != "scopes"):
+	case !inTenantSubdir:
+		return ref, false
+	case part[2] != "clients" && part[2] != "scopes":
 		return ref, false
 	}
 

@@ -252,7 +252,8 @@ func withoutPort(uri, host string) (rest string, ok bool) {
 			return "", false
 		}
 	}
-	return rest, ok && (rest == "" || rest[0] == '/' || rest[0] == '?')
+	hostEnds := rest == "" || rest[0] == '/' || rest[0] == '?'
+	return rest, ok && hostEnds
 }
 
 // Workload identifies the Kubernetes service account, CI job or similar workload whose JWT a client
@@ -270,7 +271,10 @@ type Workload struct {
 // must also verify the signature and the times, and that the tenant's issuer is the only audience.
 func (w *Workload) Matches(payload []byte) bool {
 	got, err := claims.Parse(payload)
-	if err != nil || got["iss"] != w.Issuer || got["sub"] != w.Subject {
+	if err != nil {
+		return false
+	}
+	if got["iss"] != w.Issuer || got["sub"] != w.Subject {
 		return false
 	}
 	for name, want := range w.Claims {

@@ -23,7 +23,10 @@ func openData(path string) (dir, error) {
 // isAt reports whether path still refers to d.
 func (d dir) isAt(path string) bool {
 	var here, there syscall.Stat_t
-	return syscall.Fstat(int(d), &here) == nil && syscall.Lstat(path, &there) == nil && here.Dev == there.Dev && here.Ino == there.Ino
+	if syscall.Fstat(int(d), &here) != nil || syscall.Lstat(path, &there) != nil {
+		return false
+	}
+	return here.Dev == there.Dev && here.Ino == there.Ino
 }
 
 func (d dir) close() { syscall.Close(int(d)) }

@@ -56,7 +56,9 @@ func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
 func (c *Cache) currentIssuers() (*issuerIndex, error) {
 	var index *issuerIndex
 	c.mu.RLock()
-	if entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry); ok && len(entry.changed) == 0 && c.isCurrent("") {
+	entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry)
+	noPendingChanges := ok && len(entry.changed) == 0
+	if noPendingChanges && c.isCurrent("") {
 		index = entry.index
 	}
 	c.mu.RUnlock()
@@ -72,7 +74,7 @@ func (c *Cache) currentIssuers() (*issuerIndex, error) {
 
 	// Create the entry before reading any tenant, so that it collects the changes made meanwhile.
 	c.mu.Lock()
-	entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry)
+	entry, ok = c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry)
 	if !ok {
 		entry = &issuerEntry{}
 		c.docs.set(Ref{Kind: kindIssuers}, entry)

@@ -43,9 +43,10 @@ func (l *Loaded[T]) Get() (T, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := at.toMarker()
+	sameDocuments := l.of.Settled && l.of.version() == now.version()
 	// On a full disk, an update of the files can stay unfinished for minutes. Reuse the value while
 	// the marker is unchanged, so that it is loaded only once each time the node retries the update.
-	if l.of == now || (l.of.Settled && l.of.version() == now.version()) {
+	if l.of == now || sameDocuments {
 		return l.value, nil
 	}
 	var value T

@@ -12,18 +12,23 @@ const (
 // isSlug reports whether s is a valid tenant slug or "global". Names may come from URLs, so they
 // must pass this check before being used in a file path.
 func isSlug(s string) bool {
-	if s == "" || len(s) > maxSlug || s[0] == '-' || s[len(s)-1] == '-' {
+	if s == "" || len(s) > maxSlug {
+		return false
+	}
+	if s[0] == '-' || s[len(s)-1] == '-' {
 		return false
 	}
 
 	for i := range len(s) {
-		if c := s[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+		if c := s[i]; !isLowerOrDigit(c) && c != '-' {
 			return false
 		}
 	}
 
 	return true
 }
+
+func isLowerOrDigit(c byte) bool { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') }
 
 const upperHex = "0123456789ABCDEF"
 
@@ -33,8 +38,8 @@ func escape(name string) string {
 	var b strings.Builder
 	for i := range len(name) {
 		c := name[i]
-		alphanumeric := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
-		if alphanumeric || c == '_' || c == '-' || (c == '.' && i > 0) {
+		safePunctuation := c == '_' || c == '-' || (c == '.' && i > 0)
+		if isLowerOrDigit(c) || safePunctuation {
 			b.WriteByte(c)
 		} else {
 			b.Write([]byte{'%', upperHex[c>>4], upperHex[c&15]})

@@ -52,10 +52,14 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 
 	for i := range keys {
 		until, ok := keys[i].SignsUntil(t.KeyPolicy)
-		if ok && keys[i].KID == s.key.KID && (until.IsZero() || time.Now().Before(until)) {
-			if until.IsZero() {
-				c.setSigner(tenant, file, &signer{s.file, s.key, &keys[i], time.Now()})
-			}
+		if !ok || keys[i].KID != s.key.KID {
+			continue
+		}
+		if until.IsZero() { // the key is active
+			c.setSigner(tenant, file, &signer{file: s.file, key: s.key, active: &keys[i], checked: time.Now()})
+			return s.key, nil
+		}
+		if time.Now().Before(until) {
 			return s.key, nil
 		}
 	}
@@ -68,7 +72,8 @@ func (c *Cache) activeSigner(tenant, file string) *SigningKey {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	s, _ := c.signers.get(Ref{Tenant: tenant, Name: file}).(*signer)
-	if s == nil || freshness.Since(s.checked) >= pathInterval || !c.isCurrent(tenant) {
+	recentlyChecked := s != nil && freshness.Since(s.checked) < pathInterval
+	if !recentlyChecked || !c.isCurrent(tenant) {
 		return nil
 	}
 	keys, _ := c.docs.get(Ref{kinds.Keyset, tenant, ""}).([]Key)
@@ -117,7 +122,7 @@ func (c *Cache) readExportedKey(tenant, file string) (*signer, error) {
 	c.mu.RLock()
 	s, _ := c.signers.get(Ref{Tenant: tenant, Name: file}).(*signer)
 	c.mu.RUnlock()
-	if s != nil && os.SameFile(s.file, now) && s.file.ModTime().Equal(now.ModTime()) && s.file.Size() == now.Size() {
+	if s != nil && isUnmodified(s.file, now) {
 		return s, nil
 	}
 
@@ -132,4 +137,9 @@ func (c *Cache) readExportedKey(tenant, file string) (*signer, error) {
 	s = &signer{file: now, key: key} // if the file was replaced after Stat, the next check reads it again
 	c.setSigner(tenant, file, s)
 	return s, nil
+}
+
+// isUnmodified reports whether a file has been neither replaced nor rewritten.
+func isUnmodified(before, now os.FileInfo) bool {
+	return os.SameFile(before, now) && before.ModTime().Equal(now.ModTime()) && before.Size() == now.Size()
 }

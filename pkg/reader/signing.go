@@ -49,7 +49,9 @@ func ParseSigningKey(jwk []byte) (*SigningKey, error) {
 		private, err = ecdsa.ParseRawPrivateKey(curve, k.D)
 		if err == nil {
 			out.Key = private
-			if public, e := private.PublicKey.Bytes(); e != nil || k.Crv != name || string(public[1:]) != string(k.X)+string(k.Y) {
+			public, e := private.PublicKey.Bytes()
+			samePoint := e == nil && string(public[1:]) == string(k.X)+string(k.Y)
+			if k.Crv != name || !samePoint {
 				err = errors.New("private key does not match public key")
 			}
 		}
@@ -66,7 +68,8 @@ func ParseSigningKey(jwk []byte) (*SigningKey, error) {
 	default:
 		err = fmt.Errorf("unsupported combination of kty %q and alg %q", k.Kty, k.Alg)
 	}
-	if err == nil && (k.Kid == "" || k.Use != "sig") {
+	hasKidAndUse := k.Kid != "" && k.Use == "sig"
+	if err == nil && !hasKidAndUse {
 		err = errors.New(`kid must be set and use must be "sig"`)
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ func (a *archiveWriter) add(m *member) error {
 	if err != nil {
 		return store.Errorf(store.CodeInternal, "cannot archive the object at %q: unsupported path", m.name)
 	}
-	if s < a.lastSection || (s == a.lastSection && m.name <= a.lastName) {
+	if !comesAfter(s, m.name, a.lastSection, a.lastName) {
 		return store.Errorf(store.CodeInternal, "file %q is out of order", m.name)
 	}
 

@@ -31,7 +31,8 @@ func checkReferences(img *store.Image) error {
 		if err != nil {
 			return damaged("%v", err)
 		}
-		if ref.Kind != kinds.Tenant && ref.Tenant != store.GlobalOwner && img.Get(store.TenantPath(ref.Tenant)) == nil {
+		needsTenant := ref.Kind != kinds.Tenant && ref.Tenant != store.GlobalOwner
+		if needsTenant && img.Get(store.TenantPath(ref.Tenant)) == nil {
 			return damaged("file %q: tenant %q does not exist", d.Path, ref.Tenant)
 		}
 		if ref.Kind == kinds.JWKS && img.Get(store.KeysetPath(ref.Tenant)) == nil {
@@ -74,7 +75,8 @@ func checkCycles(img *store.Image, slug string) error {
 	state := map[string]int{}
 	for d := range img.Scan("tenants/" + slug + "/scopes/") {
 		h, ok := d.Head.(*store.ScopeHead)
-		if !ok || len(h.DependsOn) == 0 || state[h.Name] == done {
+		hasDependencies := ok && len(h.DependsOn) > 0
+		if !hasDependencies || state[h.Name] == done {
 			continue
 		}
 

@@ -60,7 +60,8 @@ func (rd *reader) readHead(b []byte) error {
 			FormatVersion string `json:"format_version"`
 			Kind          string `json:"kind"`
 		}
-		if json.Unmarshal(b, &version) != nil || version.Kind != kind || !rd.newerMajor(version.FormatVersion) {
+		isArchive := json.Unmarshal(b, &version) == nil && version.Kind == kind
+		if !isArchive || !rd.newerMajor(version.FormatVersion) {
 			return err
 		}
 		return nil // a newer major version may change every field except format_version and kind
@@ -115,7 +116,8 @@ func newerThan(hasFormat string, has any, supportsFormat string, supports any) e
 // parseVersion parses "major.minor".
 func parseVersion(s string) (major, minor int, err error) {
 	_, err = fmt.Sscanf(s, "%d.%d", &major, &minor)
-	if err != nil || s != fmt.Sprintf("%d.%d", major, minor) || major < 0 || minor < 0 {
+	canonical := err == nil && s == fmt.Sprintf("%d.%d", major, minor)
+	if !canonical || min(major, minor) < 0 {
 		return 0, 0, fmt.Errorf("invalid version")
 	}
 	return major, minor, nil

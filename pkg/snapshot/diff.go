@@ -27,18 +27,19 @@ func Diff(a, b *store.Image) iter.Seq[Change] {
 		db, inB := nextB()
 		for inA || inB {
 			switch {
-			case !inB || (inA && da.Path < db.Path):
+			case !inB, inA && da.Path < db.Path: // only a has the next path
 				if !yield(Change{'-', da.Path}) {
 					return
 				}
 				da, inA = nextA()
-			case !inA || db.Path < da.Path:
+			case !inA, db.Path < da.Path: // only b has it
 				if !yield(Change{'+', db.Path}) {
 					return
 				}
 				db, inB = nextB()
 			default:
-				if da != db && !bytes.Equal(da.Bytes, db.Bytes) && !yield(Change{'~', da.Path}) {
+				modified := da != db && !bytes.Equal(da.Bytes, db.Bytes)
+				if modified && !yield(Change{'~', da.Path}) {
 					return
 				}
 				da, inA = nextA()

@@ -31,6 +31,14 @@ const (
 	sumsName      = "SHA256SUMS"
 )
 
+// comesAfter reports whether a tar entry belongs after the one with the section prev and the name prevName.
+func comesAfter(s section, name string, prev section, prevName string) bool {
+	if s != prev {
+		return s > prev
+	}
+	return name > prevName
+}
+
 // sectionOf returns the archive section that the named file belongs to, and the file's maximum size
 // in bytes. It returns an error if name is not allowed in an archive.
 func sectionOf(name string) (s section, limit int64, err error) {

@@ -126,8 +126,9 @@ func decompress(packed *bufio.Reader) (io.Reader, error) {
 func checkStart(plain *bufio.Reader) error {
 	head, err := plain.Peek(blockSize)
 	name := cString(head[:min(len(head), shortName)])
+	partialBlock := err == io.EOF && len(head) > 0
 	switch {
-	case err != nil && (err != io.EOF || len(head) == 0):
+	case err != nil && !partialBlock:
 		return err
 	case name == headName:
 		return nil
@@ -229,7 +230,7 @@ func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if last := len(rd.sums) - 1; last >= 0 && (s < rd.section || (s == rd.section && name <= rd.sums[last].name)) {
+	if last := len(rd.sums) - 1; last >= 0 && !comesAfter(s, name, rd.section, rd.sums[last].name) {
 		if name == rd.sums[last].name {
 			return damaged("duplicate file %q", name)
 		}
@@ -245,11 +246,14 @@ func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 	}
 
 	err = rd.readContent(s, name, body)
-	if err != nil && rd.tar.err == nil && errors.Is(err, store.ErrNewer) {
+	if err == nil || rd.tar.err != nil {
+		return err // an error in the tar stream says nothing about the content
+	}
+	if errors.Is(err, store.ErrNewer) {
 		rd.newer = store.Errorf(store.CodeNewer, "%s", oneLine(err.Error())).WithHint("%s", newerHint)
 		return nil
 	}
-	if err != nil && rd.tar.err == nil && !errors.Is(err, store.ErrIntegrity) {
+	if !errors.Is(err, store.ErrIntegrity) {
 		return damaged("file %q: %v", name, err)
 	}
 	return err

@@ -152,7 +152,9 @@ func (t *tarReader) pax() (string, error) {
 	record := string(t.head[blockSize : blockSize+size])
 	_, name, ok := strings.Cut(record, " path=")
 	name, ended := strings.CutSuffix(name, "\n")
-	if !ok || !ended || len(name) <= shortName || len(name) > maxName || paxRecord(name) != record {
+	wellFormed := ok && ended && paxRecord(name) == record
+	isLongName := len(name) > shortName && len(name) <= maxName
+	if !wellFormed || !isLongName {
 		return "", damaged("PAX record %q was not written by cpctl", record)
 	}
 	return name, t.block()

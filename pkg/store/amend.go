@@ -100,13 +100,15 @@ func (p *patchDecoder) parseElement(e Element) (*jsontree.Node, []string) {
 	}
 
 	steps := strings.Split(e.Path, ".")
-	if len(steps) > 2 && (steps[0] == "labels" || steps[0] == "annotations") {
+	keysMayHaveDots := steps[0] == "labels" || steps[0] == "annotations"
+	if keysMayHaveDots && len(steps) > 2 {
 		steps = []string{steps[0], strings.Join(steps[1:], ".")}
 	}
 	if name, isClaim := strings.CutPrefix(e.Path, "workload.claims."); isClaim {
 		steps = []string{"workload", "claims", name}
 	}
-	if len(steps) > jsontree.MaxDepth || contains(steps, "") || !utf8.ValidString(e.Path) {
+	malformed := contains(steps, "") || !utf8.ValidString(e.Path)
+	if malformed || len(steps) > jsontree.MaxDepth {
 		p.add(quote(e.Path), "must be a field path such as token_policy.access_token_ttl")
 		return nil, nil
 	}

@@ -73,7 +73,8 @@ func appendValue(b []byte, v reflect.Value, depth int) []byte {
 		keys := v.MapKeys()
 		slices.SortFunc(keys, func(x, y reflect.Value) int { return cmp.Compare(x.String(), y.String()) })
 		return jsontree.AppendBlock(b, '{', '}', len(keys), depth, func(b []byte, i int) []byte {
-			return appendValue(append(jsontree.AppendString(b, keys[i].String()), ": "...), v.MapIndex(keys[i]), depth+1)
+			b = jsontree.AppendString(b, keys[i].String())
+			return appendValue(append(b, ": "...), v.MapIndex(keys[i]), depth+1)
 		})
 	}
 
@@ -165,7 +166,8 @@ func DecodeDoc(path string, b []byte) (any, error) {
 	if err != nil {
 		return nil, Errorf(CodeInvalid, "%v", err)
 	}
-	if doc := newDocument(ref.Kind); len(b) <= DocumentLimit(ref.Kind) && decodeCanonical(b, reflect.ValueOf(doc).Elem()) {
+	doc := newDocument(ref.Kind)
+	if len(b) <= DocumentLimit(ref.Kind) && decodeCanonical(b, reflect.ValueOf(doc).Elem()) {
 		var errs fieldErrors
 		doc.checkIdentity(ref, &errs)
 		doc.checkStored(&errs)
@@ -207,7 +209,7 @@ func parseDoc(ref Ref, b []byte) (any, error) {
 	dec := new(decoder)
 	n := parse(b, DocumentLimit(ref.Kind), &dec.fieldErrors)
 	if n != nil && ref.Kind != kinds.JWKS {
-		if v := n.Get("format_version"); v != nil && v.Kind == jsontree.String && v.Text != FormatVersion && newerFormat(v.Text) {
+		if v := n.Get("format_version"); hasKind(v, jsontree.String) && newerFormat(v.Text) {
 			return nil, Errorf(CodeNewer, "%s has format version %s; this version of cpctl supports up to %s", ref, quote(v.Text), FormatVersion)
 		}
 	}
@@ -236,6 +238,9 @@ type document interface {
 // newerFormat reports whether the version s ("major.minor") is above FormatVersion. A
 // new minor version adds fields, so this build cannot read it either.
 func newerFormat(s string) bool {
+	if s == FormatVersion {
+		return false
+	}
 	var major, minor, ourMajor, ourMinor int
 	if n, _ := fmt.Sscanf(s, "%d.%d", &major, &minor); n != 2 {
 		return false

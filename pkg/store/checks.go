@@ -78,10 +78,14 @@ func checkList(path string, items []string, maxItems int, errs *fieldErrors, che
 	}
 	for i, s := range items {
 		err := check(s)
-		if seen[s] || (seen == nil && contains(items[:i], s)) {
-			err = fmt.Errorf("%s is listed more than once", quote(s))
-		} else if seen != nil {
+		duplicate := seen[s]
+		if seen == nil {
+			duplicate = contains(items[:i], s)
+		} else {
 			seen[s] = true
+		}
+		if duplicate {
+			err = fmt.Errorf("%s is listed more than once", quote(s))
 		}
 		if err != nil {
 			errs.addErr(path+"["+strconv.Itoa(i)+"]", err)
@@ -143,7 +147,10 @@ func checkLabelsAndAnnotations(labels, annotations map[string]string, errs *fiel
 
 // checkUID checks that uid is a UUIDv7 in the standard lowercase form.
 func checkUID(uid string, errs *fieldErrors) {
-	if id, err := uuid.Parse(uid); err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 || id.String() != uid {
+	id, err := uuid.Parse(uid)
+	canonical := err == nil && id.String() == uid
+	isV7 := id.Version() == 7 && id.Variant() == uuid.RFC4122
+	if !canonical || !isV7 {
 		errs.add("uid", "must be a lowercase UUIDv7")
 	}
 }

@@ -155,8 +155,10 @@ func (c *Client) checkIdentity(ref Ref, errs *fieldErrors) {
 func (c *Client) checkStored(errs *fieldErrors) {
 	c.checkFields(errs)
 	c.checkSecrets(errs)
-	if c.RegistrationTokenHash != "" && (!c.Registered || !tokenHashPattern().MatchString(c.RegistrationTokenHash)) {
-		errs.add("registration_token_hash", "must be 64 hex digits, and is allowed only for a self-registered client")
+	if c.RegistrationTokenHash != "" {
+		if !c.Registered || !tokenHashPattern().MatchString(c.RegistrationTokenHash) {
+			errs.add("registration_token_hash", "must be 64 hex digits, and is allowed only for a self-registered client")
+		}
 	}
 	checkUID(c.UID, errs)
 	c.Meta.check(errs)
@@ -254,10 +256,12 @@ func (c *Client) checkAuthentication(errs *fieldErrors) {
 		checkClientJWKS(c.JWKS, errs)
 	}
 
+	needsKeys := method == AuthPrivateKeyJWT || method == AuthSelfSignedTLS
+	hasKeySource := keys || c.JWKSURI != ""
 	switch {
 	case keys && c.JWKSURI != "": // RFC 7591 section 2
 		errs.add("jwks", "cannot be combined with jwks_uri")
-	case (method == AuthPrivateKeyJWT || method == AuthSelfSignedTLS) && !keys && c.JWKSURI == "":
+	case needsKeys && !hasKeySource:
 		errs.add("token_endpoint_auth_method", "%s requires jwks or jwks_uri (RFC 7591 section 2)", method)
 	case method == AuthTLS && !c.hasTLSSubject():
 		errs.add("token_endpoint_auth_method", "%s requires a field that names the certificate's subject, such as tls_client_auth_subject_dn", method)
@@ -297,7 +301,9 @@ func (c *Client) checkSecrets(errs *fieldErrors) {
 		if !validSecretHash(s.Hash) && !importedHashPattern().MatchString(s.Hash) {
 			errs.add(at+".hash", "must be sha256$<salt>$<digest> or a hash such as $argon2id$...")
 		}
-		if mark, ok := decodeBase64URL(s.Mark); s.Mark != "" && (!ok || len(mark) != secretMarkBytes) {
+		mark, ok := decodeBase64URL(s.Mark)
+		validMark := ok && len(mark) == secretMarkBytes
+		if s.Mark != "" && !validMark {
 			errs.add(at+".mark", "must be %d bytes in base64url without padding", secretMarkBytes)
 		}
 		if s.State == SecretActive {

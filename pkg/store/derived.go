@@ -16,21 +16,41 @@ var derivedFields = []struct {
 	text   func(*Client) string
 	derive func(*Client) // sets the field to its default
 }{
-	{"token_endpoint_auth_method", func(c *Client) string { return c.TokenEndpointAuthMethod }, func(c *Client) {
-		c.TokenEndpointAuthMethod = AuthSecretBasic
-		if c.Workload != nil {
-			c.TokenEndpointAuthMethod = AuthPrivateKeyJWT
-		}
-	}},
-	{"grant_types", func(c *Client) string { return listText(c.GrantTypes) }, func(c *Client) {
-		c.GrantTypes = []string{GrantAuthorizationCode}
-		if c.Workload != nil && len(c.RedirectURIs) == 0 {
-			c.GrantTypes = []string{GrantClientCredentials}
-		}
-	}},
-	{"response_types", func(c *Client) string { return listText(c.ResponseTypes) }, func(c *Client) { c.ResponseTypes = c.ifCodeGrant("code") }},
-	{"scopes", func(c *Client) string { return listText(c.Scopes) }, func(c *Client) { c.Scopes = c.ifCodeGrant("openid") }},
-	{"application_type", func(c *Client) string { return c.ApplicationType }, func(c *Client) { c.ApplicationType = applicationType(c.RedirectURIs) }},
+	{
+		name: "token_endpoint_auth_method",
+		text: func(c *Client) string { return c.TokenEndpointAuthMethod },
+		derive: func(c *Client) {
+			c.TokenEndpointAuthMethod = AuthSecretBasic
+			if c.Workload != nil {
+				c.TokenEndpointAuthMethod = AuthPrivateKeyJWT
+			}
+		},
+	},
+	{
+		name: "grant_types",
+		text: func(c *Client) string { return listText(c.GrantTypes) },
+		derive: func(c *Client) {
+			c.GrantTypes = []string{GrantAuthorizationCode}
+			if c.Workload != nil && len(c.RedirectURIs) == 0 {
+				c.GrantTypes = []string{GrantClientCredentials}
+			}
+		},
+	},
+	{
+		name:   "response_types",
+		text:   func(c *Client) string { return listText(c.ResponseTypes) },
+		derive: func(c *Client) { c.ResponseTypes = c.ifCodeGrant("code") },
+	},
+	{
+		name:   "scopes",
+		text:   func(c *Client) string { return listText(c.Scopes) },
+		derive: func(c *Client) { c.Scopes = c.ifCodeGrant("openid") },
+	},
+	{
+		name:   "application_type",
+		text:   func(c *Client) string { return c.ApplicationType },
+		derive: func(c *Client) { c.ApplicationType = applicationType(c.RedirectURIs) },
+	},
 }
 
 func listText(list []string) string { return cmp.Or(strings.Join(list, ", "), "an empty list") }

@@ -72,7 +72,8 @@ func DifferenceOf(old, updated []byte, named []string) ([]FieldDifference, error
 	if old != nil {
 		return Difference(old, updated)
 	}
-	if slices.ContainsFunc(named, func(path string) bool { return strings.HasPrefix(path, "settings.") || path == "login.upstream" }) {
+	needsView := func(path string) bool { return strings.HasPrefix(path, "settings.") || path == "login.upstream" }
+	if slices.ContainsFunc(named, needsView) {
 		shown, err := View(updated) // hides encrypted values, and reverts guardLogin
 		if err != nil {
 			return nil, err
@@ -160,7 +161,10 @@ func eachField(name string, value json.RawMessage, add func(path string, value j
 
 // compacted returns value, which must be valid JSON, without insignificant white space.
 func compacted(value json.RawMessage) json.RawMessage {
-	if len(value) == 0 || value[0] != '{' && value[0] != '[' {
+	if len(value) == 0 {
+		return value
+	}
+	if value[0] != '{' && value[0] != '[' {
 		return value // a scalar
 	}
 

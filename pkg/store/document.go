@@ -219,8 +219,10 @@ func (ks *Keyset) head() *KeysetHead {
 			h.Live++
 		}
 		switch {
-		case k.State == KeyRetiring && (h.Expiry == 0 || k.VerifyUntil < h.Expiry):
-			h.Expiry = k.VerifyUntil
+		case k.State == KeyRetiring:
+			if h.Expiry == 0 || k.VerifyUntil < h.Expiry {
+				h.Expiry = k.VerifyUntil
+			}
 		case k.State == KeyNext:
 			h.Published = max(h.Published, k.PublishedAt)
 		case k.State == KeyActive && i < len(ks.Keys):

@@ -46,7 +46,13 @@ func fieldsOf(t reflect.Type) []field {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && !f.Anonymous {
-			fields = append(fields, field{name, `"` + name + `": `, f.Index, options == "omitempty" || options == "omitzero", levelOfMember(f)})
+			fields = append(fields, field{
+				name:     name,
+				key:      `"` + name + `": `,
+				index:    f.Index,
+				optional: options == "omitempty" || options == "omitzero",
+				level:    levelOfMember(f),
+			})
 		}
 	}
 
@@ -83,11 +89,20 @@ var kindNames = map[byte]string{
 	jsontree.Object: "an object",
 }
 
+// hasKind reports whether the JSON value n is present and has the given kind.
+func hasKind(n *jsontree.Node, kind byte) bool { return n != nil && n.Kind == kind }
+
+// isGiven reports whether the JSON value n is present and not null.
+func isGiven(n *jsontree.Node) bool { return n != nil && n.Kind != jsontree.Null }
+
+// isTrue reports whether the JSON value n is present and is the boolean true.
+func isTrue(n *jsontree.Node) bool { return hasKind(n, jsontree.Bool) && n.Text == "true" }
+
 // expectKind reports whether n has the given JSON kind, and records an error if it does not.
 func (f *decoder) expectKind(n *jsontree.Node, kind byte) bool {
 	if n.Kind != kind {
 		quotes := ""
-		if kind == jsontree.String && (n.Kind == jsontree.Number || n.Kind == jsontree.Bool) {
+		if kind == jsontree.String && isNumberOrBool(n) {
 			quotes = "; put it in quotes"
 		}
 		f.errorf("must be %s%s", kindNames[kind], quotes)
@@ -215,16 +230,14 @@ func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 	for _, m := range n.Members {
 		f.path.PushMember(m.Name)
 		i := slices.IndexFunc(fields, func(x field) bool { return x.name == m.Name })
-		if i < 0 && len(f.fieldErrors) > maxFieldErrors {
-			// The error list is full, so skip the search for a similar name.
-		} else if i < 0 {
-			f.unknownField(m.Name, fieldNames(dst.Type()))
-		} else {
+		if i >= 0 {
 			d := def
 			if d.IsValid() {
 				d = d.FieldByIndex(fields[i].index)
 			}
 			f.decode(m.Value, dst.FieldByIndex(fields[i].index), d)
+		} else if len(f.fieldErrors) <= maxFieldErrors { // a full list needs no search for a similar name
+			f.unknownField(m.Name, fieldNames(dst.Type()))
 		}
 		f.path.Pop()
 	}
@@ -233,9 +246,11 @@ func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 // unknownField records an error for a field that the document type does not have.
 func (f *decoder) unknownField(name string, fields []string) {
 	near := didYouMean(name, fields)
-	if isMisplaced := contains(fields, "login") && contains(fieldNames(reflect.TypeFor[Login]()), name); isMisplaced {
+	belongsUnderLogin := contains(fields, "login") && contains(fieldNames(reflect.TypeFor[Login]()), name)
+	couldBeSetting := f.patch && len(f.path) == 1 && contains(fields, "settings")
+	if belongsUnderLogin {
 		near = "; indent it under login" // under settings, it would have no effect
-	} else if near == "" && f.patch && len(f.path) == 1 && contains(fields, "settings") {
+	} else if near == "" && couldBeSetting {
 		near = "; put custom fields under settings"
 	}
 	f.errorf("%s%s", errtext.UnknownField, near)
@@ -250,7 +265,8 @@ func (f *decoder) decodeTime(n *jsontree.Node, t *Time) {
 }
 
 func (f *decoder) decodeDuration(n *jsontree.Node, d *Duration) {
-	if (n.Kind != jsontree.String && n.Kind != jsontree.Number) || len(n.Text) > maxValueText {
+	stringOrNumber := n.Kind == jsontree.String || n.Kind == jsontree.Number
+	if !stringOrNumber || len(n.Text) > maxValueText {
 		f.errorf("must be a duration such as 15m, or a number of seconds")
 		return
 	}
@@ -314,7 +330,8 @@ func firstControlChar(s string, multiline bool) (rune, bool) {
 		if multiline && (r == '\n' || r == '\t') {
 			continue
 		}
-		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029' {
+		// Zl and Zp are the line and paragraph separators, U+2028 and U+2029.
+		if unicode.IsControl(r) || unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
 			return r, true
 		}
 	}

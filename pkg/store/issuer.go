@@ -63,8 +63,9 @@ func (s *state) IsIssuerHost(host string) bool {
 
 	// Drop a port that is not a number, which url.URL would treat as part of the name.
 	u := &url.URL{Host: host}
-	if before, _, found := strings.Cut(host, ":"); found && u.Port() == "" && !strings.HasPrefix(host, "[") {
-		u.Host = before
+	isIPv6 := strings.HasPrefix(host, "[")
+	if u.Port() == "" && !isIPv6 {
+		u.Host, _, _ = strings.Cut(host, ":")
 	}
 	name, port := splitIssuerHost(u)
 	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil || name == "localhost" {

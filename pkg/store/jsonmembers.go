@@ -147,7 +147,8 @@ var errNotCanonical = Errorf(CodeInvalid, "is not in canonical form")
 // are the same few words.
 func readString(value []byte, dst *string, likely ...string) error {
 	n := len(value)
-	if n < 2 || value[0] != '"' || value[n-1] != '"' || bytes.IndexByte(value, '\\') >= 0 {
+	quoted := n >= 2 && value[0] == '"' && value[n-1] == '"'
+	if !quoted || bytes.IndexByte(value, '\\') >= 0 {
 		return json.Unmarshal(value, dst)
 	}
 

@@ -51,7 +51,7 @@ func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
 		}
 	}
 
-	if kty := n.Get("kty"); kty == nil || (kty.Text != "RSA" && kty.Text != "EC" && kty.Text != "OKP") {
+	if kty := n.Get("kty"); kty == nil || !contains([]string{"RSA", "EC", "OKP"}, kty.Text) {
 		return nil, nil, errors.New("must have kty RSA, EC or OKP")
 	}
 
@@ -83,7 +83,9 @@ func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
 	want := parse(canonical, len(canonical), &errs)
 	for _, name := range keyMembers {
 		got, want := n.Get(name), want.Get(name)
-		if (got == nil) != (want == nil) || (got != nil && got.Text != want.Text) {
+		bothAbsent := got == nil && want == nil
+		equal := got != nil && want != nil && got.Text == want.Text
+		if !bothAbsent && !equal {
 			return nil, nil, fmt.Errorf("parameter %q is not in the canonical form of RFC 7518", name)
 		}
 	}
@@ -169,7 +171,8 @@ func checkSigningJWK(path string, raw []byte, alg string, imported bool, errs *f
 	}
 
 	for _, m := range n.Members {
-		if !contains(jwkOrder, m.Name) && (m.Name != "x5c" || alg != "") {
+		chainInJWKS := m.Name == "x5c" && alg == ""
+		if !contains(jwkOrder, m.Name) && !chainInJWKS {
 			errs.add(path, "must not contain the parameter %s", quote(m.Name))
 		}
 	}
@@ -219,7 +222,7 @@ func isOctetKey(key *jsontree.Node) bool {
 // section 5), and storing one requires cluster level 3.
 func hasUnknownKeyType(key *jsontree.Node) bool {
 	kty := key.Get("kty")
-	return kty != nil && kty.Kind == jsontree.String && !contains([]string{"RSA", "EC", "OKP", "oct"}, kty.Text)
+	return hasKind(kty, jsontree.String) && !contains([]string{"RSA", "EC", "OKP", "oct"}, kty.Text)
 }
 
 // hasLevel3Key reports whether jwks, a valid key set or null, contains a key that requires cluster
@@ -282,7 +285,7 @@ func checkClientJWKS(raw []byte, errs *fieldErrors) {
 	}
 
 	keys := n.Get("keys")
-	if keys == nil || keys.Kind != jsontree.List || len(keys.Items) == 0 || len(keys.Items) > maxClientKeys {
+	if !hasKind(keys, jsontree.List) || len(keys.Items) == 0 || len(keys.Items) > maxClientKeys {
 		errs.add("jwks.keys", "must be a list of 1 to %d public keys", maxClientKeys)
 		return
 	}

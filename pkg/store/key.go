@@ -191,7 +191,8 @@ func (ks *Keyset) checkMore(seen map[string]bool, errs *fieldErrors) {
 		seen[k.KID] = true
 
 		count[k.Alg+" "+k.State]++
-		if (k.State == KeyActive || k.State == KeyNext) && count[k.Alg+" "+k.State] > 1 {
+		mustBeUnique := k.State == KeyActive || k.State == KeyNext
+		if mustBeUnique && count[k.Alg+" "+k.State] > 1 {
 			errs.add(at+".state", "only one key in state %s is allowed for algorithm %s", k.State, k.Alg)
 		}
 	}

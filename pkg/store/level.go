@@ -16,16 +16,13 @@ import (
 // supports only level 1 would treat a level 2 document as corrupt.
 func LevelOf(doc any) (level uint32, member string) {
 	level, member = newestMember(reflect.ValueOf(doc).Elem(), "")
-	if c, ok := doc.(*Client); ok && slices.ContainsFunc(c.RedirectURIs, isLocalhostSubdomain) {
-		return 7, "redirect_uris"
-	} else if ok && c.TokenEndpointAuthMethod == AuthNone && slices.ContainsFunc(c.PostLogoutRedirectURIs, isLocalhostSubdomain) {
-		return 7, "post_logout_redirect_uris"
+	if path := fieldWithLevel7Value(doc); path != "" {
+		return 7, path
 	}
-	if t, ok := doc.(*Tenant); ok && level < 6 && isLocalhostSubdomain(t.Issuer) {
-		return 6, "issuer"
-	}
-	if c, ok := doc.(*Client); ok && level < 6 && slices.ContainsFunc(c.AllowedCORSOrigins, hasCustomScheme) {
-		return 6, "allowed_cors_origins"
+	if level < 6 {
+		if path := fieldWithLevel6Value(doc); path != "" {
+			return 6, path
+		}
 	}
 	if level < 4 {
 		if path := fieldWithLevel4Value(doc); path != "" {
@@ -85,6 +82,34 @@ func newestMember(v reflect.Value, path string) (level uint32, member string) {
 		}
 	}
 	return level, member
+}
+
+// fieldWithLevel7Value returns the path of a field whose value is invalid below cluster level 7, or
+// "".
+func fieldWithLevel7Value(doc any) string {
+	c, ok := doc.(*Client)
+	if !ok {
+		return ""
+	}
+	if slices.ContainsFunc(c.RedirectURIs, isLocalhostSubdomain) {
+		return "redirect_uris"
+	}
+	if c.TokenEndpointAuthMethod == AuthNone && slices.ContainsFunc(c.PostLogoutRedirectURIs, isLocalhostSubdomain) {
+		return "post_logout_redirect_uris"
+	}
+	return ""
+}
+
+// fieldWithLevel6Value returns the path of a field whose value is invalid below cluster level 6, or
+// "".
+func fieldWithLevel6Value(doc any) string {
+	if t, ok := doc.(*Tenant); ok && isLocalhostSubdomain(t.Issuer) {
+		return "issuer"
+	}
+	if c, ok := doc.(*Client); ok && slices.ContainsFunc(c.AllowedCORSOrigins, hasCustomScheme) {
+		return "allowed_cors_origins"
+	}
+	return ""
 }
 
 // fieldWithLevel4Value returns the path of a field whose value is invalid below cluster level 4, or
@@ -197,7 +222,10 @@ func isLevel2Setting(name string, n *jsontree.Node) bool {
 	if n == nil {
 		return false
 	}
-	if (secretWord(name) != "" && isNumberOrBool(n)) || n.Get(sealedMember) != nil {
+	if secretWord(name) != "" && isNumberOrBool(n) {
+		return true
+	}
+	if n.Get(sealedMember) != nil {
 		return true
 	}
 

@@ -38,7 +38,10 @@ func decodeCanonical(b []byte, doc reflect.Value) bool {
 // so, none of the document's strings contains a control character.
 func printable(b []byte) bool {
 	for _, c := range b {
-		if (c < ' ' || c > '~' || c == '\\') && c != '\n' {
+		if c < ' ' && c != '\n' {
+			return false
+		}
+		if c > '~' || c == '\\' {
 			return false
 		}
 	}

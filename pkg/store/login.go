@@ -173,11 +173,14 @@ func (w *Workload) checkRequested(errs *fieldErrors) {
 func (f *decoder) mergeLogin(n *jsontree.Node, login **Login) {
 	setsField := slices.ContainsFunc(n.Members, func(m jsontree.Member) bool { return m.Value.Kind != jsontree.Null })
 	onlyResets := f.patch && len(n.Members) > 0 && !setsField
-	if onlyResets && (*login == nil || n.Get("upstream") != nil) {
+	leavesNoUpstream := *login == nil || n.Get("upstream") != nil
+	if onlyResets && leavesNoUpstream {
 		*login = nil
 		return
 	}
-	if l := *login; f.patch && l != nil && l.GuardedUpstream != "" {
+	l := *login
+	guarded := l != nil && l.GuardedUpstream != ""
+	if f.patch && guarded {
 		l.Upstream, l.GuardedUpstream = l.GuardedUpstream, "" // so that a patch can reset it
 	}
 	mergeOptional(f, n, login, Login{MaxSession: defaultSession})

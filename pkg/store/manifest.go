@@ -34,7 +34,7 @@ func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, nam
 
 	p.isManifest = true
 	named = namedFields(p.root)
-	if on := p.root.Get("enabled"); on != nil && on.Kind == jsontree.Bool && on.Text == "true" && !contains(before, "enabled") {
+	if isTrue(p.root.Get("enabled")) && !contains(before, "enabled") {
 		// Do not track "enabled": true as a field that the manifest sets. It is the default, so
 		// removing it from the manifest later would reset the field to true, and re-enable a client
 		// that was disabled in an emergency.
@@ -99,12 +99,12 @@ func resetField(n *jsontree.Node, field string) {
 // replaceSettings makes each object in a settings patch replace the current object instead of
 // merging with it, by adding a null for every key that only the current object has.
 func replaceSettings(current, patch *jsontree.Node) {
-	if current == nil || patch == nil || patch.Kind != jsontree.Object {
+	if current == nil || !hasKind(patch, jsontree.Object) {
 		return
 	}
 	for _, m := range patch.Members {
 		old := current.Get(m.Name)
-		if old == nil || old.Kind != jsontree.Object || m.Value.Kind != jsontree.Object {
+		if !hasKind(old, jsontree.Object) || m.Value.Kind != jsontree.Object {
 			continue
 		}
 		if m.Value.Get(sealedMember) != nil || old.Get(sealedMember) != nil {

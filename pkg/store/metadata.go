@@ -213,7 +213,8 @@ func (m *ClientMetadata) checkTLSSubject(errs *fieldErrors) {
 
 // hasTLSSubject reports whether any field identifies the subject of the client's certificate.
 func (m *ClientMetadata) hasTLSSubject() bool {
-	return m.TLSClientAuthSubjectDN+m.TLSClientAuthSANDNS+m.TLSClientAuthSANURI+m.TLSClientAuthSANIP+m.TLSClientAuthSANEmail != ""
+	san := m.TLSClientAuthSANDNS + m.TLSClientAuthSANURI + m.TLSClientAuthSANIP + m.TLSClientAuthSANEmail
+	return m.TLSClientAuthSubjectDN != "" || san != ""
 }
 
 // localizable maps each field that may be translated to its validation function.

@@ -57,8 +57,7 @@ func CheckClientID(s string) error {
 
 // startsAlphanumeric reports whether a string begins with a letter or digit.
 func startsAlphanumeric(s string) bool {
-	c := s[0]
-	return (c|32 >= 'a' && c|32 <= 'z') || (c >= '0' && c <= '9')
+	return strings.IndexByte(lower+upper+digits, s[0]) >= 0
 }
 
 // CheckScopeName checks the name of a scope: a scope-token of RFC 6749 section 3.3 with
@@ -72,7 +71,10 @@ func CheckScopeName(s string) error {
 	}
 
 	for i := range len(s) {
-		if c := s[i]; c <= ' ' || c > '~' || c == '"' || c == '\\' {
+		c := s[i]
+		visible := c > ' ' && c <= '~'
+		needsEscape := c == '"' || c == '\\'
+		if !visible || needsEscape {
 			return fmt.Errorf(`scope name %s must contain only printable ASCII characters other than space, '"' and '\'`, quote(s))
 		}
 	}
@@ -113,7 +115,10 @@ func EscapeName(name string) string {
 
 // isPlain reports whether the byte c at index i of a name needs no escaping.
 func isPlain(c byte, i int) bool {
-	return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-' || (c == '.' && i > 0)
+	if c == '.' {
+		return i > 0
+	}
+	return slugChars[c] || c == '_'
 }
 
 // isFileName reports whether name can be used as a file name without escaping.
@@ -247,15 +252,19 @@ func ParsePath(path string) (Ref, error) {
 	for name := range strings.SplitSeq(path, "/") {
 		part = append(part, name)
 	}
+	inTenantDir := len(part) == 3 && part[0] == "tenants"
+	inTenantSubdir := len(part) == 4 && part[0] == "tenants"
+	inKeysDir := len(part) == 3 && part[0] == "keys"
+
 	var r Ref
 	switch {
-	case len(part) == 3 && part[0] == "tenants" && part[2] == "tenant.json":
+	case inTenantDir && part[2] == "tenant.json":
 		r = Ref{Kind: kinds.Tenant, Tenant: part[1]}
-	case len(part) == 3 && part[0] == "keys" && part[2] == "keyset.json":
+	case inKeysDir && part[2] == "keyset.json":
 		r = Ref{Kind: kinds.Keyset, Tenant: part[1]}
-	case len(part) == 3 && part[0] == "keys" && part[2] == "jwks.json":
+	case inKeysDir && part[2] == "jwks.json":
 		r = Ref{Kind: kinds.JWKS, Tenant: part[1]}
-	case len(part) == 4 && part[0] == "tenants" && (part[2] == "clients" || part[2] == "scopes"):
+	case inTenantSubdir && (part[2] == "clients" || part[2] == "scopes"):
 		file, ok := strings.CutSuffix(part[3], ".json")
 		if !ok {
 			return Ref{}, fmt.Errorf("path %s is not a valid object path", quote(path))
@@ -285,7 +294,8 @@ func ParseRef(s string) (Ref, error) {
 	r := Ref{Kind: part[0], Tenant: part[1]}
 	if len(part) == 3 {
 		r.Name = part[2]
-		if r.Name == "" || r.Kind == kinds.Tenant || r.Kind == kinds.Keyset || r.Kind == kinds.JWKS {
+		onePerTenant := r.Kind == kinds.Tenant || r.Kind == kinds.Keyset || r.Kind == kinds.JWKS
+		if r.Name == "" || onePerTenant {
 			return Ref{}, fmt.Errorf("name %s has too many parts", quote(s))
 		}
 	}

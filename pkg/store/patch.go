@@ -63,8 +63,7 @@ func (p *Patch) Tenant(current *Tenant) (*Tenant, error) {
 	keyPolicy := p.root.Get("key_policy")
 	keyPolicy.Remove("rotates") // the server sets it
 	autoRotate := keyPolicy.Get("auto_rotate")
-	quota := p.root.Get("quotas").Get("max_registered_clients")
-	noQuota := quota == nil || quota.Kind == jsontree.Null
+	quotaGiven := isGiven(p.root.Get("quotas").Get("max_registered_clients"))
 	p.remove("session_revocations") // the server sets it
 	p.merge(t, defaultTenant(), t.UID, fixed)
 	t.guardLogin()
@@ -80,10 +79,12 @@ func (p *Patch) Tenant(current *Tenant) (*Tenant, error) {
 	if t.Registration == "off" {
 		t.Registration = ""
 	}
-	if t.Registration != "" && noQuota && t.Quotas.MaxRegisteredClients == 0 {
+	hasQuota := quotaGiven || t.Quotas.MaxRegisteredClients != 0
+	if t.Registration != "" && !hasQuota {
 		t.Quotas.MaxRegisteredClients = registeredQuota
 	}
-	t.KeyPolicy.Rotates = t.KeyPolicy.AutoRotate && (autoRotate != nil || t.KeyPolicy.Rotates)
+	rotationConfirmed := autoRotate != nil || t.KeyPolicy.Rotates
+	t.KeyPolicy.Rotates = t.KeyPolicy.AutoRotate && rotationConfirmed
 
 	name := "tenant"
 	if CheckSlug(t.Slug) == nil {
@@ -125,8 +126,8 @@ func (p *Patch) Client(current *Client, tenant, id string) (*Client, error) {
 	if current != nil {
 		c = cloneDoc(current)
 	}
-	if v := p.root.Get("registered"); current == nil && v != nil && v.Kind == jsontree.Bool {
-		c.Registered = v.Text == "true" // a copy of a self-registered client is no more trusted than the original
+	if current == nil && isTrue(p.root.Get("registered")) {
+		c.Registered = true // a copy of a self-registered client is no more trusted than the original
 	}
 	if p.isManifest && p.root.Get("workload") != nil {
 		c.Workload = nil
@@ -212,14 +213,15 @@ func (p *Patch) Scope(current *Scope, tenant, name string) (*Scope, error) {
 		s = cloneDoc(current)
 	}
 
-	if v := p.root.Get("system"); v != nil && v.Kind != jsontree.Null && v.Text != strconv.FormatBool(s.System) {
+	if v := p.root.Get("system"); isGiven(v) && v.Text != strconv.FormatBool(s.System) {
 		p.add("system", "is set by the server and cannot be changed from %t", s.System)
 	}
 	p.remove("system")
 	p.merge(s, defaultScope(tenant, name), s.UID, []fixedMember{{"format_version", FormatVersion}, {"kind", kinds.Scope}, {"tenant", tenant}, {"name", name}})
 
 	size := func(s *Scope) int { return canonicalSize(s, &s.Meta, nil) }
-	if err := validate(p.patchDecoder, documentName(kinds.Scope, tenant, name), s, current, (*Scope).checkFields, size); err != nil {
+	fullName := documentName(kinds.Scope, tenant, name)
+	if err := validate(p.patchDecoder, fullName, s, current, (*Scope).checkFields, size); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -294,7 +296,9 @@ func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 		p.remove(x.name)
 	}
 
-	if v := p.root.Get("uid"); uid != "" && v != nil && v.Kind != jsontree.Null && v.Text != uid {
+	v := p.root.Get("uid")
+	namesOtherUID := isGiven(v) && v.Text != uid
+	if uid != "" && namesOtherUID {
 		p.add("uid", "is %s, but the existing object has uid %s: the object was deleted and re-created", quote(v.Text), uid)
 	}
 	if _, _, err := revisionOf(p.root); err != nil {
@@ -335,7 +339,8 @@ func validate[T any](p *patchDecoder, name string, doc, current *T, check func(*
 	if len(p.fieldErrors) == 0 {
 		const limit = MaxDocument - serverReserve
 		n := size(doc)
-		if n > limit && (current == nil || n > size(cloneDoc(current))) {
+		grows := func() bool { return current == nil || n > size(cloneDoc(current)) }
+		if n > limit && grows() {
 			p.add("", "is %d bytes long in canonical form; at most %d are allowed", n, limit)
 		}
 	}

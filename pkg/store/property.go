@@ -103,7 +103,9 @@ func (w *propertyWalk) addStruct(v reflect.Value, prefix string, server, default
 		}
 		p.Type = typeOf(t)
 
-		if defaults && !p.ServerSet && !contains(nameMembers, path) && (p.Type != TypeObject || p.List) {
+		settable := !p.ServerSet && !contains(nameMembers, path)
+		isGroup := p.Type == TypeObject && !p.List // its fields have their own defaults
+		if defaults && settable && !isGroup {
 			p.Default = defaultOf(value)
 		}
 		w.found = append(w.found, p)

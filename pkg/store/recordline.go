@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +49,15 @@ func ReadRecord(line []byte) (*Record, error) {
 
 // isPlain reports whether the record needs no escaping, so that appendPlainLine can encode it.
 func (r *Record) isPlain() bool {
-	return r.Refusal == nil && plainJSONString(r.ID) && plainJSONString(r.Op) && !slices.ContainsFunc(r.Names, func(s string) bool { return !plainJSONString(s) })
+	if r.Refusal != nil {
+		return false
+	}
+	for _, name := range r.Names {
+		if !plainJSONString(name) {
+			return false
+		}
+	}
+	return plainJSONString(r.ID) && plainJSONString(r.Op)
 }
 
 // appendPlainLine encodes a plain record without encoding/json. Nearly all records are plain, and

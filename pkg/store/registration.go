@@ -34,7 +34,10 @@ func RegistrationFields() []string { return slices.Clone(registrationFields) }
 // AcceptsRegistrationToken reports whether the client's registration access token (RFC 7592) may be
 // used now. t is the client's tenant.
 func (c *Client) AcceptsRegistrationToken(t *Tenant) bool {
-	return c.RegistrationTokenHash != "" && c.Enabled && t.State == TenantActive && !c.TakenOver()
+	if c.RegistrationTokenHash == "" || c.TakenOver() {
+		return false
+	}
+	return c.Enabled && t.State == TenantActive
 }
 
 // TakenOver reports whether an operator has adopted a self-registered client or rotated its secret.
@@ -48,7 +51,10 @@ func (c *Client) TakenOver() bool {
 // isShared reports whether the client is a self-registered public client that nobody has adopted.
 // All programs that send the same registration share such a client.
 func (c *Client) isShared() bool {
-	return c.Registered && c.RegistrationTokenHash == "" && c.TokenEndpointAuthMethod == AuthNone && !c.TakenOver()
+	if !c.Registered || c.TakenOver() {
+		return false
+	}
+	return c.RegistrationTokenHash == "" && c.TokenEndpointAuthMethod == AuthNone
 }
 
 // changedByRegistration reports whether the last change to the client was a registration request.
@@ -88,7 +94,8 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 			reserved = append(reserved, field)
 		}
 	}
-	if c.isShared() && len(changes) > 0 && before.hasUnrecordedChange() {
+	followsUnrecordedChange := len(changes) > 0 && before.hasUnrecordedChange()
+	if c.isShared() && followsUnrecordedChange {
 		locked = append(locked, "scopes") // the earlier change may have set them
 	}
 	slices.Sort(locked)
@@ -103,10 +110,14 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 
 	sameSecrets := slices.EqualFunc(before.Secrets, c.Secrets, func(a, b Secret) bool { return a.Hash == b.Hash })
 	unprotected := len(locked) > len(c.LockedFields) && !canLock
-	if before.TakenOver() || c.TakenOver() || !sameSecrets || unprotected {
+	takenOver := before.TakenOver() || c.TakenOver() || !sameSecrets
+	if takenOver || unprotected {
 		c.RegistrationTokenHash = ""
-		locked = nil
-	} else if len(locked) == 0 && canLock && before.changedByRegistration() {
+		c.LockedFields = nil
+		return nil
+	}
+	wouldGoUnrecorded := len(locked) == 0 && before.changedByRegistration()
+	if wouldGoUnrecorded && canLock {
 		slices.Sort(reserved)
 		locked = slices.Compact(reserved)
 	}
@@ -126,7 +137,8 @@ func (c *Client) hasUnrecordedChange() bool {
 // The client gets the scopes of fresh. If an operator has changed the client, it can only lose
 // scopes, and if the operator may have chosen its scopes, it keeps them.
 func (c *Client) RepeatRegistration(fresh *Client) bool {
-	if !c.isShared() || c.hasUnrecordedChange() || contains(c.LockedFields, "scopes") {
+	operatorMayHaveSetScopes := c.hasUnrecordedChange() || contains(c.LockedFields, "scopes")
+	if !c.isShared() || operatorMayHaveSetScopes {
 		return false
 	}
 

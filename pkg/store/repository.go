@@ -37,12 +37,14 @@ func (t *Tx) Tenants() Repository {
 
 // Clients returns the repository of a tenant's clients, by client id.
 func (t *Tx) Clients(slug string) Repository {
-	return Repository{t, "tenants/" + slug + "/clients/", kinds.Client, func(id string) string { return ClientPath(slug, id) }}
+	path := func(id string) string { return ClientPath(slug, id) }
+	return Repository{t, "tenants/" + slug + "/clients/", kinds.Client, path}
 }
 
 // Scopes returns the repository of a tenant's scopes, by name.
 func (t *Tx) Scopes(slug string) Repository {
-	return Repository{t, "tenants/" + slug + "/scopes/", kinds.Scope, func(name string) string { return ScopePath(slug, name) }}
+	path := func(name string) string { return ScopePath(slug, name) }
+	return Repository{t, "tenants/" + slug + "/scopes/", kinds.Scope, path}
 }
 
 // Keys returns the repository of a tenant's keyset. The published jwks.json is kept up to date
@@ -84,17 +86,25 @@ func NotFound(ref Ref) *Error {
 func (r Repository) List() iter.Seq[*Doc] {
 	return func(yield func(*Doc) bool) {
 		for d := range r.tx.Scan(r.prefix) {
-			ref, err := ParsePath(d.Path)
-			if err == nil && ref.Kind == r.kind && !yield(d) {
+			if r.owns(d.Path) && !yield(d) {
 				return
 			}
 		}
 	}
 }
 
+// owns reports whether a path belongs to the repository.
+func (r Repository) owns(path string) bool {
+	ref, err := ParsePath(path)
+	if err != nil {
+		return false
+	}
+	return ref.Kind == r.kind && strings.HasPrefix(path, r.prefix)
+}
+
 // Upsert creates or replaces a document. Its path must belong to the repository.
 func (r Repository) Upsert(d *Doc) error {
-	if ref, err := ParsePath(d.Path); err != nil || ref.Kind != r.kind || !strings.HasPrefix(d.Path, r.prefix) {
+	if !r.owns(d.Path) {
 		return Errorf(CodeInternal, "%s does not belong to the %ss under %s", d.Path, r.kind, r.prefix)
 	}
 	if r.kind == kinds.Keyset {

@@ -113,9 +113,9 @@ func (t *Tx) Remember(r Record) {
 	}
 	t.addRecord(&r, t.line)
 
-	for {
-		oldest := t.requests.Oldest()
-		if oldest == nil || (Time(oldest.Time)+recordsKept >= t.counters.Time && t.requests.Len() <= MaxRequests) {
+	for oldest := t.requests.Oldest(); oldest != nil; oldest = t.requests.Oldest() {
+		expired := Time(oldest.Time)+recordsKept < t.counters.Time
+		if !expired && t.requests.Len() <= MaxRequests {
 			return
 		}
 		t.requests.RemoveOldest()

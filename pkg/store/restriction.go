@@ -78,10 +78,14 @@ func checkSessionRevocations(revocations []SessionRevocation, errs *fieldErrors)
 func (t *Tenant) SetSessionRevocations(revocations []SessionRevocation) (fits bool) {
 	t.SessionRevocations = revocations
 	t.guardLogin()
-	if len(revocations) == 0 || (len(revocations) == 1 && len(revocations[0].Claims) == 0) {
+	onlyRevokesAll := len(revocations) == 1 && len(revocations[0].Claims) == 0
+	if len(revocations) == 0 || onlyRevokesAll {
 		return true
 	}
-	return len(revocations) <= doclimit.SessionRevocations && canonicalSize(t, &t.Meta, nil) <= MaxDocument-serverReserve
+	if len(revocations) > doclimit.SessionRevocations {
+		return false
+	}
+	return canonicalSize(t, &t.Meta, nil) <= MaxDocument-serverReserve
 }
 
 // guardLogin converts the tenant's login to the form in which it is stored and published.
@@ -113,9 +117,12 @@ func (t *Tenant) guardLogin() {
 
 // checkGuard validates that guardLogin has been applied to a stored tenant.
 func (t *Tenant) checkGuard(errs *fieldErrors) {
+	if t.Login == nil {
+		return
+	}
 	guarded := *t
 	guarded.guardLogin()
-	if l, want := t.Login, guarded.Login; l != nil && (l.Upstream != want.Upstream || !slices.Equal(l.Requires, want.Requires)) {
+	if l, want := t.Login, guarded.Login; l.Upstream != want.Upstream || !slices.Equal(l.Requires, want.Requires) {
 		errs.add("login.requires", "does not match the features that the tenant uses")
 	}
 }

@@ -96,7 +96,12 @@ func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	} else if current, ok := asSealed(n); !ok || current != old {
 		return nil, Errorf(CodeConflict, "the stored encrypted value does not match the value to replace")
 	}
-	for _, change := range [][2]string{{old.Enc, replacement.Enc}, {old.KeyID, replacement.KeyID}, {old.Nonce, replacement.Nonce}, {old.Ciphertext, replacement.Ciphertext}} {
+	for _, change := range [][2]string{
+		{old.Enc, replacement.Enc},
+		{old.KeyID, replacement.KeyID},
+		{old.Nonce, replacement.Nonce},
+		{old.Ciphertext, replacement.Ciphertext},
+	} {
 		from, to := []byte(`"`+change[0]+`"`), []byte(`"`+change[1]+`"`)
 		if bytes.Count(object, from) != 1 {
 			return nil, Errorf(CodeConflict, "cannot replace the encrypted value: the contents of enc, key_id, nonce and ciphertext must each appear exactly once in it")

@@ -78,9 +78,13 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 // cannot be reused. The parameter before lists the secrets that the client had earlier. The other
 // parameters record when the secrets were removed, and by whom.
 func (c *Client) RememberEnded(before []Secret, now Time, by string) {
+	if len(before) == 0 {
+		return
+	}
 	for _, old := range before {
 		same := func(s Secret) bool {
-			return s.ID == old.ID || s.Hash == old.Hash || (s.Mark != "" && s.Mark == old.Mark)
+			sameMark := s.Mark != "" && s.Mark == old.Mark
+			return s.ID == old.ID || s.Hash == old.Hash || sameMark
 		}
 		if slices.ContainsFunc(c.Secrets, same) {
 			continue
@@ -90,11 +94,12 @@ func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 		if old.expired(now) {
 			ended.EndedAt, ended.EndedBy = old.ExpiresAt, ""
 		}
-		c.EndedSecrets = append([]EndedSecret{ended}, c.EndedSecrets[:min(len(c.EndedSecrets), doclimit.EndedSecrets-1)]...)
+		kept := c.EndedSecrets[:min(len(c.EndedSecrets), doclimit.EndedSecrets-1)]
+		c.EndedSecrets = append([]EndedSecret{ended}, kept...)
 	}
 
 	// Drop the oldest entries until the document fits its size limit.
-	for n := len(c.EndedSecrets); n > 0 && len(before) > 0 && len(Encode(c)) > MaxDocument-serverReserve/2; n-- {
+	for n := len(c.EndedSecrets); n > 0 && len(Encode(c)) > MaxDocument-serverReserve/2; n-- {
 		c.EndedSecrets = c.EndedSecrets[:n-1]
 	}
 }
@@ -140,8 +145,10 @@ func (c *Client) CheckEnded(now Time, matches func(Secret) bool) error {
 		if s.EndedBy != "" {
 			how = fmt.Sprintf("was revoked at %s by %s", s.EndedAt, s.EndedBy)
 		}
-		return Invalid(documentName(kinds.Client, c.Tenant, c.ClientID), []Field{{Path: "client_secret",
-			Message: fmt.Sprintf("matches secret %s, which %s; use a different secret, or omit it to keep the current one", s.ID, how)}})
+		return Invalid(documentName(kinds.Client, c.Tenant, c.ClientID), []Field{{
+			Path:    "client_secret",
+			Message: fmt.Sprintf("matches secret %s, which %s; use a different secret, or omit it to keep the current one", s.ID, how),
+		}})
 	}
 	return nil
 }

@@ -73,10 +73,11 @@ func checkRequestedSetting(path jsontree.Path, name string, n, old *jsontree.Nod
 	}
 
 	const remedy = "must not be stored in plaintext; use {secret_file: PATH} to encrypt it"
+	isText := n.Kind == jsontree.String && n.Text != ""
 	switch {
-	case n.Kind == jsontree.String && n.Text != "" && SecretKey(name):
+	case isText && SecretKey(name):
 		errs.add(path.String(), "looks like a secret and "+remedy+" (if it is not a secret, rename it)")
-	case n.Kind == jsontree.String && hasPassword(n.Text):
+	case isText && hasPassword(n.Text):
 		errs.add(path.String(), "contains a password or private key and "+remedy)
 	}
 

@@ -92,7 +92,8 @@ func SealSettings(patch, current []byte, seal func(path []string, text string, s
 	walkObjects(p.root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
 		for _, m := range in.Members {
 			text := m.Value.Get(sealedMember)
-			if text == nil || text.Kind != jsontree.String || len(m.Value.Members) > 1 || sealErr != nil {
+			isPlaintextSecret := hasKind(text, jsontree.String) && len(m.Value.Members) == 1
+			if !isPlaintextSecret || sealErr != nil {
 				continue
 			}
 
@@ -102,7 +103,8 @@ func SealSettings(patch, current []byte, seal func(path []string, text string, s
 				continue
 			}
 			var sealed *Sealed
-			if i := slices.IndexFunc(before, func(b SettingSecret) bool { return slices.Equal(b.Path, s.Path) }); i >= 0 {
+			samePath := func(b SettingSecret) bool { return slices.Equal(b.Path, s.Path) }
+			if i := slices.IndexFunc(before, samePath); i >= 0 {
 				sealed = &before[i].Value
 			}
 			s.Value, sealErr = seal(s.Path, text.Text, sealed)
@@ -137,7 +139,7 @@ func eachSetting(doc []byte, f func(path []string, v *jsontree.Node)) {
 // walkObjects calls f for n and every object nested in it, except encrypted values. path holds the
 // keys that lead to the object.
 func walkObjects(n *jsontree.Node, path []string, f func(path []string, in *jsontree.Node)) {
-	if n == nil || n.Kind != jsontree.Object || n.Get(sealedMember) != nil {
+	if !hasKind(n, jsontree.Object) || n.Get(sealedMember) != nil {
 		return
 	}
 

@@ -81,7 +81,9 @@ func parseURI(s string) (*url.URL, error) {
 	}
 
 	for i := range len(s) {
-		if c := s[i]; c <= ' ' || c > '~' || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
+		c := s[i]
+		visible := c > ' ' && c <= '~'
+		if !visible || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
 			return nil, fmt.Errorf("contains the character %q, which must be percent-encoded", s[i:i+1])
 		}
 	}
@@ -113,8 +115,10 @@ func checkAuthority(u *url.URL) error {
 	if strings.HasSuffix(u.Host, ":") {
 		return errors.New("is missing the port after the colon")
 	}
-	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
-		return errors.New("must have a port between 1 and 65535")
+	if port != "" {
+		if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+			return errors.New("must have a port between 1 and 65535")
+		}
 	}
 	if strings.HasPrefix(u.Host, "[") {
 		if ip, err := netip.ParseAddr(host); err != nil || !ip.Is6() || ip.Zone() != "" {
@@ -146,6 +150,9 @@ func isLoopback(u *url.URL) bool {
 	return host == "127.0.0.1" || host == "localhost" || host == "[::1]"
 }
 
+// isRemoteHTTP reports whether u uses http on a host for which [isLoopback] is false.
+func isRemoteHTTP(u *url.URL) bool { return u.Scheme == "http" && !isLoopback(u) }
+
 // isLocalhostSubdomain reports whether s is an http URL on a host such as id.localhost. Browsers resolve
 // these names to a loopback address (RFC 6761 section 6.3), and a container network can use them as aliases.
 func isLocalhostSubdomain(s string) bool {
@@ -159,12 +166,12 @@ func isLocalhostSubdomain(s string) bool {
 // checkHTTP checks that the URI has a host and is https, or http on a loopback host.
 func checkHTTP(u *url.URL) error {
 	switch {
-	case u.Scheme == "http" && u.Host != "" && !isLoopback(u):
-		return errors.New("must use https; http is allowed only for 127.0.0.1, [::1] and localhost")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return errors.New("must use https")
 	case u.Host == "":
 		return errors.New("must have a host")
+	case isRemoteHTTP(u):
+		return errors.New("must use https; http is allowed only for 127.0.0.1, [::1] and localhost")
 	}
 
 	return nil
@@ -178,7 +185,10 @@ var errWildcard = errors.New("must not contain a wildcard; list each URL in full
 func applicationType(redirectURIs []string) string {
 	for _, s := range redirectURIs {
 		u, err := url.Parse(s)
-		if err != nil || u.Scheme == "" || u.Scheme == "https" || (u.Scheme == "http" && !isLoopback(u)) {
+		if err != nil || u.Scheme == "" {
+			return "web"
+		}
+		if u.Scheme == "https" || isRemoteHTTP(u) {
 			return "web"
 		}
 	}
@@ -281,7 +291,7 @@ func checkIssuer(s string) error {
 		return errors.New("must use https")
 	case u.Host == "":
 		return errors.New("must have a host")
-	case u.Scheme == "http" && !isLoopback(u) && !isLocalhostSubdomain(s):
+	case isRemoteHTTP(u) && !isLocalhostSubdomain(s):
 		return errors.New("must use https; http is allowed only for 127.0.0.1, [::1], localhost and *.localhost")
 	case strings.Contains(s, "?"):
 		return errors.New("must not contain a query")

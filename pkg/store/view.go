@@ -121,7 +121,9 @@ func (f *decoder) mergeSettingObject(old, n *jsontree.Node) *jsontree.Node {
 
 // checkSettingKey checks the length of a key, and that it is not reserved.
 func (f *decoder) checkSettingKey(key string) {
-	if _, bad := firstControlChar(key, false); bad || key == "" || len(key) > maxSettingKey {
+	_, hasControlChar := firstControlChar(key, false)
+	validLength := key != "" && len(key) <= maxSettingKey
+	if hasControlChar || !validLength {
 		f.errorf("key must be 1 to %d bytes without control characters", maxSettingKey)
 	}
 	switch key {
@@ -145,7 +147,7 @@ func (f *decoder) sealedSetting(old, n *jsontree.Node) *jsontree.Node {
 		var s Sealed
 		f.decode(v, reflect.ValueOf(&s).Elem(), reflect.Value{})
 		s.check(f.path.String(), &f.fieldErrors)
-	case f.patch && v.Kind == jsontree.Bool && v.Text == "true":
+	case f.patch && isTrue(v):
 		if old.Get(sealedMember) != nil {
 			return old
 		}
@@ -172,7 +174,8 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 		if !reserved {
 			f.checkSettingKey(m.Name)
 		}
-		if reserved || (secretWord(m.Name) != "" && !isNumberOrBool(m.Value)) {
+		looksSecret := secretWord(m.Name) != "" && !isNumberOrBool(m.Value)
+		if reserved || looksSecret {
 			f.errorf("looks like a secret, but lists cannot contain secrets; replace the list with an object that has one key per item, and use {secret_file: PATH} for the secret")
 		} else {
 			f.checkListSetting(m.Value)
@@ -187,8 +190,7 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
-	if looksCanonical(doc) && !hasText(doc, `"private_key"`, 'v') && !hasText(doc, `"sealed"`, 'd') && !hasText(doc, `"ended_secrets"`, 'd') &&
-		!hasText(doc, `"registration_token_hash"`, 'k') && !hasText(doc, `"guarded_upstream"`, 'g') {
+	if looksCanonical(doc) && !mayHideMoreThanHashes(doc) {
 		return withoutHashes(doc), nil // most documents have nothing else to hide
 	}
 
@@ -215,6 +217,15 @@ func View(doc []byte) ([]byte, error) {
 
 	hideSealed(n.Get("settings"))
 	return append(n.Append(make([]byte, 0, len(doc)), 0), '\n'), nil
+}
+
+// mayHideMoreThanHashes reports whether doc may have a field that [View] changes and [withoutHashes] does not.
+func mayHideMoreThanHashes(doc []byte) bool {
+	return hasText(doc, `"private_key"`, 'v') ||
+		hasText(doc, `"sealed"`, 'd') ||
+		hasText(doc, `"ended_secrets"`, 'd') ||
+		hasText(doc, `"registration_token_hash"`, 'k') ||
+		hasText(doc, `"guarded_upstream"`, 'g')
 }
 
 // withoutHashes removes the "hash" and "mark" fields from the secrets in a canonical client

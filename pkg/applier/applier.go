@@ -174,7 +174,8 @@ func Remembered(requests requestTable, c *mutation.Command) *Result {
 	// the horizon also counts as too old, because its record may be the last one that was dropped.
 	if horizon := max(requests.Counters().Horizon, c.Time-store.RequestMemory-1); c.Asked != 0 && c.Asked <= horizon {
 		return &Result{Refusal: store.Errorf(store.CodeRequestReused,
-			"request %s is too old, so the cluster cannot tell whether it was already applied: it was created at %s, and records of requests created up to %s have been discarded", c.ID, c.Asked, horizon).
+			"request %s is too old, so the cluster cannot tell whether it was already applied: it was created at %s, and records of requests created up to %s have been discarded",
+			c.ID, c.Asked, horizon).
 			WithHint("this attempt changed nothing; check the object, then resend the change with a new request ID")}
 	}
 	return nil
@@ -256,7 +257,8 @@ func checkRevision(ref store.Ref, d *store.Doc, m *mutation.Mutation) error {
 	if m.Flags&mutation.Expected == 0 {
 		return errStale
 	}
-	return store.Errorf(store.CodeConflict, "%s has changed: it is at revision %d, expected %d", ref, d.Revision, m.Base).
+	return store.Errorf(store.CodeConflict, "%s has changed: it is at revision %d, expected %d",
+		ref, d.Revision, m.Base).
 		WithHint("see: %s", Look(ref))
 }
 

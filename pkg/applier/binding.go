@@ -28,7 +28,8 @@ func (ch *change) bindingUID(slug string) string {
 // FormerTenant returns the error for a certificate or token that is bound to a deleted tenant,
 // even if a new tenant has the same slug.
 func FormerTenant(credential, slug string) *store.Error {
-	return store.Errorf(store.CodeDenied, "%s is bound to an earlier tenant named %q, which was deleted", credential, slug).
+	return store.Errorf(store.CodeDenied, "%s is bound to an earlier tenant named %q, which was deleted",
+		credential, slug).
 		WithHint("log in again with a new token")
 }
 

@@ -31,7 +31,8 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 	for other := range ch.certificates() {
 		if holdsName(other, c.Role, c.Name) && other.NodeID != c.NodeID {
 			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", c.Role, c.Name).
-				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s", store.ShellWord(c.Name))
+				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s",
+					store.ShellWord(c.Name))
 		}
 		if other.Removed() && other.NodeID == c.NodeID {
 			return store.Errorf(store.CodeDenied, "node %q was removed from this cluster: %s", c.NodeID, other.Why).

@@ -134,7 +134,8 @@ func (ch *change) prepareReplacement(d store.Staged) (replacement, error) {
 		return replacement{}, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 	if ref.Kind == kinds.JWKS {
-		return replacement{}, store.Errorf(store.CodeInternal, "%s is generated from its keyset and cannot be changed directly", d.Path)
+		return replacement{}, store.Errorf(store.CodeInternal,
+			"%s is generated from its keyset and cannot be changed directly", d.Path)
 	}
 
 	r := replacement{ref: ref, old: ch.Get(d.Path)}
@@ -177,8 +178,10 @@ func (ch *change) putAll(replaced []replacement) error {
 
 // baseline holds the information that validation needs about the state before a change.
 type baseline struct {
-	counts  map[string]tenantCounts // by tenant
-	issuers map[string]string       // for each issuer that the change assigns, the slug of the tenant that had it before
+	counts map[string]tenantCounts // by tenant
+
+	// issuers maps each issuer that the change assigns to the slug of the tenant that had it before.
+	issuers map[string]string
 }
 
 type tenantCounts struct{ clients, registered, scopes int }
@@ -223,7 +226,11 @@ func (v *validator) isFull() bool { return len(v.fieldErrors) >= maxFieldErrors 
 func (v *validator) add(ref store.Ref, path, format string, args ...any) {
 	v.total++
 	if !v.isFull() {
-		v.fieldErrors = append(v.fieldErrors, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
+		v.fieldErrors = append(v.fieldErrors, store.Field{
+			Object:  ref.String(),
+			Path:    path,
+			Message: fmt.Sprintf(format, args...),
+		})
 	}
 }
 
@@ -437,14 +444,16 @@ func (v *validator) checkTenantLimits(slug string, before tenantCounts) error {
 	t := d.Head.(*store.Tenant)
 	ref := store.Ref{Kind: kinds.Tenant, Tenant: slug}
 	if clients > before.clients && clients > t.Quotas.MaxClients {
-		v.refuse(ref, "quotas.max_clients", "the tenant would have %s, exceeding its quota of %d", plural(clients, "client"), t.Quotas.MaxClients)
+		v.refuse(ref, "quotas.max_clients", "the tenant would have %s, exceeding its quota of %d",
+			plural(clients, "client"), t.Quotas.MaxClients)
 	}
 	if registered > before.registered && registered > t.Quotas.MaxRegisteredClients {
 		v.refuse(ref, "quotas.max_registered_clients", "the tenant would have %s, exceeding its quota of %d",
 			plural(registered, "registered client"), t.Quotas.MaxRegisteredClients)
 	}
 	if scopes > before.scopes && scopes > t.Quotas.MaxScopes {
-		v.refuse(ref, "quotas.max_scopes", "the tenant would have %s, exceeding its quota of %d", plural(scopes, "scope"), t.Quotas.MaxScopes)
+		v.refuse(ref, "quotas.max_scopes", "the tenant would have %s, exceeding its quota of %d",
+			plural(scopes, "scope"), t.Quotas.MaxScopes)
 	}
 
 	// 2. If the tenant itself changed, all of its clients must satisfy its policy.

@@ -154,12 +154,22 @@ func (ch *change) missingScopes(slug, field string, scopes []string) []store.Fie
 
 // clientForPolicy returns a client with only the fields that a tenant's policy restricts.
 func clientForPolicy(h *store.ClientHead) *store.Client {
-	return &store.Client{Tenant: h.Tenant, ClientID: h.ClientID, GrantTypes: h.GrantTypes, TokenEndpointAuthMethod: h.TokenEndpointAuthMethod,
-		RequirePKCE: h.RequirePKCE, AccessTokenTTL: h.AccessTokenTTL, IDTokenTTL: h.IDTokenTTL, RefreshTokenTTL: h.RefreshTokenTTL}
+	return &store.Client{
+		Tenant:                  h.Tenant,
+		ClientID:                h.ClientID,
+		GrantTypes:              h.GrantTypes,
+		TokenEndpointAuthMethod: h.TokenEndpointAuthMethod,
+		RequirePKCE:             h.RequirePKCE,
+		AccessTokenTTL:          h.AccessTokenTTL,
+		IDTokenTTL:              h.IDTokenTTL,
+		RefreshTokenTTL:         h.RefreshTokenTTL,
+	}
 }
 
 // quotaError returns the error for a tenant that has reached its quota.
 func quotaError(slug, noun string, have, limit int) error {
-	return store.Errorf(store.CodeRefused, "tenant %q has %s and has reached its quota of %d", slug, plural(have, noun), limit).
-		WithHint("raise the quota: cpctl tenant update %s --set quotas.max_%ss=N", store.ShellWord(slug), store.ShellWord(strings.ReplaceAll(noun, " ", "_")))
+	return store.Errorf(store.CodeRefused, "tenant %q has %s and has reached its quota of %d",
+		slug, plural(have, noun), limit).
+		WithHint("raise the quota: cpctl tenant update %s --set quotas.max_%ss=N",
+			store.ShellWord(slug), store.ShellWord(strings.ReplaceAll(noun, " ", "_")))
 }

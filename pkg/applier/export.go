@@ -54,11 +54,13 @@ func Exportable(ks *store.Keyset, kid string) (*store.Key, error) {
 			continue
 		}
 		if k.PrivateKey == nil {
-			return nil, store.Errorf(store.CodeRefused, "key %q of tenant %q is %s and its private key has been deleted", k.KID, ks.Tenant, k.State).
+			return nil, store.Errorf(store.CodeRefused,
+				"key %q of tenant %q is %s and its private key has been deleted", k.KID, ks.Tenant, k.State).
 				WithHint("omit --kid to export the active key")
 		}
 		return k, nil
 	}
 
-	return nil, store.NotFound(store.Ref{Kind: kinds.Key, Tenant: ks.Tenant, Name: kid}).WithHint("see: %s", Look(store.Ref{Kind: kinds.Keyset, Tenant: ks.Tenant}))
+	return nil, store.NotFound(store.Ref{Kind: kinds.Key, Tenant: ks.Tenant, Name: kid}).
+		WithHint("see: %s", Look(store.Ref{Kind: kinds.Keyset, Tenant: ks.Tenant}))
 }

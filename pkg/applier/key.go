@@ -40,7 +40,8 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 		return err
 	}
 	if after.Tenant != m.Tenant {
-		return store.Errorf(store.CodeInternal, "the keyset payload for tenant %q belongs to a different tenant", m.Tenant)
+		return store.Errorf(store.CodeInternal, "the keyset payload for tenant %q belongs to a different tenant",
+			m.Tenant)
 	}
 	if err := store.CheckKeyset(after); err != nil {
 		return err
@@ -69,14 +70,19 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 			continue
 		}
 		if !kept {
-			return store.Errorf(store.CodeRefused, "key %s of tenant %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
+			return store.Errorf(store.CodeRefused,
+				"key %s of tenant %q is %s and cannot be removed: tokens signed with it may still be in use",
+				was.KID, after.Tenant, was.State)
 		}
 		stillRetiring := was.State == store.KeyRetiring && is.State == store.KeyRetiring
 		if stillRetiring && is.VerifyUntil < was.VerifyUntil {
-			return store.Errorf(store.CodeRefused, "key %s of tenant %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
+			return store.Errorf(store.CodeRefused,
+				"key %s of tenant %q must stay published until %s: tokens signed with it may still be in use",
+				was.KID, after.Tenant, was.VerifyUntil)
 		}
 		if stateRank(is.State) < stateRank(was.State) {
-			return store.Errorf(store.CodeRefused, "key %s of tenant %q is in state %s and cannot return to state %s", was.KID, after.Tenant, was.State, is.State)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q is in state %s and cannot return to state %s",
+				was.KID, after.Tenant, was.State, is.State)
 		}
 	}
 

@@ -82,7 +82,8 @@ func (ch *change) memberCertificates(nodeID, name string) (certificates []mutati
 	}
 
 	if len(certificates) == 0 {
-		return nil, store.Errorf(store.CodeNotFound, "node %q is not a member of this cluster", name).WithHint("see: cpctl cluster members")
+		return nil, store.Errorf(store.CodeNotFound, "node %q is not a member of this cluster", name).
+			WithHint("see: cpctl cluster members")
 	}
 	return certificates, nil
 }
@@ -95,7 +96,8 @@ func (ch *change) setAutoremove(a mutation.Autoremove) error {
 		return nil
 	}
 	if a.MinVoters < 1 {
-		return store.Errorf(store.CodeInvalid, "the minimum number of voters for automatic removal must be at least 1, got %d", a.MinVoters)
+		return store.Errorf(store.CodeInvalid,
+			"the minimum number of voters for automatic removal must be at least 1, got %d", a.MinVoters)
 	}
 	return ch.PutSystem(AutoremovePath, a)
 }

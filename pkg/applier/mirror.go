@@ -36,7 +36,12 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 		return store.Errorf(store.CodeInvalid, "a gate cannot receive signing keys")
 	}
 
-	record := mutation.MirrorRecord{MirrorToken: t, TenantUIDs: map[string]string{}, CreatedAt: ch.Time, CreatedBy: ch.Actor}
+	record := mutation.MirrorRecord{
+		MirrorToken: t,
+		TenantUIDs:  map[string]string{},
+		CreatedAt:   ch.Time,
+		CreatedBy:   ch.Actor,
+	}
 	for _, slug := range t.Tenants {
 		tenant, _, err := ch.tenant(slug)
 		if err != nil {

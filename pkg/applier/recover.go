@@ -20,7 +20,9 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 	case !ch.System(ClusterPath, &f):
 		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	case r.Generation != f.Generation+1:
-		return store.Errorf(store.CodeConflict, "a recovery must increase the cluster's generation (its recovery counter) by one: the current generation is %d, but the request has %d", f.Generation, r.Generation)
+		return store.Errorf(store.CodeConflict,
+			"a recovery must increase the cluster's generation (its recovery counter) by one: the current generation is %d, but the request has %d",
+			f.Generation, r.Generation)
 	case r.Certificate.NodeID == "":
 		return store.Errorf(store.CodeInvalid, "recovery requires a node certificate")
 	case ch.Get(CertPath(r.Certificate.Serial)) != nil:
@@ -40,8 +42,10 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 			c.Revoked = true
 			c.LineRevoked = false
 			// The reason is stored in the replicated state, so its wording must not change.
-			c.Why = fmt.Sprintf("the cluster was recovered from node %s as generation %d at %s", r.Certificate.Name, r.Generation, ch.Time)
-		case c.NodeID == r.Certificate.NodeID && c.Removed(): // the survivor had been removed, and becomes a member again
+			c.Why = fmt.Sprintf("the cluster was recovered from node %s as generation %d at %s",
+				r.Certificate.Name, r.Generation, ch.Time)
+		case c.NodeID == r.Certificate.NodeID && c.Removed():
+			// The survivor had been removed, and becomes a member again.
 			c.LineRevoked = true
 		default:
 			continue

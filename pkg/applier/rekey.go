@@ -49,7 +49,13 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 	replacesNextKey := r.Replaces != "" && r.Replaces == roll.Next.ID
 	switch {
 	case roll.Phase == mutation.RollBegun && replacesNextKey:
-		roll.Past = append(roll.Past, mutation.PastKey{KeyName: roll.Next, Roll: roll.Roll, By: r.Key.ID, Replaced: true, At: ch.Time})
+		roll.Past = append(roll.Past, mutation.PastKey{
+			KeyName:  roll.Next,
+			Roll:     roll.Roll,
+			By:       r.Key.ID,
+			Replaced: true,
+			At:       ch.Time,
+		})
 	case roll.Phase != "" || r.Replaces != "":
 		return rolloverConflict(roll)
 	}
@@ -57,15 +63,25 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 	isCurrent := r.Key.ID == f.KeyID || r.Key.Check == f.KeyCheck
 	alreadyUsed := isCurrent || roll.Knows(r.Key.Check)
 	if r.Key.ID == "" || alreadyUsed {
-		return store.Errorf(store.CodeConflict, "cluster key %s has already been used by this cluster and cannot be reused", r.Key.ID)
+		return store.Errorf(store.CodeConflict,
+			"cluster key %s has already been used by this cluster and cannot be reused", r.Key.ID)
 	}
 	if f.RequestKey == nil {
 		if r.RequestKey == nil || r.RequestKey.KeyID != f.KeyID {
-			return store.Errorf(store.CodeInternal, "cannot rotate the cluster key: the command lacks the request key encrypted with cluster key %s", f.KeyID)
+			return store.Errorf(store.CodeInternal,
+				"cannot rotate the cluster key: the command lacks the request key encrypted with cluster key %s",
+				f.KeyID)
 		}
 		f.RequestKey = r.RequestKey
 	}
-	*roll = mutation.Rollover{Phase: mutation.RollBegun, Roll: r.Roll, Next: r.Key, Since: ch.Time, Actor: ch.Actor, Past: roll.Past}
+	*roll = mutation.Rollover{
+		Phase: mutation.RollBegun,
+		Roll:  r.Roll,
+		Next:  r.Key,
+		Since: ch.Time,
+		Actor: ch.Actor,
+		Past:  roll.Past,
+	}
 	return nil
 }
 
@@ -99,7 +115,8 @@ func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 		return rolloverConflict(roll)
 	}
 	if path := findSealedUnder(ch.Tx, roll.Old.ID); path != "" {
-		return store.Errorf(store.CodeRefused, "%s contains a value encrypted with cluster key %s, so the key cannot be retired yet", path, roll.Old.ID).
+		return store.Errorf(store.CodeRefused,
+			"%s contains a value encrypted with cluster key %s, so the key cannot be retired yet", path, roll.Old.ID).
 			WithHint("see: cpctl cluster rekey")
 	}
 
@@ -118,7 +135,8 @@ func rolloverConflict(roll *mutation.Rollover) error {
 	if roll.Phase == "" {
 		return store.Errorf(store.CodeConflict, "no cluster key rotation is in progress; it may have already finished")
 	}
-	return store.Errorf(store.CodeConflict, "another cluster key rotation is in progress, started at %s by %s (%s)", roll.Since, roll.Actor, roll.Phase).
+	return store.Errorf(store.CodeConflict, "another cluster key rotation is in progress, started at %s by %s (%s)",
+		roll.Since, roll.Actor, roll.Phase).
 		WithHint("continue with: cpctl cluster rekey")
 }
 

@@ -50,7 +50,8 @@ func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]by
 		was, ok := before[v.From]
 		fromOldToNewKey := was.KeyID == oldKeyID && v.Now.KeyID == newKeyID
 		if !ok || !fromOldToNewKey {
-			return nil, store.Errorf(store.CodeInternal, "%s has no value with nonce %s to re-encrypt with cluster key %s", w.Path, v.From, newKeyID)
+			return nil, store.Errorf(store.CodeInternal,
+				"%s has no value with nonce %s to re-encrypt with cluster key %s", w.Path, v.From, newKeyID)
 		}
 
 		var err error

@@ -24,7 +24,11 @@ func (ch *change) observeDocuments(old, next *store.Doc) {
 	}
 
 	// The error is ignored: no server would accept a credential from an undecodable document.
-	entries, _ := revocation.Ended(old, next, revocation.Change{Time: ch.Time, Actor: ch.Actor, Restore: ch.Op == restoreOp})
+	entries, _ := revocation.Ended(old, next, revocation.Change{
+		Time:    ch.Time,
+		Actor:   ch.Actor,
+		Restore: ch.Op == restoreOp,
+	})
 	ch.revoked = append(ch.revoked, entries...)
 }
 
@@ -57,7 +61,8 @@ func (ch *change) checkRevoked(old, next *store.Doc) error {
 // true, it removes the documents' credentials from the revocation list instead.
 func (ch *change) checkStageRevoked(reinstate bool) error {
 	if reinstate && ch.Level < revocation.Level {
-		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires cluster level %d", revocation.Level)
+		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires cluster level %d",
+			revocation.Level)
 	}
 
 	for s := range ch.StagedDocs() {

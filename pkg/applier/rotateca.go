@@ -22,7 +22,8 @@ func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 			return store.Errorf(store.CodeRefused, "another CA rotation is in progress")
 		}
 		if id := ch.unknownSealKey(ClusterPath, payload); id != "" {
-			return store.Errorf(store.CodeConflict, "the new CA's private key is encrypted with cluster key %s, which has since been retired", id)
+			return store.Errorf(store.CodeConflict,
+				"the new CA's private key is encrypted with cluster key %s, which has since been retired", id)
 		}
 
 		f.NextCA = s.CA
@@ -33,7 +34,8 @@ func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 			return nil
 		}
 		if f.NextCA != s.CA {
-			return store.Errorf(store.CodeConflict, "cannot activate the new CA: it has not been announced to the nodes yet")
+			return store.Errorf(store.CodeConflict,
+				"cannot activate the new CA: it has not been announced to the nodes yet")
 		}
 
 		f.OldCA = f.CA

@@ -54,9 +54,13 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 		return store.Errorf(store.CodeRefused, "cannot change whether scope %q is a system scope", m.Name)
 	}
 
-	fieldErrors := ch.missingScopes(m.Tenant, "depends_on", slices.DeleteFunc(slices.Clone(h.DependsOn), func(s string) bool { return s == m.Name }))
+	others := slices.DeleteFunc(slices.Clone(h.DependsOn), func(s string) bool { return s == m.Name })
+	fieldErrors := ch.missingScopes(m.Tenant, "depends_on", others)
 	if cycle := ch.findCycle(m.Tenant, m.Name, h.DependsOn); cycle != "" {
-		fieldErrors = append(fieldErrors, store.Field{Path: "depends_on", Message: "creates a dependency cycle: " + cycle})
+		fieldErrors = append(fieldErrors, store.Field{
+			Path:    "depends_on",
+			Message: "creates a dependency cycle: " + cycle,
+		})
 	}
 	if len(fieldErrors) > 0 {
 		return store.Invalid(fmt.Sprintf("scope %q", m.Name), fieldErrors)
@@ -152,7 +156,8 @@ func scopeInUse(m *mutation.Mutation, users []string) error {
 		return err
 	}
 	return store.Errorf(store.CodeRefused, "scope %q is used by %s", m.Name, joinNames(names)).
-		WithHint("to remove the scope from the objects that use it and delete it in one step: cpctl scope delete %s -t %s --mode detach", store.ShellWord(nameArgument(m.Ref())), store.ShellWord(m.Tenant))
+		WithHint("to remove the scope from the objects that use it and delete it in one step: cpctl scope delete %s -t %s --mode detach",
+			store.ShellWord(nameArgument(m.Ref())), store.ShellWord(m.Tenant))
 }
 
 // namesOf converts document paths to names for messages, such as "client web".

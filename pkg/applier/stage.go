@@ -13,7 +13,8 @@ import (
 // restore or large change over several log entries, so that they can be committed at once.
 func (ch *change) stageBegin(b mutation.StageBegin) error {
 	if open := ch.OpenStage(); open != nil {
-		return store.Errorf(store.CodeConflict, "another restore is in progress, started at %s by %s", open.Since, open.Actor).
+		return store.Errorf(store.CodeConflict, "another restore is in progress, started at %s by %s",
+			open.Since, open.Actor).
 			WithHint("wait for it to finish, then try again")
 	}
 	return ch.BeginStage(store.Stage{ID: b.Stage, Actor: ch.Actor, Since: ch.Time})
@@ -27,7 +28,8 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 
 	needsPackedLevel := p.Packed != nil || p.Complete
 	if needsPackedLevel && ch.Level < mutation.PackedLevel {
-		return store.Errorf(store.CodeRefused, "uploading objects in packed form requires cluster level %d", mutation.PackedLevel)
+		return store.Errorf(store.CodeRefused, "uploading objects in packed form requires cluster level %d",
+			mutation.PackedLevel)
 	}
 	docs, err := p.Documents()
 	if err != nil {
@@ -54,7 +56,8 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	}
 
 	if size > store.MaxStage {
-		return store.Errorf(store.CodeRefused, "the change is too large: its objects must not exceed %d MiB in total", store.MaxStage>>20)
+		return store.Errorf(store.CodeRefused, "the change is too large: its objects must not exceed %d MiB in total",
+			store.MaxStage>>20)
 	}
 
 	for _, s := range staged {
@@ -83,11 +86,13 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	}
 	if err == nil {
 		if level, member := store.LevelOf(decoded); level > ch.Level {
-			return s, store.Errorf(store.CodeRefused, "%s uses %s, which requires cluster level %d", d.Path, member, level)
+			return s, store.Errorf(store.CodeRefused, "%s uses %s, which requires cluster level %d",
+				d.Path, member, level)
 		}
 	}
 	if id := ch.unknownSealKey(d.Path, d.Bytes); id != "" {
-		return s, store.Errorf(store.CodeConflict, "%s is encrypted with cluster key %s, which has since been retired; nothing was changed", d.Path, id)
+		return s, store.Errorf(store.CodeConflict,
+			"%s is encrypted with cluster key %s, which has since been retired; nothing was changed", d.Path, id)
 	}
 	if err != nil {
 		s.Doc, err = storedDoc(d, err)
@@ -150,14 +155,17 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 		}
 	}
 	if now != c.Base { // the state changed; the leader will compare it with the archive again
-		return fmt.Errorf("the cluster is at revision %d, but the archive was compared with revision %d: %w", now, c.Base, errStale)
+		return fmt.Errorf("the cluster is at revision %d, but the archive was compared with revision %d: %w",
+			now, c.Base, errStale)
 	}
 
 	docs := 0
 	for s := range ch.StagedDocs() {
 		docs++
 		if s.Doc != nil && s.Doc.Revision > max(ch.Counters().Revision, c.Revision) {
-			return store.Errorf(store.CodeIntegrity, "%s has revision %d, which is higher than the archive's revision %d; nothing was changed", s.Path, s.Doc.Revision, c.Revision)
+			return store.Errorf(store.CodeIntegrity,
+				"%s has revision %d, which is higher than the archive's revision %d; nothing was changed",
+				s.Path, s.Doc.Revision, c.Revision)
 		}
 	}
 
@@ -169,7 +177,8 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	ch.CommitStage()
 	if got := ch.DataDigest(); got != c.Digest {
 		rollback()
-		return store.Errorf(store.CodeIntegrity, "the restored objects have digest %s, expected %s; nothing was changed", got, c.Digest)
+		return store.Errorf(store.CodeIntegrity,
+			"the restored objects have digest %s, expected %s; nothing was changed", got, c.Digest)
 	}
 
 	counters := ch.Counters()
@@ -186,7 +195,8 @@ func Expected(now, want uint64) error {
 	if now == want {
 		return nil
 	}
-	return store.Errorf(store.CodeConflict, "the cluster is at revision %d, expected %d; nothing was changed", now, want).
+	return store.Errorf(store.CodeConflict, "the cluster is at revision %d, expected %d; nothing was changed",
+		now, want).
 		WithHint("to see which changes would be lost: cpctl restore FILE --dry-run")
 }
 
@@ -204,7 +214,8 @@ func (ch *change) stageAbort(a mutation.StageAbort) error {
 // documents that is in progress).
 func (ch *change) checkStage(id string) error {
 	if open := ch.OpenStage(); open == nil || open.ID != id {
-		return store.Errorf(store.CodeConflict, "upload %s was canceled because a new leader was elected; nothing was changed", id)
+		return store.Errorf(store.CodeConflict,
+			"upload %s was canceled because a new leader was elected; nothing was changed", id)
 	}
 	return nil
 }

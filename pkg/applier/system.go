@@ -116,7 +116,8 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 		return ch.settle(*p)
 	}
 
-	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds
+	// Unreachable: the decoder rejects unknown kinds.
+	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind)
 }
 
 // beginEpoch applies sys.epoch, a new leader's first entry. It drops any documents that a previous
@@ -164,11 +165,14 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 func (ch *change) setTime(t mutation.TimeSet) error {
 	switch {
 	case ch.ID != "" || len(ch.Mutations) > 1:
-		return store.Errorf(store.CodeInternal, "%s must be the only mutation in a command without a request ID", mutation.SysTime)
+		return store.Errorf(store.CodeInternal, "%s must be the only mutation in a command without a request ID",
+			mutation.SysTime)
 	case ch.OpenStage() != nil:
-		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").WithHint("try again when it has finished")
+		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").
+			WithHint("try again when it has finished")
 	case t.Time <= 0 || t.Time >= ch.Counters().Time:
-		return store.Errorf(store.CodeRefused, "cannot change the cluster time from %s to %s: the new time must be earlier", ch.Counters().Time, t.Time)
+		return store.Errorf(store.CodeRefused,
+			"cannot change the cluster time from %s to %s: the new time must be earlier", ch.Counters().Time, t.Time)
 	}
 
 	ch.SetBack(t.Time)

@@ -93,7 +93,8 @@ func (ch *change) listViolations(t *store.Tenant) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return store.Errorf(store.CodeRefused, "tenant %q: %s would violate the new policy: %s", t.Slug, plural(len(names), "client"), joinNames(names)).
+	return store.Errorf(store.CodeRefused, "tenant %q: %s would violate the new policy: %s",
+		t.Slug, plural(len(names), "client"), joinNames(names)).
 		WithHint("update these clients first, or use a less restrictive policy")
 }
 

@@ -54,7 +54,12 @@ func (ch *change) createToken(t mutation.Token) error {
 	}
 
 	ch.deleteTokens(expired)
-	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{Token: t, CreatedAt: ch.Time, CreatedBy: ch.Actor, TenantUID: ch.bindingUID(t.Tenant)})
+	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{
+		Token:     t,
+		CreatedAt: ch.Time,
+		CreatedBy: ch.Actor,
+		TenantUID: ch.bindingUID(t.Tenant),
+	})
 }
 
 // revokeToken applies sys.token.revoke. A used token cannot be revoked; the caller must revoke the
@@ -63,7 +68,8 @@ func (ch *change) revokeToken(r mutation.TokenRevoke) error {
 	var mirror mutation.MirrorRecord
 	if ch.System(MirrorPath(r.ID), &mirror) {
 		if mirror.OfTrust() {
-			return store.Errorf(store.CodeRefused, "%s is the ID of a trust, not of a token", r.ID).WithHint("to revoke it: cpctl trust delete %s", store.ShellWord(mirror.Name))
+			return store.Errorf(store.CodeRefused, "%s is the ID of a trust, not of a token", r.ID).
+				WithHint("to revoke it: cpctl trust delete %s", store.ShellWord(mirror.Name))
 		}
 		return ch.revokeMirrorToken(mirror)
 	}
@@ -75,7 +81,8 @@ func (ch *change) revokeToken(r mutation.TokenRevoke) error {
 
 	switch state, since := t.State(ch.Time); state {
 	case mutation.TokenUsed:
-		return store.Errorf(store.CodeRefused, "token %s was already used at %s to issue a certificate to %s/%s", t.ID, since, t.Role, t.Name).
+		return store.Errorf(store.CodeRefused, "token %s was already used at %s to issue a certificate to %s/%s",
+			t.ID, since, t.Role, t.Name).
 			WithHint("revoke the certificate instead: cpctl cert revoke %s", store.ShellWord(t.Serial))
 	case mutation.TokenOpen:
 		t.RevokedAt = ch.Time
@@ -100,7 +107,8 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 
 	c := e.Certificate
 	if c.Role != t.Role || c.Name != t.Name {
-		return store.Errorf(store.CodeInternal, "token %s is for %s/%s, but the certificate is for %s/%s", t.ID, t.Role, t.Name, c.Role, c.Name)
+		return store.Errorf(store.CodeInternal, "token %s is for %s/%s, but the certificate is for %s/%s",
+			t.ID, t.Role, t.Name, c.Role, c.Name)
 	}
 	if err := ch.checkBinding(t.Tenant); err != nil {
 		return err
@@ -152,7 +160,8 @@ func Usable(t *mutation.TokenRecord, publicKey string, now store.Time) (again bo
 		return true, nil
 	case state == mutation.TokenUsed:
 		return false, store.Errorf(store.CodeDenied, "token %s was already used at %s", t.ID, since).
-			WithHint("a token can be used only once; if someone else used it, revoke certificate %s, then %s", t.Serial, another)
+			WithHint("a token can be used only once; if someone else used it, revoke certificate %s, then %s",
+				t.Serial, another)
 	case state == mutation.TokenExpired:
 		return false, store.Errorf(store.CodeDenied, "token %s expired at %s", t.ID, since).WithHint(another)
 	case state == mutation.TokenRevoked:
@@ -181,11 +190,15 @@ func (ch *change) checkNameFree(role, name string) error {
 		}
 		if c.NodeID != "" {
 			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", role, name).
-				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s", store.ShellWord(name))
+				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s",
+					store.ShellWord(name))
 		}
 		if c.NotAfter > ch.Time {
-			return store.Errorf(store.CodeExists, "name %q is already in use: the %s with that name has a certificate that expires at %s", name, role, c.NotAfter).
-				WithHint("choose another --name, or revoke the certificate: cpctl cert revoke %s", store.ShellWord(c.Serial))
+			return store.Errorf(store.CodeExists,
+				"name %q is already in use: the %s with that name has a certificate that expires at %s",
+				name, role, c.NotAfter).
+				WithHint("choose another --name, or revoke the certificate: cpctl cert revoke %s",
+					store.ShellWord(c.Serial))
 		}
 	}
 

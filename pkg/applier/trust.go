@@ -30,7 +30,8 @@ func LoginPath(l mutation.Login) string {
 
 // UnknownTrust returns the error for a name that no trust has.
 func UnknownTrust(name string) *store.Error {
-	return store.Errorf(store.CodeNotFound, "trust %.64q not found", name).WithHint("an admin can list the trusts with: cpctl trust list")
+	return store.Errorf(store.CodeNotFound, "trust %.64q not found", name).
+		WithHint("an admin can list the trusts with: cpctl trust list")
 }
 
 // createTrust applies sys.trust. It is idempotent, so a caller whose response was lost can retry.
@@ -42,7 +43,8 @@ func (ch *change) createTrust(t mutation.Trust) error {
 		return nil
 	case exists:
 		return store.Errorf(store.CodeExists, "trust %q already exists", t.Name).
-			WithHint("to change a trust, delete it and create it again; see: cpctl trust get %s", store.ShellWord(t.Name))
+			WithHint("to change a trust, delete it and create it again; see: cpctl trust get %s",
+				store.ShellWord(t.Name))
 	case ch.Get(TrustStatusPath(t.ID)) != nil:
 		return store.Errorf(store.CodeExists, "trust ID %s was already used", t.ID)
 	}
@@ -56,7 +58,14 @@ func (ch *change) createTrust(t mutation.Trust) error {
 
 	// Mirrors are served according to a mirror token without a secret, which has the trust's ID.
 	if m := t.Mirror; m != nil {
-		token := mutation.MirrorToken{ID: t.ID, Name: t.Name, AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys, Gate: t.Role == "gate"}
+		token := mutation.MirrorToken{
+			ID:          t.ID,
+			Name:        t.Name,
+			AllTenants:  m.AllTenants,
+			Tenants:     m.Tenants,
+			SigningKeys: m.SigningKeys,
+			Gate:        t.Role == "gate",
+		}
 		if err := ch.createMirrorToken(token); err != nil {
 			return err
 		}

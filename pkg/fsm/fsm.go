@@ -253,7 +253,12 @@ func (f *FSM) apply(e *raft.Log, replaying bool) (*Outcome, error) {
 // and then updates the files. This order ensures that a node never serves an older state after a
 // restart.
 func (f *FSM) publish(img *store.Image, changed []string, replaced bool, files func()) {
-	err := f.cfg.Commit(publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: f.cfg.ClusterID()})
+	err := f.cfg.Commit(publish.Committed{
+		Index:     img.Index,
+		Term:      img.Term,
+		Digest:    img.StateDigest(),
+		ClusterID: f.cfg.ClusterID(),
+	})
 	if err != nil {
 		f.stop(fmt.Errorf("%w: %w", ErrMarker, err))
 		return
@@ -318,7 +323,8 @@ func (f *FSM) Restore(archive io.ReadCloser) error {
 		return fmt.Errorf("restore from the leader's snapshot: %w", err)
 	}
 	if id := f.cfg.ClusterID(); id != "" && c.Manifest.ClusterID != id {
-		return fmt.Errorf("restore from the leader's snapshot: it belongs to cluster %s, not %s", c.Manifest.ClusterID, id)
+		return fmt.Errorf("restore from the leader's snapshot: it belongs to cluster %s, not %s",
+			c.Manifest.ClusterID, id)
 	}
 
 	f.delivered.Store(c.Image.Index)

@@ -30,7 +30,8 @@ func (f *FSM) SnapshotDue(quiet bool) bool {
 	n := f.Image().Counts()
 	threshold := f.cfg.Replayed
 	if threshold == 0 {
-		threshold = minReplayed + 2*int64(n.Clients+n.Scopes) // a larger state takes longer to load, so a snapshot saves less time
+		// A larger state takes longer to load, so a snapshot saves less time.
+		threshold = minReplayed + 2*int64(n.Clients+n.Scopes)
 	}
 	if quiet {
 		// A snapshot writes every document, so this limits its cost to eight documents per change.

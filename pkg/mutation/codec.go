@@ -105,7 +105,8 @@ func (e *Decoder) Entry(entry []byte) ([]Command, error) {
 		}
 	}
 	if firstByte(entry) != entryVersion {
-		return nil, fmt.Errorf("%w: format version %d; this version of cpctl supports up to %d", ErrUnreadable, firstByte(entry), compressedVersion)
+		return nil, fmt.Errorf("%w: format version %d; this version of cpctl supports up to %d",
+			ErrUnreadable, firstByte(entry), compressedVersion)
 	}
 
 	d := decoder{b: entry[1:]}
@@ -182,7 +183,8 @@ func (d *decoder) command() Command {
 		case since == 0:
 			d.fail("unknown mutation type %q", m.Kind)
 		case since > c.Level:
-			d.fail("mutation type %s requires cluster level %d, but the command was written for level %d", m.Kind, since, c.Level)
+			d.fail("mutation type %s requires cluster level %d, but the command was written for level %d",
+				m.Kind, since, c.Level)
 		}
 		m.Tenant = d.internedString(&d.tenant, 64)
 		m.Name = d.string(256)
@@ -206,10 +208,12 @@ func (d *decoder) command() Command {
 				d.fail("unknown sys.rekey step %q", r.Step)
 			}
 			if isForGates(v) && c.Level < GateLevel {
-				d.fail("the role gate requires cluster level %d, but the command was written for level %d", GateLevel, c.Level)
+				d.fail("the role gate requires cluster level %d, but the command was written for level %d",
+					GateLevel, c.Level)
 			}
 			if r, ok := v.(*Raise); ok && r.Level > Level {
-				d.fail("command raises the cluster level to %d, but this version of cpctl supports up to level %d", r.Level, Level)
+				d.fail("command raises the cluster level to %d, but this version of cpctl supports up to level %d",
+					r.Level, Level)
 			}
 		}
 		c.Mutations = append(c.Mutations, m)

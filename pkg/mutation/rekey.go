@@ -30,9 +30,11 @@ type Rekey struct {
 	Roll string `json:"roll"` // ID of the rotation
 	// Key identifies the new key if the step is "begin" or "switch", and the old key if the step is
 	// "keep" or "retire".
-	Key        KeyName       `json:"key"`
-	Replaces   string        `json:"replaces,omitempty"`    // in the begin step, the ID of an abandoned new key that Key replaces
-	RequestKey *store.Sealed `json:"request_key,omitempty"` // in the begin step, the new request digest key if the cluster has none yet
+	Key KeyName `json:"key"`
+	// Replaces is the ID of an abandoned new key that Key replaces. Only the begin step has it.
+	Replaces string `json:"replaces,omitempty"`
+	// RequestKey is the new request digest key, if the cluster has none yet. Only the begin step has it.
+	RequestKey *store.Sealed `json:"request_key,omitempty"`
 }
 
 // Rollover is the document system/rekey.json, which is created by the first cluster key rotation.

@@ -53,7 +53,8 @@ func (r *Reader) checkAge() error {
 		return err
 	}
 	if age >= r.MaxAge {
-		return fmt.Errorf("%w: %s was last known to be current %s ago, and the maximum age is %s", ErrStale, r.data, age.Round(time.Millisecond), r.MaxAge)
+		return fmt.Errorf("%w: %s was last known to be current %s ago, and the maximum age is %s",
+			ErrStale, r.data, age.Round(time.Millisecond), r.MaxAge)
 	}
 	until := now.Add(min(r.MaxAge-age, pathInterval))
 	r.freshUntil.Store(&until)

@@ -292,7 +292,8 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	}
 	c.evict(changed)
 	if now != c.at {
-		c.since = c.until.Add(-pathInterval) // the previous check; an idle cache may see a record long after it was written
+		// Use the time of the previous check, because an idle cache may see a record long after it was written.
+		c.since = c.until.Add(-pathInterval)
 	}
 	c.at, c.mark, c.seen, c.until = now, m, seen, c.files.nextCheck()
 	return nil

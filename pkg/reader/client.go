@@ -167,7 +167,8 @@ func (c *Client) EffectiveScopes(t *Tenant) []string {
 		return c.Scopes
 	}
 	return slices.DeleteFunc(slices.Clone(c.Scopes), func(s string) bool {
-		return !slices.Contains(t.RegistrationScopes, s) && !slices.Contains(c.DefaultScopes, s) // only operators set default scopes
+		// Only operators set default scopes.
+		return !slices.Contains(t.RegistrationScopes, s) && !slices.Contains(c.DefaultScopes, s)
 	})
 }
 

@@ -35,7 +35,8 @@ func readDocument[T any, P interface {
 	err = json.Unmarshal(b, doc) // after a type error the other fields are still decoded
 	switch h := doc.header(); {
 	case h.FormatVersion != "" && !strings.HasPrefix(h.FormatVersion, "1."): // minor versions only add fields
-		return nil, nil, fmt.Errorf("data/%s has format version %q, but this reader supports only version 1", path, h.FormatVersion)
+		return nil, nil, fmt.Errorf("data/%s has format version %q, but this reader supports only version 1",
+			path, h.FormatVersion)
 	case err != nil:
 		return nil, nil, damaged(path, "cannot be decoded (%v)", err)
 	case h.Kind != kind || !matches(doc):

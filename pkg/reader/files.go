@@ -35,7 +35,8 @@ func pathError(path string, err error) error {
 	case errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.ENOTDIR):
 		return damaged(path, "has a symbolic link or non-directory in its path")
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("data/%s: %w; this process must belong to the group set with cpctl node --files-group", path, err)
+		return fmt.Errorf("data/%s: %w; this process must belong to the group set with cpctl node --files-group",
+			path, err)
 	}
 
 	return fmt.Errorf("data/%s: %w", path, err)

@@ -38,6 +38,7 @@ func (dir) invalid() dir { return -1 }
 // open opens a file within d, or a directory if flags has O_DIRECTORY. It uses O_NONBLOCK so that
 // opening a named pipe does not block.
 func (d dir) open(path string, flags int) (int, error) {
+	const always = syscall.O_RDONLY | syscall.O_NOFOLLOW | syscall.O_NONBLOCK | syscall.O_CLOEXEC
 	at := int(d)
 	for {
 		part, rest, more := strings.Cut(path, "/")
@@ -46,7 +47,7 @@ func (d dir) open(path string, flags int) (int, error) {
 			how = syscall.O_DIRECTORY
 		}
 		fd, err := retryInterrupted(func() (int, error) {
-			return syscall.Openat(at, part, how|syscall.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+			return syscall.Openat(at, part, how|always, 0)
 		})
 		if at != int(d) {
 			syscall.Close(at)

@@ -48,7 +48,9 @@ func (v *View) Keys(tenant string) ([]Key, error) {
 		Keys   []Key  `json:"keys"`
 		More   []Key  `json:"more"`
 	}
-	ks, _, err := readDocument(v, "keys/"+tenant+"/keyset.json", "keyset", tenant, func(ks *keyset) bool { return ks.Tenant == tenant })
+	ks, _, err := readDocument(v, "keys/"+tenant+"/keyset.json", "keyset", tenant, func(ks *keyset) bool {
+		return ks.Tenant == tenant
+	})
 	if err != nil {
 		return nil, err
 	}

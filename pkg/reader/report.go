@@ -52,7 +52,11 @@ type usedClient struct {
 
 // NewReporter returns a reporter for the node or mirror that publishes files.
 func NewReporter(files *Reader) *Reporter {
-	return &Reporter{path: filepath.Join(files.parent, usageSocket), pending: map[usedClient]time.Time{}, pause: minReportPause}
+	return &Reporter{
+		path:    filepath.Join(files.parent, usageSocket),
+		pending: map[usedClient]time.Time{},
+		pause:   minReportPause,
+	}
 }
 
 // Used records that a client has just authenticated. secret is the result of [Client.MatchSecret], or

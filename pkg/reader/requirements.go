@@ -34,10 +34,12 @@ func (c *Client) Requirements() []Requirement {
 	application("identity_providers", len(c.IdentityProviders) > 0)
 	application("subject_type", pairwise)
 	application("sector_identifier_uri", pairwise && c.SectorIdentifierURI != "")
-	application("frontchannel_logout_uri", c.FrontchannelLogoutURI != "")
-	application("frontchannel_logout_session_required", c.FrontchannelLogoutURI != "" && c.FrontchannelLogoutSessionRequired)
-	application("backchannel_logout_uri", c.BackchannelLogoutURI != "")
-	application("backchannel_logout_session_required", c.BackchannelLogoutURI != "" && c.BackchannelLogoutSessionRequired)
+
+	frontchannel, backchannel := c.FrontchannelLogoutURI != "", c.BackchannelLogoutURI != ""
+	application("frontchannel_logout_uri", frontchannel)
+	application("frontchannel_logout_session_required", frontchannel && c.FrontchannelLogoutSessionRequired)
+	application("backchannel_logout_uri", backchannel)
+	application("backchannel_logout_session_required", backchannel && c.BackchannelLogoutSessionRequired)
 
 	protocol("dpop_bound_access_tokens", c.DPoPBoundAccessTokens)
 	protocol("tls_client_certificate_bound_access_tokens", c.TLSClientCertificateBoundAccessTokens)

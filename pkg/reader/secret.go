@@ -52,7 +52,8 @@ func (c *Client) MatchSecret(secret []byte, now time.Time) *Secret {
 // on one, decided is false, and the server should wait for its turn and then call MatchSecret. This
 // keeps clients with generated or remembered secrets from waiting behind slow checks.
 func (c *Client) MatchSecretFast(secret []byte, now time.Time) (match *Secret, decided bool) {
-	usesSecret := c.TokenEndpointAuthMethod == "client_secret_basic" || c.TokenEndpointAuthMethod == "client_secret_post"
+	method := c.TokenEndpointAuthMethod
+	usesSecret := method == "client_secret_basic" || method == "client_secret_post"
 	if !c.Enabled || !usesSecret {
 		return nil, true
 	}

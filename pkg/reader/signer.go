@@ -63,7 +63,8 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 			return s.key, nil
 		}
 	}
-	return nil, c.cannotSign(tenant, notReady("%s contains key %s, which is not a current signing key of tenant %s", file, s.key.KID, tenant))
+	return nil, c.cannotSign(tenant, notReady("%s contains key %s, which is not a current signing key of tenant %s",
+		file, s.key.KID, tenant))
 }
 
 // activeSigner returns the key that was recently found in file and active, if the tenant's keyset has
@@ -99,7 +100,8 @@ func (c *Cache) cannotSign(tenant string, cause error) error {
 	case errors.Is(err, ErrNotFound), err == nil && !hasActiveKey:
 		return fmt.Errorf(`tenant %s has no signing key: run "cpctl key rotate -t %[1]s" (%w)`, tenant, cause)
 	case errors.Is(cause, fs.ErrPermission):
-		return fmt.Errorf("the key file of tenant %s is unreadable: give this user read access to the mirror's --keys-dir (%w)", tenant, cause)
+		return fmt.Errorf("the key file of tenant %s is unreadable: give this user read access to the mirror's --keys-dir (%w)",
+			tenant, cause)
 	}
 	problem := "unreadable"
 	if errors.Is(cause, fs.ErrNotExist) {
@@ -107,7 +109,8 @@ func (c *Cache) cannotSign(tenant string, cause error) error {
 	} else if errors.Is(cause, ErrNotReady) {
 		problem = "outdated"
 	}
-	return fmt.Errorf(`the key file of tenant %s is %s: the mirror needs --keys-dir, and a token from "cpctl token create --signing-keys" (%w)`, tenant, problem, cause)
+	return fmt.Errorf(`the key file of tenant %s is %s: the mirror needs --keys-dir, and a token from "cpctl token create --signing-keys" (%w)`,
+		tenant, problem, cause)
 }
 
 // readExportedKey returns the key in file, using the cached copy if the file is unchanged.

@@ -110,7 +110,8 @@ func (rd *reader) newerMajor(version string) bool {
 
 // newerThan returns the error for an archive that was written by a newer version of cpctl.
 func newerThan(hasFormat string, has any, supportsFormat string, supports any) error {
-	return store.Errorf(store.CodeNewer, "the archive has "+hasFormat+", but this version of cpctl "+supportsFormat, has, supports).WithHint("%s", newerHint)
+	format := "the archive has " + hasFormat + ", but this version of cpctl " + supportsFormat
+	return store.Errorf(store.CodeNewer, format, has, supports).WithHint("%s", newerHint)
 }
 
 // parseVersion parses "major.minor".

@@ -73,7 +73,8 @@ func (p *pendingDoc) check() {
 		p.jwksBytes = store.JWKSOf(ks)
 	}
 	if d := p.doc; d.Revision > p.revision || d.CreateRevision > d.Revision {
-		p.err = fmt.Errorf("inconsistent revisions: the object has revision %d and create_revision %d, and the archive has revision %d", d.Revision, d.CreateRevision, p.revision)
+		p.err = fmt.Errorf("inconsistent revisions: the object has revision %d and create_revision %d, and the archive has revision %d",
+			d.Revision, d.CreateRevision, p.revision)
 	}
 }
 

@@ -78,7 +78,8 @@ func Check[K Key](p Proof, keys []K) Authenticity {
 
 // ForgedError returns the CodeIntegrity error with which a forged archive is rejected.
 func (p Proof) ForgedError() error {
-	return store.Errorf(store.CodeIntegrity, "the archive is forged: HMAC verification with cluster key %s failed", p.KeyID).
+	return store.Errorf(store.CodeIntegrity, "the archive is forged: HMAC verification with cluster key %s failed",
+		p.KeyID).
 		WithHint("the archive was modified after it was saved; use another archive, and check who has write access to this file")
 }
 

@@ -45,7 +45,12 @@ func Read(r io.Reader, lim Limits) (*Contents, error) {
 func read(from io.Reader, lim Limits) (*Manifest, *Contents, error) {
 	whole := sha256.New()
 	src := &archiveSource{r: from, sum: whole}
-	rd := &reader{lim: lim.withDefaults(), tx: store.NewImage().Begin(), hash: sha256.New(), lowerNames: map[string]string{}}
+	rd := &reader{
+		lim:        lim.withDefaults(),
+		tx:         store.NewImage().Begin(),
+		hash:       sha256.New(),
+		lowerNames: map[string]string{},
+	}
 	if shared, ok := from.(interface{ Get(path string) *store.Doc }); ok { // implemented by package raftsnap
 		rd.shared = shared.Get
 	}

@@ -40,7 +40,9 @@ var ownerPattern = lazy.Regexp(`^[A-Za-z0-9](?:[A-Za-z0-9._/-]*[A-Za-z0-9])?$`)
 // CheckOwner returns an error if name is not a valid name for the owner of applied objects.
 func CheckOwner(name string) error {
 	if len(name) > maxOwner || !ownerPattern().MatchString(name) {
-		return Errorf(CodeInvalid, `%s cannot be an owner: the name must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, quote(name), maxOwner)
+		return Errorf(CodeInvalid,
+			`%s cannot be an owner: the name must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`,
+			quote(name), maxOwner)
 	}
 	return nil
 }

@@ -149,7 +149,8 @@ func cutRevisions(payload []byte) (before, after []byte, err error) {
 	const mark = "\n  \"create_revision\": 0,\n  \"revision\": 0,\n"
 	at := indexText(payload, mark, 'v')
 	if at < 0 || hasText(payload[at+1:], mark, 'v') {
-		return nil, nil, Errorf(CodeInternal, "the payload must contain create_revision and revision exactly once, both set to 0")
+		return nil, nil, Errorf(CodeInternal,
+			"the payload must contain create_revision and revision exactly once, both set to 0")
 	}
 	return payload[:at], payload[at+len(mark):], nil
 }
@@ -210,7 +211,8 @@ func parseDoc(ref Ref, b []byte) (any, error) {
 	n := parse(b, DocumentLimit(ref.Kind), &dec.fieldErrors)
 	if n != nil && ref.Kind != kinds.JWKS {
 		if v := n.Get("format_version"); hasKind(v, jsontree.String) && newerFormat(v.Text) {
-			return nil, Errorf(CodeNewer, "%s has format version %s; this version of cpctl supports up to %s", ref, quote(v.Text), FormatVersion)
+			return nil, Errorf(CodeNewer, "%s has format version %s; this version of cpctl supports up to %s",
+				ref, quote(v.Text), FormatVersion)
 		}
 	}
 	if n != nil {

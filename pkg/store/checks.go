@@ -50,7 +50,8 @@ func checkHeader(format, kind string, ref Ref, errs *fieldErrors) {
 // checkOneOf records an error if got is not an allowed value.
 func checkOneOf(path, got string, allowed []string, errs *fieldErrors) {
 	if !contains(allowed, got) {
-		errs.add(path, "invalid value %s: must be one of %s%s", quote(got), strings.Join(allowed, ", "), didYouMean(got, allowed))
+		errs.add(path, "invalid value %s: must be one of %s%s",
+			quote(got), strings.Join(allowed, ", "), didYouMean(got, allowed))
 	}
 }
 
@@ -127,7 +128,9 @@ func checkLabelsAndAnnotations(labels, annotations map[string]string, errs *fiel
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		at := jsontree.PathTo("labels", k).String()
 		if len(k) > maxLabel || !labelPattern().MatchString(k) {
-			errs.add(at, `key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, maxLabel)
+			errs.add(at,
+				`key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`,
+				maxLabel)
 		}
 		if n := utf8.RuneCountInString(labels[k]); n > maxLabel {
 			errs.add(at, "has %d characters; at most %d are allowed", n, maxLabel)
@@ -137,7 +140,9 @@ func checkLabelsAndAnnotations(labels, annotations map[string]string, errs *fiel
 	for _, k := range slices.Sorted(maps.Keys(annotations)) {
 		at := jsontree.PathTo("annotations", k).String()
 		if len(k) > 2*maxLabel+2 || !labelPattern().MatchString(k) {
-			errs.add(at, `key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, 2*maxLabel+2)
+			errs.add(at,
+				`key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`,
+				2*maxLabel+2)
 		}
 		if n := utf8.RuneCountInString(annotations[k]); n > maxAnnotation {
 			errs.add(at, "has %d characters; at most %d are allowed", n, maxAnnotation)

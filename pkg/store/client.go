@@ -157,7 +157,8 @@ func (c *Client) checkStored(errs *fieldErrors) {
 	c.checkSecrets(errs)
 	if c.RegistrationTokenHash != "" {
 		if !c.Registered || !tokenHashPattern().MatchString(c.RegistrationTokenHash) {
-			errs.add("registration_token_hash", "must be 64 hex digits, and is allowed only for a self-registered client")
+			errs.add("registration_token_hash",
+				"must be 64 hex digits, and is allowed only for a self-registered client")
 		}
 	}
 	checkUID(c.UID, errs)
@@ -205,7 +206,11 @@ func (c *Client) checkFields(errs *fieldErrors) {
 	for _, d := range []struct {
 		path string
 		d    Duration
-	}{{"access_token_ttl", c.AccessTokenTTL}, {"id_token_ttl", c.IDTokenTTL}, {"refresh_token_ttl", c.RefreshTokenTTL}} {
+	}{
+		{"access_token_ttl", c.AccessTokenTTL},
+		{"id_token_ttl", c.IDTokenTTL},
+		{"refresh_token_ttl", c.RefreshTokenTTL},
+	} {
 		if d.d < 0 {
 			errs.add(d.path, `must be greater than zero, or "" to use the tenant's default`)
 		}
@@ -213,7 +218,8 @@ func (c *Client) checkFields(errs *fieldErrors) {
 
 	checkList("identity_providers", c.IdentityProviders, maxIdentityProviders, errs, func(s string) error {
 		if !providerPattern().MatchString(s) {
-			return fmt.Errorf(`%s must be 1 to 128 letters, digits, ".", "_", ":" or "-", and start with a letter or digit`, quote(s))
+			return fmt.Errorf(`%s must be 1 to 128 letters, digits, ".", "_", ":" or "-", and start with a letter or digit`,
+				quote(s))
 		}
 		return nil
 	})
@@ -264,14 +270,16 @@ func (c *Client) checkAuthentication(errs *fieldErrors) {
 	case needsKeys && !hasKeySource:
 		errs.add("token_endpoint_auth_method", "%s requires jwks or jwks_uri (RFC 7591 section 2)", method)
 	case method == AuthTLS && !c.hasTLSSubject():
-		errs.add("token_endpoint_auth_method", "%s requires a field that names the certificate's subject, such as tls_client_auth_subject_dn", method)
+		errs.add("token_endpoint_auth_method",
+			"%s requires a field that names the certificate's subject, such as tls_client_auth_subject_dn", method)
 	}
 
 	if method == AuthNone {
 		if contains(c.GrantTypes, GrantClientCredentials) { // RFC 6749 section 4.4
 			errs.add("token_endpoint_auth_method", `cannot be "none" with the grant type client_credentials`)
 		}
-		if uri := c.BackchannelLogoutURI; strings.HasPrefix(uri, "http://") && checkPageURI(uri) != nil { // Back-Channel Logout 1.0 section 2.2
+		if uri := c.BackchannelLogoutURI; strings.HasPrefix(uri, "http://") && checkPageURI(uri) != nil {
+			// Back-Channel Logout 1.0 section 2.2.
 			errs.add("backchannel_logout_uri", `must use https when token_endpoint_auth_method is "none"`)
 		}
 		if !c.RequirePKCE { // RFC 9700 section 2.1.1
@@ -356,12 +364,16 @@ func CheckClientPolicy(c *Client, t *Tenant) error {
 
 	for i, g := range c.GrantTypes {
 		if !contains(op.GrantTypesAllowed, g) {
-			errs.add(fmt.Sprintf("grant_types[%d]", i), "%s is not in the tenant's oauth_policy.grant_types_allowed (%s)", quote(g), strings.Join(op.GrantTypesAllowed, ", "))
+			errs.add(fmt.Sprintf("grant_types[%d]", i),
+				"%s is not in the tenant's oauth_policy.grant_types_allowed (%s)",
+				quote(g), strings.Join(op.GrantTypesAllowed, ", "))
 		}
 	}
 
 	if m := c.TokenEndpointAuthMethod; !contains(op.TokenEndpointAuthMethodsAllowed, m) {
-		errs.add("token_endpoint_auth_method", "%s is not in the tenant's oauth_policy.token_endpoint_auth_methods_allowed (%s)", quote(m), strings.Join(op.TokenEndpointAuthMethodsAllowed, ", "))
+		errs.add("token_endpoint_auth_method",
+			"%s is not in the tenant's oauth_policy.token_endpoint_auth_methods_allowed (%s)",
+			quote(m), strings.Join(op.TokenEndpointAuthMethodsAllowed, ", "))
 	}
 	if op.RequirePKCE && !c.RequirePKCE {
 		errs.add("require_pkce", "must be true because the tenant's oauth_policy.require_pkce is true")
@@ -375,7 +387,8 @@ func CheckClientPolicy(c *Client, t *Tenant) error {
 		{"refresh_token_ttl", limitFieldName("refresh_token_ttl", tp.MaxRefreshTokenTTL), c.RefreshTokenTTL, tp.longestRefreshToken()},
 	} {
 		if d.d > d.limit {
-			errs.add(d.path, "%s exceeds the tenant's token_policy.%s (%s); use %s or less", d.d, d.name, d.limit, d.limit)
+			errs.add(d.path, "%s exceeds the tenant's token_policy.%s (%s); use %s or less",
+				d.d, d.name, d.limit, d.limit)
 		}
 	}
 

@@ -131,9 +131,13 @@ func (p *Patch) deriveDefaults(c *Client, reset, inherited derivedSet, countErro
 	for i, f := range derivedFields {
 		switch value := f.text(c); {
 		case value != f.text(&fresh):
-			p.warnings = append(p.warnings, fmt.Sprintf("%s is %s, but a new client with these fields would get %s; set %[1]s to choose", f.name, value, f.text(&fresh)))
+			p.warnings = append(p.warnings, fmt.Sprintf(
+				"%s is %s, but a new client with these fields would get %s; set %[1]s to choose",
+				f.name, value, f.text(&fresh)))
 		case value != f.text(&kept) && inherited.has(i):
-			p.warnings = append(p.warnings, fmt.Sprintf("%s changes to %s, because its earlier default no longer fits the other fields", f.name, value))
+			p.warnings = append(p.warnings, fmt.Sprintf(
+				"%s changes to %s, because its earlier default no longer fits the other fields",
+				f.name, value))
 		}
 	}
 }

@@ -24,9 +24,24 @@ type FieldDifference struct {
 // hiddenMembers are the fields that diffs omit, because they identify the document or are set by
 // the server.
 var hiddenMembers = map[string]bool{
-	"format_version": true, "kind": true, "tenant": true, "slug": true, "client_id": true, "name": true, "uid": true, "system": true,
-	"secrets": true, "ended_secrets": true, "applied": true, "create_revision": true, "revision": true, "created_at": true, "updated_at": true, "updated_by": true,
-	"locked_fields": true, "session_revocations": true,
+	"format_version":      true,
+	"kind":                true,
+	"tenant":              true,
+	"slug":                true,
+	"client_id":           true,
+	"name":                true,
+	"uid":                 true,
+	"system":              true,
+	"secrets":             true,
+	"ended_secrets":       true,
+	"applied":             true,
+	"create_revision":     true,
+	"revision":            true,
+	"created_at":          true,
+	"updated_at":          true,
+	"updated_by":          true,
+	"locked_fields":       true,
+	"session_revocations": true,
 }
 
 // Difference compares two canonical documents field by field. A nil argument means that the

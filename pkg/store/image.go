@@ -104,7 +104,12 @@ type Counts struct {
 // Counts returns the totals across all tenants.
 func (s *state) Counts() Counts {
 	total := func(kind string) int { n, _ := treesOf(s).counts.Get(indexKey("", kind)); return n }
-	return Counts{Tenants: total(kinds.Tenant), Clients: total(kinds.Client), Scopes: total(kinds.Scope), Keys: total(kinds.Key)}
+	return Counts{
+		Tenants: total(kinds.Tenant),
+		Clients: total(kinds.Client),
+		Scopes:  total(kinds.Scope),
+		Keys:    total(kinds.Key),
+	}
 }
 
 // Count returns the number of a tenant's objects of one kind: "client", "scope", or "registered"

@@ -236,7 +236,9 @@ func hasLevel3Key(jwks []byte) bool {
 		return false
 	}
 	keys := set.Get("keys")
-	return keys != nil && slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool { return isOctetKey(key) || hasUnknownKeyType(key) })
+	return keys != nil && slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool {
+		return isOctetKey(key) || hasUnknownKeyType(key)
+	})
 }
 
 func checkOctetKey(key *jsontree.Node) error {
@@ -255,7 +257,8 @@ func checkOctetKey(key *jsontree.Node) error {
 		return fmt.Errorf(`must have an "x" of %d bytes in base64url without padding for crv %s`, octetKeys[crv], crv)
 	}
 	if signs := crv == "Ed448"; use != nil && (use.Text == "sig") != signs {
-		return fmt.Errorf("cannot have use %s with crv %s: the X curves are for encryption, the Ed curves for signatures", quote(use.Text), crv)
+		return fmt.Errorf("cannot have use %s with crv %s: the X curves are for encryption, the Ed curves for signatures",
+			quote(use.Text), crv)
 	}
 	return nil
 }

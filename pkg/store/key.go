@@ -127,7 +127,8 @@ func CheckKeyset(ks *Keyset) error {
 	var errs fieldErrors
 	ks.checkFields(&errs)
 	if len(errs) == 1 && ks.liveKeys() > maxLiveKeys {
-		return Errorf(CodeRefused, "the keyset of tenant %q would have %d unrevoked keys; at most %d are allowed", ks.Tenant, ks.liveKeys(), maxLiveKeys).
+		return Errorf(CodeRefused, "the keyset of tenant %q would have %d unrevoked keys; at most %d are allowed",
+			ks.Tenant, ks.liveKeys(), maxLiveKeys).
 			WithHint("wait until retiring keys have expired, or revoke one: cpctl key list")
 	}
 	return errs.asError("keyset/" + ks.Tenant)
@@ -363,7 +364,9 @@ func JWKSOf(ks *Keyset) []byte {
 		}
 		var errs fieldErrors
 		if n := parse(k.PublicJWK, maxJWK, &errs); n != nil {
-			n.Members = slices.DeleteFunc(n.Members, func(m jsontree.Member) bool { return !contains(jwkOrder, m.Name) })
+			n.Members = slices.DeleteFunc(n.Members, func(m jsontree.Member) bool {
+				return !contains(jwkOrder, m.Name)
+			})
 			if len(k.X5C) > 0 {
 				n.Add("x5c", textList(k.X5C))
 			}

@@ -143,7 +143,9 @@ func fieldWithLevel3Value(doc any) string {
 		if checkPageURI(doc.BackchannelLogoutURI) != nil {
 			return "backchannel_logout_uri"
 		}
-		needsLevel3 := func(uri string) bool { return CheckRedirectURI("native", uri) != nil || isLocalhostSubdomain(uri) }
+		needsLevel3 := func(uri string) bool {
+			return CheckRedirectURI("native", uri) != nil || isLocalhostSubdomain(uri)
+		}
 		if slices.ContainsFunc(doc.PostLogoutRedirectURIs, needsLevel3) {
 			return "post_logout_redirect_uris"
 		}

@@ -46,41 +46,131 @@ const (
 )
 
 var (
-	formSlug     = &Form{Name: "slug", Words: `1 to 63 lowercase letters, digits or "-", not starting or ending with "-"`, Pattern: `^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`}
-	formClientID = &Form{Name: "client_id", Words: `1 to 80 letters, digits, ".", "_", "~" or "-", starting with a letter or digit`, Pattern: `^[A-Za-z0-9][A-Za-z0-9._~-]{0,79}$`}
-	formScope    = &Form{Name: "scope_name", Words: `1 to 80 visible ASCII characters other than '"' and '\'`, Pattern: `^[!#-\[\]-~]{1,80}$`}
-	formKeyID    = &Form{Name: "key_id", Words: "base64url, at most 64 characters", Pattern: `^[A-Za-z0-9_-]{1,64}$`}
-	formTrimmed  = &Form{Name: "trimmed", Words: "text with no leading or trailing spaces", Pattern: `^[^ \t]([^\t]*[^ \t])?$`}
+	formSlug = &Form{
+		Name:    "slug",
+		Words:   `1 to 63 lowercase letters, digits or "-", not starting or ending with "-"`,
+		Pattern: `^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`,
+	}
+	formClientID = &Form{
+		Name:    "client_id",
+		Words:   `1 to 80 letters, digits, ".", "_", "~" or "-", starting with a letter or digit`,
+		Pattern: `^[A-Za-z0-9][A-Za-z0-9._~-]{0,79}$`,
+	}
+	formScope = &Form{
+		Name:    "scope_name",
+		Words:   `1 to 80 visible ASCII characters other than '"' and '\'`,
+		Pattern: `^[!#-\[\]-~]{1,80}$`,
+	}
+	formKeyID   = &Form{Name: "key_id", Words: "base64url, at most 64 characters", Pattern: `^[A-Za-z0-9_-]{1,64}$`}
+	formTrimmed = &Form{
+		Name:    "trimmed",
+		Words:   "text with no leading or trailing spaces",
+		Pattern: `^[^ \t]([^\t]*[^ \t])?$`,
+	}
 	formAudience = &Form{Name: "audience", Words: "text without spaces", Pattern: `^[^ \t]+$`}
-	formClaim    = &Form{Name: "claim", Words: `1 to 128 letters, digits, "_", ":", "/", "." or "-"`, Pattern: claimSyntax}
+	formClaim    = &Form{
+		Name:    "claim",
+		Words:   `1 to 128 letters, digits, "_", ":", "/", "." or "-"`,
+		Pattern: claimSyntax,
+	}
 	formLanguage = &Form{Name: "language", Words: "a language tag such as en or pt-BR", Pattern: languageSyntax}
-	formProvider = &Form{Name: "identity_provider", Words: `1 to 128 letters, digits, ".", "_", ":" or "-", starting with a letter or digit`, Pattern: providerSyntax}
-	formLabel    = &Form{Name: "label_key", Words: `1 to 63 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,61}[A-Za-z0-9])?$`}
-	formNote     = &Form{Name: "annotation_key", Words: `1 to 128 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,126}[A-Za-z0-9])?$`}
+	formProvider = &Form{
+		Name:    "identity_provider",
+		Words:   `1 to 128 letters, digits, ".", "_", ":" or "-", starting with a letter or digit`,
+		Pattern: providerSyntax,
+	}
+	formLabel = &Form{
+		Name:    "label_key",
+		Words:   `1 to 63 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`,
+		Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,61}[A-Za-z0-9])?$`,
+	}
+	formNote = &Form{
+		Name:    "annotation_key",
+		Words:   `1 to 128 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`,
+		Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,126}[A-Za-z0-9])?$`,
+	}
 
-	formPage   = &Form{Name: "page", Words: "an https URL without a fragment; http is allowed for 127.0.0.1, [::1] and localhost", Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)?$`}
-	formServer = &Form{Name: "server", Words: "an https URL without a fragment; http is allowed for confidential clients", Pattern: `^(https?://` + uriHost + uriPath + uriQuery + `)?$`}
-	formIssuer = &Form{Name: "issuer", Words: "an https URL with a lowercase host and no query, fragment or default port; http is allowed for 127.0.0.1, [::1], localhost and *.localhost",
-		Pattern: `^(https://` + uriOrigin + uriPath + `|http://(` + uriLocal + `|[a-z0-9_.-]+\.localhost(:[0-9]+)?)` + uriPath + `)?$`, Unlike: `^(https://[^/]*:443|http://[^/]*:80)(/|$)`}
-	formRequestURI = &Form{Name: "request_uri", Words: "an https URL, optionally with a fragment; http is allowed for 127.0.0.1, [::1] and localhost",
-		Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)(#.*)?$`}
-	formLocalized = &Form{Name: "localized_name", Words: "a field name followed by # and a language tag, such as client_name#ja",
-		Pattern: `^(client_name|client_uri|logo_uri|tos_uri|policy_uri)#` + languageSyntax[1:]}
-	formOrigin = &Form{Name: "origin", Words: "a lowercase scheme://host[:port] with no path and no default port", Pattern: `^https?://` + uriOrigin + `$`, Unlike: `^(https:.*:443|http:.*:80)$`,
-		Or: &Form{Name: "app_origin", Words: "an origin with a custom scheme, such as capacitor://localhost (native applications only)",
-			Pattern: `^[a-z][a-z0-9+-]*(\.[a-z0-9+-]+)*://` + uriOrigin + `$`, Unlike: `^(https?|` + strings.Join(publicSchemes, "|") + `):`}}
+	formPage = &Form{
+		Name:    "page",
+		Words:   "an https URL without a fragment; http is allowed for 127.0.0.1, [::1] and localhost",
+		Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)?$`,
+	}
+	formServer = &Form{
+		Name:    "server",
+		Words:   "an https URL without a fragment; http is allowed for confidential clients",
+		Pattern: `^(https?://` + uriHost + uriPath + uriQuery + `)?$`,
+	}
+	formIssuer = &Form{
+		Name:    "issuer",
+		Words:   "an https URL with a lowercase host and no query, fragment or default port; http is allowed for 127.0.0.1, [::1], localhost and *.localhost",
+		Pattern: `^(https://` + uriOrigin + uriPath + `|http://(` + uriLocal + `|[a-z0-9_.-]+\.localhost(:[0-9]+)?)` + uriPath + `)?$`,
+		Unlike:  `^(https://[^/]*:443|http://[^/]*:80)(/|$)`,
+	}
+	formRequestURI = &Form{
+		Name:    "request_uri",
+		Words:   "an https URL, optionally with a fragment; http is allowed for 127.0.0.1, [::1] and localhost",
+		Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)(#.*)?$`,
+	}
+	formLocalized = &Form{
+		Name:    "localized_name",
+		Words:   "a field name followed by # and a language tag, such as client_name#ja",
+		Pattern: `^(client_name|client_uri|logo_uri|tos_uri|policy_uri)#` + languageSyntax[1:],
+	}
+	formOrigin = &Form{
+		Name:    "origin",
+		Words:   "a lowercase scheme://host[:port] with no path and no default port",
+		Pattern: `^https?://` + uriOrigin + `$`,
+		Unlike:  `^(https:.*:443|http:.*:80)$`,
+		Or: &Form{
+			Name:    "app_origin",
+			Words:   "an origin with a custom scheme, such as capacitor://localhost (native applications only)",
+			Pattern: `^[a-z][a-z0-9+-]*(\.[a-z0-9+-]+)*://` + uriOrigin + `$`,
+			Unlike:  `^(https?|` + strings.Join(publicSchemes, "|") + `):`,
+		},
+	}
 
-	formResource         = &Form{Name: "resource_uri", Words: "an absolute URI without a fragment or wildcard", Pattern: `^[A-Za-z][A-Za-z0-9+.-]*:[!$-)+-;=?-Z\[\]_a-z~]*$`}
-	formOptionalClientID = &Form{Name: "optional_client_id", Words: formClientID.Words, Pattern: `^$|` + formClientID.Pattern}
-	formMetadataHost     = &Form{Name: "metadata_host", Words: `a lowercase host name without a scheme or port, or "*"`, Pattern: `^(\*|[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?)$`}
-	formMetadataName     = &Form{Name: "metadata_name", Words: `1 to 128 letters, digits, "_" or "-", starting with a letter`, Pattern: metadataNameSyntax}
-	formUpstream         = &Form{Name: "upstream", Words: `1 to 64 lowercase letters, digits, ".", "_" or "-"`, Pattern: upstreamSyntax}
-	formSubjectPrefix    = &Form{Name: "subject_prefix", Words: "at most 64 ASCII characters without spaces", Pattern: subjectPrefixSyntax}
-	formSupport          = &Form{Name: "support_uri", Words: "an https URL, or mailto: and an email address",
-		Pattern: `^((https://` + uriHost + `|http://` + uriLocal + `)([/?#].*)?|mailto:.*@.*)?$`}
+	formResource = &Form{
+		Name:    "resource_uri",
+		Words:   "an absolute URI without a fragment or wildcard",
+		Pattern: `^[A-Za-z][A-Za-z0-9+.-]*:[!$-)+-;=?-Z\[\]_a-z~]*$`,
+	}
+	formOptionalClientID = &Form{
+		Name:    "optional_client_id",
+		Words:   formClientID.Words,
+		Pattern: `^$|` + formClientID.Pattern,
+	}
+	formMetadataHost = &Form{
+		Name:    "metadata_host",
+		Words:   `a lowercase host name without a scheme or port, or "*"`,
+		Pattern: `^(\*|[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?)$`,
+	}
+	formMetadataName = &Form{
+		Name:    "metadata_name",
+		Words:   `1 to 128 letters, digits, "_" or "-", starting with a letter`,
+		Pattern: metadataNameSyntax,
+	}
+	formUpstream = &Form{
+		Name:    "upstream",
+		Words:   `1 to 64 lowercase letters, digits, ".", "_" or "-"`,
+		Pattern: upstreamSyntax,
+	}
+	formSubjectPrefix = &Form{
+		Name:    "subject_prefix",
+		Words:   "at most 64 ASCII characters without spaces",
+		Pattern: subjectPrefixSyntax,
+	}
+	formSupport = &Form{
+		Name:    "support_uri",
+		Words:   "an https URL, or mailto: and an email address",
+		Pattern: `^((https://` + uriHost + `|http://` + uriLocal + `)([/?#].*)?|mailto:.*@.*)?$`,
+	}
 
 	// FormDuration is the syntax of a duration written as a string.
-	FormDuration = &Form{Name: "duration", Words: "a duration such as 15m, 12h or 30d, or a number of seconds", Pattern: `^(\+?[0-9]+|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)|[0-9]+[dw])+)?$`}
+	FormDuration = &Form{
+		Name:    "duration",
+		Words:   "a duration such as 15m, 12h or 30d, or a number of seconds",
+		Pattern: `^(\+?[0-9]+|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)|[0-9]+[dw])+)?$`,
+	}
 )
 
 // formRedirect returns the syntax of redirect URIs.
@@ -231,11 +321,12 @@ func clientLimits() map[string]Limits {
 		"backchannel_client_notification_endpoint": {Length: maxURI, Form: formPage},
 		"request_uris":                             {Items: maxMetadataItems, Form: formRequestURI},
 		"default_max_age":                          {Most: maxAge},
-		"default_acr_values":                       {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
-		"authorization_details_types":              {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
-		"default_scopes":                           {Items: maxClientScopes, Form: formScope},
-		"response_modes":                           {Items: len(responseModes), Values: responseModes},
-		"localized":                                {Items: maxLocalized, Length: maxURI, Keys: formLocalized},
+
+		"default_acr_values":          {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
+		"authorization_details_types": {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
+		"default_scopes":              {Items: maxClientScopes, Form: formScope},
+		"response_modes":              {Items: len(responseModes), Values: responseModes},
+		"localized":                   {Items: maxLocalized, Length: maxURI, Keys: formLocalized},
 
 		"tls_client_auth_subject_dn": {Length: maxURI},
 		"tls_client_auth_san_dns":    {Length: maxURI},

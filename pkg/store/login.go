@@ -81,7 +81,8 @@ func (l *Login) check(errs *fieldErrors) {
 		errs.add("login.subject_prefix", "must be %s", formSubjectPrefix.Words)
 	}
 	if len(l.Allow) == 0 {
-		errs.add("login.allow", `needs at least one rule, such as {"groups": "eng"}; to turn off logins, set login=null`)
+		errs.add("login.allow",
+			`needs at least one rule, such as {"groups": "eng"}; to turn off logins, set login=null`)
 	}
 	checkLoginRules("login.allow", l.Allow, errs)
 	checkLoginRules("login.deny", l.Deny, errs)

@@ -9,11 +9,17 @@ import (
 
 // fieldGroups are the objects whose nested fields are managed individually: a manifest can set one
 // nested field and leave the others unchanged.
-var fieldGroups = []string{"token_policy", "oauth_policy", "key_policy", "quotas", "endpoints", "server_metadata", "login", "labels", "annotations", "settings", "localized"}
+var fieldGroups = []string{
+	"token_policy", "oauth_policy", "key_policy", "quotas", "endpoints", "server_metadata", "login",
+	"labels", "annotations", "settings", "localized",
+}
 
 // identityMembers are the fields that identify a manifest's object. They are never tracked in
 // [Applied].
-var identityMembers = []string{"format_version", "kind", "tenant", "slug", "client_id", "name", "system", "secrets", "session_revocations"}
+var identityMembers = []string{
+	"format_version", "kind", "tenant", "slug", "client_id", "name", "system", "secrets",
+	"session_revocations",
+}
 
 // ManifestPatch returns the merge patch that applies a manifest to a document, and the sorted paths
 // of the fields that the manifest sets. current is the canonical document, or nil if it does not

@@ -92,10 +92,16 @@ const (
 
 // The algorithms of RFC 7518, RFC 8037, RFC 8725 and RFC 9864.
 var (
-	signatureAlgs = []string{"none", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA", "HS256", "HS384", "HS512", "Ed25519", "Ed448"}
-	algsOfLevel3  = signatureAlgs[len(signatureAlgs)-2:]
-	keyWrapAlgs   = []string{"RSA1_5", "RSA-OAEP", "RSA-OAEP-256", "A128KW", "A192KW", "A256KW", "dir", "ECDH-ES", "ECDH-ES+A128KW", "ECDH-ES+A192KW",
-		"ECDH-ES+A256KW", "A128GCMKW", "A192GCMKW", "A256GCMKW", "PBES2-HS256+A128KW", "PBES2-HS384+A192KW", "PBES2-HS512+A256KW"}
+	signatureAlgs = []string{
+		"none", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA",
+		"HS256", "HS384", "HS512", "Ed25519", "Ed448",
+	}
+	algsOfLevel3 = signatureAlgs[len(signatureAlgs)-2:]
+	keyWrapAlgs  = []string{
+		"RSA1_5", "RSA-OAEP", "RSA-OAEP-256", "A128KW", "A192KW", "A256KW", "dir", "ECDH-ES",
+		"ECDH-ES+A128KW", "ECDH-ES+A192KW", "ECDH-ES+A256KW", "A128GCMKW", "A192GCMKW", "A256GCMKW",
+		"PBES2-HS256+A128KW", "PBES2-HS384+A192KW", "PBES2-HS512+A256KW",
+	}
 	contentEncs = []string{"A128CBC-HS256", "A192CBC-HS384", "A256CBC-HS512", "A128GCM", "A192GCM", "A256GCM"}
 
 	subjectTypes       = []string{"public", "pairwise"}
@@ -114,8 +120,9 @@ func (m *ClientMetadata) check(scopes []string, errs *fieldErrors) {
 	// 1. Check the free-form values.
 	checkText("software_id", m.SoftwareID, maxMetadataText, errs)
 	checkText("software_version", m.SoftwareVersion, maxMetadataText, errs)
-	checkList("default_acr_values", m.DefaultACRValues, maxMetadataItems, errs, lengthCheck(maxMetadataText))
-	checkList("authorization_details_types", m.AuthorizationDetailsTypes, maxMetadataItems, errs, lengthCheck(maxMetadataText))
+	checkLength := lengthCheck(maxMetadataText)
+	checkList("default_acr_values", m.DefaultACRValues, maxMetadataItems, errs, checkLength)
+	checkList("authorization_details_types", m.AuthorizationDetailsTypes, maxMetadataItems, errs, checkLength)
 	if m.DefaultMaxAge != nil && (*m.DefaultMaxAge < 0 || *m.DefaultMaxAge > maxAge) {
 		errs.add("default_max_age", "must be between 0 and %d seconds", maxAge)
 	}
@@ -204,7 +211,8 @@ func (m *ClientMetadata) checkTLSSubject(errs *fieldErrors) {
 	}
 
 	if given > 1 {
-		errs.add("tls_client_auth_subject_dn", "at most one of the tls_client_auth fields may be set (RFC 8705 section 2.1.2)")
+		errs.add("tls_client_auth_subject_dn",
+			"at most one of the tls_client_auth fields may be set (RFC 8705 section 2.1.2)")
 	}
 	if _, err := netip.ParseAddr(m.TLSClientAuthSANIP); m.TLSClientAuthSANIP != "" && err != nil {
 		errs.add("tls_client_auth_san_ip", "must be an IP address")
@@ -237,7 +245,8 @@ func (m *ClientMetadata) checkLocalized(errs *fieldErrors) {
 		member, language, _ := strings.Cut(name, "#")
 		check := localizable[member]
 		if check == nil || !languagePattern().MatchString(language) {
-			errs.add(at, "key must be FIELD#LANGUAGE, such as client_name#ja, where FIELD is one of %s", strings.Join(slices.Sorted(maps.Keys(localizable)), ", "))
+			errs.add(at, "key must be FIELD#LANGUAGE, such as client_name#ja, where FIELD is one of %s",
+				strings.Join(slices.Sorted(maps.Keys(localizable)), ", "))
 			continue
 		}
 		if m.Localized[name] == "" {

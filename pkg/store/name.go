@@ -38,7 +38,8 @@ func CheckKeysetOwner(s string) error {
 	case s == "":
 		return errors.New("slug must not be empty")
 	case !slugChars.matches(s, 63) || hasOuterDash(s):
-		return fmt.Errorf(`slug %s must be 1 to 63 lowercase letters, digits or "-", and must not start or end with "-"`, quote(s))
+		return fmt.Errorf(`slug %s must be 1 to 63 lowercase letters, digits or "-", and must not start or end with "-"`,
+			quote(s))
 	}
 	return nil
 }
@@ -50,7 +51,8 @@ func CheckClientID(s string) error {
 	case s == "":
 		return errors.New("client_id must not be empty")
 	case !clientIDChars.matches(s, maxName) || !startsAlphanumeric(s):
-		return fmt.Errorf("client_id %s must be 1 to %d letters, digits, \".\", \"_\", \"~\" or \"-\", and start with a letter or digit", quote(s), maxName)
+		return fmt.Errorf("client_id %s must be 1 to %d letters, digits, \".\", \"_\", \"~\" or \"-\", and start with a letter or digit",
+			quote(s), maxName)
 	}
 	return nil
 }
@@ -75,7 +77,8 @@ func CheckScopeName(s string) error {
 		visible := c > ' ' && c <= '~'
 		needsEscape := c == '"' || c == '\\'
 		if !visible || needsEscape {
-			return fmt.Errorf(`scope name %s must contain only printable ASCII characters other than space, '"' and '\'`, quote(s))
+			return fmt.Errorf(`scope name %s must contain only printable ASCII characters other than space, '"' and '\'`,
+				quote(s))
 		}
 	}
 

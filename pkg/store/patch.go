@@ -133,7 +133,12 @@ func (p *Patch) Client(current *Client, tenant, id string) (*Client, error) {
 		c.Workload = nil
 	}
 	reset, inherited := p.defaultedFields(current)
-	p.merge(c, clientDefaults, c.UID, []fixedMember{{"format_version", FormatVersion}, {"kind", kinds.Client}, {"tenant", tenant}, {"client_id", id}})
+	p.merge(c, clientDefaults, c.UID, []fixedMember{
+		{"format_version", FormatVersion},
+		{"kind", kinds.Client},
+		{"tenant", tenant},
+		{"client_id", id},
+	})
 
 	// 3. Some defaults depend on the merged workload, grant types and redirect URIs.
 	slices.Sort(c.Scopes)
@@ -182,7 +187,8 @@ func (p *patchDecoder) rejectSecrets(current *Client) {
 			case contains(visibleSecretMembers, m.Name):
 			case m.Name == "hash" && current.hasHash(m.Value.Text), m.Name == "mark" && current != nil:
 			case m.Name == "hash":
-				p.add(at+".hash", "a secret hash cannot be set here; omit the secrets field and import the secret itself with --secret-file")
+				p.add(at+".hash",
+					"a secret hash cannot be set here; omit the secrets field and import the secret itself with --secret-file")
 			default:
 				p.add(at+"."+m.Name, "cannot be set in a manifest; import a secret with --secret-file")
 			}
@@ -217,7 +223,12 @@ func (p *Patch) Scope(current *Scope, tenant, name string) (*Scope, error) {
 		p.add("system", "is set by the server and cannot be changed from %t", s.System)
 	}
 	p.remove("system")
-	p.merge(s, defaultScope(tenant, name), s.UID, []fixedMember{{"format_version", FormatVersion}, {"kind", kinds.Scope}, {"tenant", tenant}, {"name", name}})
+	p.merge(s, defaultScope(tenant, name), s.UID, []fixedMember{
+		{"format_version", FormatVersion},
+		{"kind", kinds.Scope},
+		{"tenant", tenant},
+		{"name", name},
+	})
 
 	size := func(s *Scope) int { return canonicalSize(s, &s.Meta, nil) }
 	fullName := documentName(kinds.Scope, tenant, name)
@@ -240,7 +251,11 @@ func documentName(kind, tenant, name string) string {
 // serverMembers lists the fields that are ignored in a patch. They are accepted so that command
 // output, which contains them, can be used as input. The exception is "registered", which is
 // honored when a client is created.
-var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed", "published", "warnings"}
+var serverMembers = []string{
+	"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied",
+	"ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed",
+	"published", "warnings",
+}
 
 // fixedMember is a field that a patch may omit but not change.
 type fixedMember struct{ name, value string }
@@ -299,7 +314,8 @@ func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 	v := p.root.Get("uid")
 	namesOtherUID := isGiven(v) && v.Text != uid
 	if uid != "" && namesOtherUID {
-		p.add("uid", "is %s, but the existing object has uid %s: the object was deleted and re-created", quote(v.Text), uid)
+		p.add("uid", "is %s, but the existing object has uid %s: the object was deleted and re-created",
+			quote(v.Text), uid)
 	}
 	if _, _, err := revisionOf(p.root); err != nil {
 		p.addErr("revision", err)

@@ -112,7 +112,8 @@ func (w *propertyWalk) addStruct(v reflect.Value, prefix string, server, default
 
 		if p.Type == TypeObject {
 			below := value
-			if value.Type() != t { // the field is a list or an optional object, so walk a zero value of its element type
+			if value.Type() != t {
+				// The field is a list or an optional object, so walk a zero value of its element type.
 				below = reflect.New(t).Elem()
 			}
 			w.addStruct(below, path+".", p.ServerSet, defaults && value.Type() == t)

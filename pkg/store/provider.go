@@ -43,7 +43,8 @@ func (t *Tenant) checkProvider(errs *fieldErrors) {
 	errs.addErr("logo_uri", checkPageURI(t.LogoURI))
 	errs.addErr("support_uri", checkSupportURI(t.SupportURI))
 	for _, name := range slices.Sorted(maps.Keys(t.ServerMetadata)) {
-		errs.addErr(jsontree.PathTo("server_metadata", name).String(), checkServerMetadata(name, t.ServerMetadata[name]))
+		at := jsontree.PathTo("server_metadata", name).String()
+		errs.addErr(at, checkServerMetadata(name, t.ServerMetadata[name]))
 	}
 }
 

@@ -8,21 +8,29 @@ import (
 // registrationFields are the fields that a registration request and a client document have under the same name.
 var registrationFields = []string{
 	"client_name", "client_uri", "logo_uri", "tos_uri", "policy_uri", "contacts", "application_type",
-	"redirect_uris", "post_logout_redirect_uris", "grant_types", "response_types", "token_endpoint_auth_method", "jwks_uri", "jwks",
-	"software_id", "software_version",
-	"sector_identifier_uri", "subject_type", "id_token_signed_response_alg", "id_token_encrypted_response_alg",
-	"id_token_encrypted_response_enc", "userinfo_signed_response_alg", "userinfo_encrypted_response_alg",
-	"userinfo_encrypted_response_enc", "request_object_signing_alg", "request_object_encryption_alg",
-	"request_object_encryption_enc", "token_endpoint_auth_signing_alg", "default_max_age", "require_auth_time", "default_acr_values",
+	"redirect_uris", "post_logout_redirect_uris", "grant_types", "response_types",
+	"token_endpoint_auth_method", "jwks_uri", "jwks", "software_id", "software_version",
+
+	"sector_identifier_uri", "subject_type",
+	"id_token_signed_response_alg", "id_token_encrypted_response_alg", "id_token_encrypted_response_enc",
+	"userinfo_signed_response_alg", "userinfo_encrypted_response_alg", "userinfo_encrypted_response_enc",
+	"request_object_signing_alg", "request_object_encryption_alg", "request_object_encryption_enc",
+	"token_endpoint_auth_signing_alg", "default_max_age", "require_auth_time", "default_acr_values",
 	"initiate_login_uri", "request_uris",
-	"frontchannel_logout_uri", "frontchannel_logout_session_required", "backchannel_logout_uri", "backchannel_logout_session_required",
+
+	"frontchannel_logout_uri", "frontchannel_logout_session_required",
+	"backchannel_logout_uri", "backchannel_logout_session_required",
+
 	"tls_client_auth_subject_dn", "tls_client_auth_san_dns", "tls_client_auth_san_uri", "tls_client_auth_san_ip",
 	"tls_client_auth_san_email", "tls_client_certificate_bound_access_tokens",
-	"require_signed_request_object", "require_pushed_authorization_requests", "dpop_bound_access_tokens", "authorization_details_types",
+
+	"require_signed_request_object", "require_pushed_authorization_requests", "dpop_bound_access_tokens",
+	"authorization_details_types",
 	"introspection_signed_response_alg", "introspection_encrypted_response_alg", "introspection_encrypted_response_enc",
 	"authorization_signed_response_alg", "authorization_encrypted_response_alg", "authorization_encrypted_response_enc",
-	"backchannel_token_delivery_mode", "backchannel_client_notification_endpoint", "backchannel_authentication_request_signing_alg",
-	"backchannel_user_code_parameter",
+
+	"backchannel_token_delivery_mode", "backchannel_client_notification_endpoint",
+	"backchannel_authentication_request_signing_alg", "backchannel_user_code_parameter",
 }
 
 // RegistrationFields returns the names of the fields that are the same in a registration request

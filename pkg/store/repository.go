@@ -77,7 +77,8 @@ func NotFound(ref Ref) *Error {
 	case kinds.Tenant:
 		return Errorf(CodeNotFound, errtext.TenantNotFound, ref.Tenant)
 	case kinds.Keyset:
-		return Errorf(CodeNotFound, "tenant %q has no signing keys", ref.Tenant).WithHint("see: cpctl key rotate -t %s", ShellWord(ref.Tenant))
+		return Errorf(CodeNotFound, "tenant %q has no signing keys", ref.Tenant).
+			WithHint("see: cpctl key rotate -t %s", ShellWord(ref.Tenant))
 	}
 	return Errorf(CodeNotFound, "%s %q not found in tenant %q", ref.Kind, ref.Name, ref.Tenant)
 }

@@ -21,7 +21,8 @@ func (c *Client) checkRequested(current *Client, errs *fieldErrors) {
 	needsSector := c.SubjectType == "pairwise" && severalHosts(c.RedirectURIs)
 	lacksSector := needsSector && c.SectorIdentifierURI == ""
 	if !same && lacksSector {
-		errs.add("sector_identifier_uri", `is required when subject_type is "pairwise" and redirect_uris use more than one host`)
+		errs.add("sector_identifier_uri",
+			`is required when subject_type is "pairwise" and redirect_uris use more than one host`)
 	}
 
 	// 2. Content encryption (_enc) requires a key management algorithm (_alg). See OpenID Connect
@@ -40,7 +41,8 @@ func (c *Client) checkRequested(current *Client, errs *fieldErrors) {
 	needsEndpoint := mode == "ping" || mode == "push"
 	lacksEndpoint := needsEndpoint && endpoint == ""
 	if !same && lacksEndpoint {
-		errs.add("backchannel_client_notification_endpoint", "is required when backchannel_token_delivery_mode is %s", quote(mode))
+		errs.add("backchannel_client_notification_endpoint", "is required when backchannel_token_delivery_mode is %s",
+			quote(mode))
 	}
 
 	c.Workload.checkRequested(errs)

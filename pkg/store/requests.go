@@ -26,8 +26,10 @@ const (
 	RequestMemory = Time(10 * time.Minute / time.Microsecond)
 	MaxRequests   = 500_000
 
-	recordsKept   = 2 * RequestMemory
-	horizonMargin = Time(10 * time.Second / time.Microsecond) // allows for the time that a request takes to reach the leader
+	recordsKept = 2 * RequestMemory
+
+	// horizonMargin allows for the time that a request takes to reach the leader.
+	horizonMargin = Time(10 * time.Second / time.Microsecond)
 )
 
 // maxRecordNames is the maximum number of changed documents that a record lists by name.

@@ -81,13 +81,15 @@ func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	mark := []byte(`"` + old.Ciphertext + `"`)
 	i := bytes.Index(doc, mark)
 	if i < 0 || i != bytes.LastIndex(doc, mark) {
-		return nil, Errorf(CodeConflict, "cannot replace the encrypted value: it must appear exactly once in the object")
+		return nil, Errorf(CodeConflict,
+			"cannot replace the encrypted value: it must appear exactly once in the object")
 	}
 
 	start := bytes.LastIndexByte(doc[:i], '{')
 	end := i + bytes.IndexByte(doc[i:], '}') + 1
 	if start < 0 || end <= i {
-		return nil, Errorf(CodeConflict, "cannot replace the encrypted value: it must appear exactly once in the object")
+		return nil, Errorf(CodeConflict,
+			"cannot replace the encrypted value: it must appear exactly once in the object")
 	}
 
 	object := doc[start:end]
@@ -104,7 +106,8 @@ func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	} {
 		from, to := []byte(`"`+change[0]+`"`), []byte(`"`+change[1]+`"`)
 		if bytes.Count(object, from) != 1 {
-			return nil, Errorf(CodeConflict, "cannot replace the encrypted value: the contents of enc, key_id, nonce and ciphertext must each appear exactly once in it")
+			return nil, Errorf(CodeConflict,
+				"cannot replace the encrypted value: the contents of enc, key_id, nonce and ciphertext must each appear exactly once in it")
 		}
 		object = bytes.Replace(object, from, to, 1)
 	}

@@ -64,9 +64,11 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	if len(kept) > maxValidSecrets {
 		newer, oldest := kept[1], kept[maxValidSecrets]
 		revoke := func(s Secret) string {
-			return fmt.Sprintf("cpctl client secret revoke %s %s -t %s", ShellWord(c.ClientID), ShellWord(s.ID), ShellWord(c.Tenant))
+			return fmt.Sprintf("cpctl client secret revoke %s %s -t %s",
+				ShellWord(c.ClientID), ShellWord(s.ID), ShellWord(c.Tenant))
 		}
-		return Errorf(CodeRefused, "client %q already has %d valid secrets; the older one, %s, expires at %s", c.ClientID, maxValidSecrets, oldest.ID, oldest.ExpiresAt).
+		return Errorf(CodeRefused, "client %q already has %d valid secrets; the older one, %s, expires at %s",
+			c.ClientID, maxValidSecrets, oldest.ID, oldest.ExpiresAt).
 			WithHint("if the application already uses %s, revoke the older secret first: %s\nif %s was lost or never deployed, revoke it instead: %s",
 				newer.ID, revoke(oldest), newer.ID, revoke(newer))
 	}
@@ -146,8 +148,9 @@ func (c *Client) CheckEnded(now Time, matches func(Secret) bool) error {
 			how = fmt.Sprintf("was revoked at %s by %s", s.EndedAt, s.EndedBy)
 		}
 		return Invalid(documentName(kinds.Client, c.Tenant, c.ClientID), []Field{{
-			Path:    "client_secret",
-			Message: fmt.Sprintf("matches secret %s, which %s; use a different secret, or omit it to keep the current one", s.ID, how),
+			Path: "client_secret",
+			Message: fmt.Sprintf("matches secret %s, which %s; use a different secret, or omit it to keep the current one",
+				s.ID, how),
 		}})
 	}
 	return nil

@@ -12,7 +12,10 @@ import (
 )
 
 // secretNames are the snake_case suffixes that mark a name as holding a secret.
-var secretNames = []string{"password", "passwd", "passphrase", "secret", "secret_key", "secret_access_key", "dsn", "private_key", "api_key", "token", "credential", "credentials"}
+var secretNames = []string{
+	"password", "passwd", "passphrase", "secret", "secret_key", "secret_access_key", "dsn",
+	"private_key", "api_key", "token", "credential", "credentials",
+}
 
 // SecretKey reports whether name looks like the name of a secret in any naming style, such as
 // smtp_password, clientSecret or bind-credential. Stored settings are checked with secretWord

@@ -179,7 +179,10 @@ const (
 )
 
 var (
-	grantTypes      = []string{GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode, GrantTokenExchange, GrantJWTBearer, grantCIBA}
+	grantTypes = []string{
+		GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode,
+		GrantTokenExchange, GrantJWTBearer, grantCIBA,
+	}
 	tenantStates    = []string{TenantActive, TenantSuspended}
 	registrations   = []string{"off", "token", "open"} // "off" is stored as the empty string
 	authMethods     = []string{AuthNone, AuthSecretBasic, AuthSecretPost, AuthPrivateKeyJWT, AuthTLS, AuthSelfSignedTLS}
@@ -204,16 +207,35 @@ const (
 // defaultTenant returns a new tenant with every field set to its default.
 func defaultTenant() *Tenant {
 	return &Tenant{
-		FormatVersion: FormatVersion, Kind: kinds.Tenant, State: TenantActive, DefaultLanguage: "en", Contacts: []string{},
-		TokenPolicy: TokenPolicy{AccessTokenTTL: 15 * minute, IDTokenTTL: hour, RefreshTokenTTL: 720 * hour, MaxAccessTokenTTL: 24 * hour},
+		FormatVersion:   FormatVersion,
+		Kind:            kinds.Tenant,
+		State:           TenantActive,
+		DefaultLanguage: "en",
+		Contacts:        []string{},
+		TokenPolicy: TokenPolicy{
+			AccessTokenTTL:    15 * minute,
+			IDTokenTTL:        hour,
+			RefreshTokenTTL:   720 * hour,
+			MaxAccessTokenTTL: 24 * hour,
+		},
 		OAuthPolicy: OAuthPolicy{
 			// These are allowed by RFC 9700. Public clients must use PKCE regardless of the policy.
-			GrantTypesAllowed:               []string{GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode},
+			GrantTypesAllowed: []string{
+				GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode,
+			},
 			TokenEndpointAuthMethodsAllowed: []string{AuthSecretBasic, AuthSecretPost, AuthPrivateKeyJWT, AuthNone},
 		},
-		KeyPolicy: KeyPolicy{Alg: SigningAlgs[0], RotationPeriod: 2160 * hour, Prepublish: 24 * hour, VerificationTTL: 25 * hour, JWKSMaxAge: 15 * minute},
-		Quotas:    Quotas{MaxClients: 10000, MaxScopes: 1000},
-		Labels:    map[string]string{}, Annotations: map[string]string{}, Settings: map[string]json.RawMessage{},
+		KeyPolicy: KeyPolicy{
+			Alg:             SigningAlgs[0],
+			RotationPeriod:  2160 * hour,
+			Prepublish:      24 * hour,
+			VerificationTTL: 25 * hour,
+			JWKSMaxAge:      15 * minute,
+		},
+		Quotas:      Quotas{MaxClients: 10000, MaxScopes: 1000},
+		Labels:      map[string]string{},
+		Annotations: map[string]string{},
+		Settings:    map[string]json.RawMessage{},
 	}
 }
 
@@ -271,7 +293,8 @@ func (t *Tenant) checkFields(errs *fieldErrors) {
 
 	op := &t.OAuthPolicy
 	checkList("oauth_policy.grant_types_allowed", op.GrantTypesAllowed, len(grantTypes), errs, checkGrant)
-	checkList("oauth_policy.token_endpoint_auth_methods_allowed", op.TokenEndpointAuthMethodsAllowed, len(authMethods), errs, choiceCheck(authMethods))
+	checkList("oauth_policy.token_endpoint_auth_methods_allowed", op.TokenEndpointAuthMethodsAllowed,
+		len(authMethods), errs, choiceCheck(authMethods))
 	checkOneOf("key_policy.alg", t.KeyPolicy.Alg, KeyAlgs(), errs)
 	checkList("more_key_algs", t.MoreKeyAlgs, len(KeyAlgs()), errs, choiceCheck(KeyAlgs()))
 	t.checkDurations(errs)
@@ -304,7 +327,9 @@ func (t *Tenant) checkRegistration(errs *fieldErrors) {
 	}
 	checkOneOf("registration", t.Registration, registrations, errs)
 	if t.Quotas.MaxRegisteredClients == 0 {
-		errs.add("quotas.max_registered_clients", "must be between 1 and %d while registration is on; to disable registration, set registration=off", maxQuota)
+		errs.add("quotas.max_registered_clients",
+			"must be between 1 and %d while registration is on; to disable registration, set registration=off",
+			maxQuota)
 	}
 }
 
@@ -319,10 +344,14 @@ func (t *Tenant) checkDurations(errs *fieldErrors) {
 		path string
 		d    Duration
 	}{
-		{"token_policy.access_token_ttl", tp.AccessTokenTTL}, {"token_policy.id_token_ttl", tp.IDTokenTTL},
-		{"token_policy.refresh_token_ttl", tp.RefreshTokenTTL}, {"token_policy.max_access_token_ttl", tp.MaxAccessTokenTTL},
-		{"key_policy.rotation_period", kp.RotationPeriod}, {"key_policy.prepublish", kp.Prepublish},
-		{"key_policy.verification_ttl", kp.VerificationTTL}, {"key_policy.jwks_max_age", kp.JWKSMaxAge},
+		{"token_policy.access_token_ttl", tp.AccessTokenTTL},
+		{"token_policy.id_token_ttl", tp.IDTokenTTL},
+		{"token_policy.refresh_token_ttl", tp.RefreshTokenTTL},
+		{"token_policy.max_access_token_ttl", tp.MaxAccessTokenTTL},
+		{"key_policy.rotation_period", kp.RotationPeriod},
+		{"key_policy.prepublish", kp.Prepublish},
+		{"key_policy.verification_ttl", kp.VerificationTTL},
+		{"key_policy.jwks_max_age", kp.JWKSMaxAge},
 	} {
 		if d.d <= 0 {
 			errs.add(d.path, "must be greater than zero")
@@ -358,7 +387,8 @@ func (t *Tenant) checkDurations(errs *fieldErrors) {
 		longest, name = tp.MaxIDTokenTTL, "token_policy.max_id_token_ttl"
 	}
 	if least := longest + kp.JWKSMaxAge; kp.VerificationTTL < least {
-		errs.add("key_policy.verification_ttl", "%s is less than %s (%s) plus key_policy.jwks_max_age (%s); use %s or more",
+		errs.add("key_policy.verification_ttl",
+			"%s is less than %s (%s) plus key_policy.jwks_max_age (%s); use %s or more",
 			kp.VerificationTTL, name, longest, kp.JWKSMaxAge, least)
 	}
 
@@ -367,7 +397,8 @@ func (t *Tenant) checkDurations(errs *fieldErrors) {
 			kp.Prepublish, kp.JWKSMaxAge, kp.JWKSMaxAge)
 	}
 	if kp.RotationPeriod < minRotationPeriod {
-		errs.add("key_policy.rotation_period", "%s is less than the minimum of %s; use %s or more", kp.RotationPeriod, minRotationPeriod, max(minRotationPeriod, 2*kp.Prepublish))
+		errs.add("key_policy.rotation_period", "%s is less than the minimum of %s; use %s or more",
+			kp.RotationPeriod, minRotationPeriod, max(minRotationPeriod, 2*kp.Prepublish))
 	} else if kp.RotationPeriod <= kp.Prepublish {
 		errs.add("key_policy.rotation_period", "%s must be longer than key_policy.prepublish (%s); try %s",
 			kp.RotationPeriod, kp.Prepublish, max(minRotationPeriod, 2*kp.Prepublish))
@@ -375,7 +406,8 @@ func (t *Tenant) checkDurations(errs *fieldErrors) {
 		// Each algorithm has one active key, one key in state "next", and its retiring keys.
 		retiring := Duration(maxRotatedKeys/(1+len(t.MoreKeyAlgs)) - 3)
 		least := Duration((time.Duration(kp.VerificationTTL/retiring) + time.Second).Truncate(time.Second))
-		errs.add("key_policy.rotation_period", "%s is too short: %d keys would be published at once, because each old key is kept for key_policy.verification_ttl (%s); use %s or more",
+		errs.add("key_policy.rotation_period",
+			"%s is too short: %d keys would be published at once, because each old key is kept for key_policy.verification_ttl (%s); use %s or more",
 			kp.RotationPeriod, live, kp.VerificationTTL, least)
 	}
 }
@@ -393,7 +425,8 @@ func checkGrant(s string) error {
 		return nil
 	}
 	if s == "implicit" || s == "password" {
-		return fmt.Errorf("%s is not supported: RFC 9700 advises against it; use authorization_code with PKCE", quote(s))
+		return fmt.Errorf("%s is not supported: RFC 9700 advises against it; use authorization_code with PKCE",
+			quote(s))
 	}
 
 	for _, g := range grantTypes {
@@ -416,7 +449,8 @@ func PolicyFor(c *Client, t *Tenant) []string {
 		}
 	}
 
-	if m := c.TokenEndpointAuthMethod; contains(authMethods, m) && !contains(t.OAuthPolicy.TokenEndpointAuthMethodsAllowed, m) {
+	m := c.TokenEndpointAuthMethod
+	if contains(authMethods, m) && !contains(t.OAuthPolicy.TokenEndpointAuthMethodsAllowed, m) {
 		allow("token_endpoint_auth_methods_allowed", m)
 	}
 	if t.OAuthPolicy.RequirePKCE && !c.RequirePKCE {
@@ -432,14 +466,17 @@ func PolicyFor(c *Client, t *Tenant) []string {
 	}
 	raise("token_policy.max_access_token_ttl", &tp.MaxAccessTokenTTL, c.AccessTokenTTL)
 	if c.IDTokenTTL > tp.longestIDToken() {
-		raise("token_policy."+limitFieldName("id_token_ttl", tp.MaxIDTokenTTL), &tp.MaxIDTokenTTL, c.IDTokenTTL)
+		field := limitFieldName("id_token_ttl", tp.MaxIDTokenTTL)
+		raise("token_policy."+field, &tp.MaxIDTokenTTL, c.IDTokenTTL)
 	}
 	if c.RefreshTokenTTL > tp.longestRefreshToken() {
-		raise("token_policy."+limitFieldName("refresh_token_ttl", tp.MaxRefreshTokenTTL), &tp.MaxRefreshTokenTTL, c.RefreshTokenTTL)
+		field := limitFieldName("refresh_token_ttl", tp.MaxRefreshTokenTTL)
+		raise("token_policy."+field, &tp.MaxRefreshTokenTTL, c.RefreshTokenTTL)
 	}
 
 	// A signing key must stay published until the tokens that it signed have expired.
 	verification := t.KeyPolicy.VerificationTTL
-	raise("key_policy.verification_ttl", &verification, max(tp.MaxAccessTokenTTL, tp.longestIDToken())+t.KeyPolicy.JWKSMaxAge)
+	longestToken := max(tp.MaxAccessTokenTTL, tp.longestIDToken())
+	raise("key_policy.verification_ttl", &verification, longestToken+t.KeyPolicy.JWKSMaxAge)
 	return flags
 }

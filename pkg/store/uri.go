@@ -23,9 +23,12 @@ var (
 	appSchemePattern = lazy.Regexp(`^[A-Za-z][A-Za-z0-9+-]*(\.[A-Za-z0-9+-]+)*$`)
 
 	// publicSchemes are handled by browsers or operating systems, so no application may claim one.
-	publicSchemes = []string{"about", "android-app", "blob", "cid", "content", "data", "file", "filesystem", "ftp", "geo", "imap", "intent", "irc",
-		"jar", "javascript", "ldap", "mailto", "market", "mid", "mms", "news", "nntp", "resource", "rtsp", "sftp", "sip", "sips", "sms", "smsto", "ssh",
-		"tel", "telnet", "urn", "vbscript", "view-source", "webcal", "ws", "wss", "xmpp"}
+	publicSchemes = []string{
+		"about", "android-app", "blob", "cid", "content", "data", "file", "filesystem", "ftp", "geo",
+		"imap", "intent", "irc", "jar", "javascript", "ldap", "mailto", "market", "mid", "mms", "news",
+		"nntp", "resource", "rtsp", "sftp", "sip", "sips", "sms", "smsto", "ssh", "tel", "telnet", "urn",
+		"vbscript", "view-source", "webcal", "ws", "wss", "xmpp",
+	}
 
 	hostChars     = newCharset(lower + upper + digits + "_-")
 	numberPattern = lazy.Regexp(`^(?:[0-9]+|0[xX][0-9A-Fa-f]*)$`)

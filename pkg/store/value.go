@@ -56,7 +56,8 @@ func (t *Time) UnmarshalJSON(b []byte) error {
 	}
 
 	p, err := time.Parse(time.RFC3339Nano, s)
-	if year := p.UTC().Year(); err != nil || year < 1 || year > 9999 { // converting to UTC can produce a year that RFC 3339 cannot represent
+	if year := p.UTC().Year(); err != nil || year < 1 || year > 9999 {
+		// Converting to UTC can produce a year that RFC 3339 cannot represent.
 		return fmt.Errorf("invalid time %q: use a format such as 2026-01-05T10:00:00Z", s)
 	}
 

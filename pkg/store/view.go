@@ -83,7 +83,8 @@ func (f *decoder) mergeSetting(key string, old, n *jsontree.Node) *jsontree.Node
 	case n.Get(sealedMember) != nil:
 		return f.sealedSetting(old, n)
 	case secretWord(key) != "" && !isNumberOrBool(n):
-		f.errorf("looks like a secret and must not be stored in plaintext; use {secret_file: PATH} to encrypt it (if it is not a secret, rename it: names ending in %s are reserved for secrets)", secretWord(key))
+		f.errorf("looks like a secret and must not be stored in plaintext; use {secret_file: PATH} to encrypt it (if it is not a secret, rename it: names ending in %s are reserved for secrets)",
+			secretWord(key))
 		return n
 	case n.Kind == jsontree.List:
 		f.checkListSetting(n)

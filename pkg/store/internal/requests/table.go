@@ -128,7 +128,12 @@ func (t *Table) Add(r Record, line []byte) {
 func (t *Table) closePage() {
 	if p := t.last; p != nil {
 		//lint:ignore SA1019 log entries need S2 anyway
-		treesOf(t).pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), closed: true})
+		treesOf(t).pages.Set(p.first, &page{
+			first:  p.first,
+			marks:  p.marks,
+			lines:  bytes.Clone(s2.Encode(nil, p.lines)),
+			closed: true,
+		})
 	}
 }
 
@@ -265,7 +270,8 @@ func keyOf(id string) (key uint64, check uint32) {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], sum)
 	if len(id) == 36 {
-		_, _ = hex.Decode(b[:6], []byte(id[:8]+id[9:13])) // the timestamp in milliseconds; an error is harmless, because any key works
+		// Decode the timestamp in milliseconds. An error is harmless, because any key works.
+		_, _ = hex.Decode(b[:6], []byte(id[:8]+id[9:13]))
 	}
 	return binary.BigEndian.Uint64(b[:]), uint32(sum >> 32)
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/cpctl/cpctl/internal/base/renewed"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -29,6 +28,11 @@ type Options struct {
 
 	// Credentials authenticate the client to HOST:PORT servers. They may be nil.
 	Credentials *pki.Credentials
+
+	// RenewedCredentials, if not nil, returns the latest version of Credentials, or nil to keep the
+	// current one. It lets a client outlive its first certificate. It is called before each TLS
+	// connection and after a denied call, possibly concurrently, and only if Credentials is set.
+	RenewedCredentials func() *pki.Credentials
 
 	// Login is the command that error hints suggest for obtaining new credentials. If it is empty, they
 	// suggest a generic command.
@@ -124,12 +128,11 @@ func NewClient(o Options) *Client {
 
 // loadRenewed updates the credentials for new connections, and reports whether they have been renewed since the
 // client was created.
-func (c *Client) loadRenewed(ctx context.Context) bool {
-	latest, ok := ctx.Value(renewed.Key{Original: c.opts.Credentials}).(func() *pki.Credentials)
-	if !ok {
+func (c *Client) loadRenewed() bool {
+	if c.opts.Credentials == nil || c.opts.RenewedCredentials == nil {
 		return false
 	}
-	if own := latest(); own != nil {
+	if own := c.opts.RenewedCredentials(); own != nil {
 		c.credentials.Store(own)
 	}
 	return !bytes.Equal(c.credentials.Load().CertPEM, c.opts.Credentials.CertPEM)

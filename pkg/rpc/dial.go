@@ -35,7 +35,7 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 	if err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be unix:PATH or HOST:PORT", to.name)
 	}
-	c.loadRenewed(ctx)
+	c.loadRenewed()
 	if c.credentials.Load() == nil {
 		return nil, store.Errorf(store.CodeDenied, "server %s requires a client certificate, but none is configured", to.name).
 			WithHint("log in with a token: cpctl login %s --token-file FILE --name CONTEXT", store.ShellWord(to.name))

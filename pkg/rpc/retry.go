@@ -161,7 +161,7 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 			}
 			// The connection may be older than the client's certificate.
 			denied := errors.Is(err, store.ErrDenied) || errors.As(err, new(*wire.Goodbye))
-			if denied && !reconnected && c.loadRenewed(ctx) {
+			if denied && !reconnected && c.loadRenewed() {
 				c.dropConn(conn)
 				reconnected = true
 				continue

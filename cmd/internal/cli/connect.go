@@ -80,11 +80,10 @@ func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluste
 
 	var serverGeneration atomic.Uint64 // cluster generation in the server's certificate
 	o.Met = func(id pki.Identity) { serverGeneration.Store(id.Generation) }
-	c := e.Dial(o)
-	defer c.Close()
 	ctx, cancel := e.WithTimeout(ctx)
 	defer cancel()
-	ctx, endRenewal := e.startRenewal(ctx, c, o, &serverGeneration)
+	c, endRenewal := e.dialWithRenewal(ctx, o, &serverGeneration)
+	defer c.Close()
 	defer endRenewal()
 	defer e.noteUnusedLocalNode()
 	e.connected = true

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/base/renewed"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -37,29 +36,32 @@ func (h *Holder) sameIdentity(other *Holder) bool {
 	return other != nil && h.Identity.String() == other.Identity.String() && h.ClusterID == other.ClusterID && h.Trust == other.Trust
 }
 
-// startRenewal renews the context's certificate in the background whenever that is due. Calls with the
-// returned context connect with the new one. The caller must call end after the command. A failed renewal
+// dialWithRenewal returns a client, and renews the context's certificate in the background whenever that is
+// due. The client then connects with the new one. The caller must call end after the command. A failed renewal
 // does not fail the command. Certificates from a trust cannot be renewed.
-func (e *Env) startRenewal(ctx context.Context, client Cluster, o rpc.Options, serverGeneration *atomic.Uint64) (_ context.Context, end func()) {
+func (e *Env) dialWithRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (_ Cluster, end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || e.Flags.Cert != "" {
-		return ctx, func() {} // certificates in files are not renewed
+		return e.Dial(o), func() {} // certificates in files are not renewed
 	}
 
 	h := ContextHolder(c)
 	if h == nil || h.Trust != "" {
-		return ctx, func() {}
+		return e.Dial(o), func() {}
 	}
+
+	renewable := o
+	renewable.RenewedCredentials = func() *pki.Credentials {
+		_, own := e.rereadContext(c.Name, h, o)
+		return own
+	}
+	client := e.Dial(renewable)
 
 	r := &renewer{env: e, client: client, options: o, serverGeneration: serverGeneration, saved: *c, holder: h}
 	renewing, cancel := context.WithCancel(ctx)
 	finished, result := make(chan struct{}), make(chan error)
 	go func() { result <- r.run(renewing, finished) }()
-	latest := func() *pki.Credentials {
-		_, own := e.rereadContext(c.Name, h, o)
-		return own
-	}
-	return context.WithValue(ctx, renewed.Key{Original: o.Credentials}, latest), func() {
+	return client, func() {
 		defer cancel()
 		defer time.AfterFunc(renewalWait, cancel).Stop()
 		close(finished)

@@ -31,11 +31,14 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
 		unknown = unknown || (lost && !args.DryRun)
-		if !errors.Is(err, wire.ErrBroken) && (lastErr == nil || !deadlinePassed(ctx)) { // prefer an earlier error to a timeout
+		keepEarlier := lastErr != nil && deadlinePassed(ctx) // it is more useful than a timeout
+		if !errors.Is(err, wire.ErrBroken) && !keepEarlier {
 			lastErr = err
 		}
-		retryable := lost || errors.Is(err, store.ErrUnavailable) || (unknown && !isFinalDecision(err))
-		if retryable && (unknown || hasTimeForAttempt(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
+		stillUnknown := unknown && !isFinalDecision(err)
+		retryable := lost || errors.Is(err, store.ErrUnavailable) || stillUnknown
+		worthTrying := unknown || hasTimeForAttempt(ctx, time.Since(began))
+		if retryable && worthTrying && waitRetry(ctx, &pause, 0) {
 			args.Again = true
 			continue
 		}

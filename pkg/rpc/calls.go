@@ -70,7 +70,8 @@ func (c *Client) Get(ctx context.Context, args cluster.GetRequest) (*cluster.Get
 // suggestStale adds a hint about --stale to the error of a read that found no leader.
 func suggestStale(o cluster.ReadOptions, err error) error {
 	var e *store.Error
-	if !errors.As(err, &e) || o.Stale || !errors.Is(e, errNoLeader) {
+	noLeader := errors.As(err, &e) && errors.Is(e, errNoLeader)
+	if !noLeader || o.Stale {
 		return err
 	}
 	return e.WithHint("%s\nto read a node's last known state, run the same command with --stale", e.Hint)
@@ -93,7 +94,8 @@ func (c *Client) List(ctx context.Context, args cluster.ListRequest) (*cluster.L
 			all.Names = append(all.Names, page.Names...)
 		}
 		count := len(all.Items) + len(all.Names)
-		if page.Continue == "" || (limit > 0 && count >= limit) {
+		limitReached := limit > 0 && count >= limit
+		if page.Continue == "" || limitReached {
 			return all, nil
 		}
 		if limit > 0 {
@@ -267,7 +269,7 @@ func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*c
 			err = store.Errorf(store.CodeUnavailable, "timed out")
 		}
 
-		if last != nil && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)) { // the rotation has begun and can be resumed
+		if last != nil && isTransient(err) { // the rotation has begun and can be resumed
 			return nil, rekeyUnfinished(last, err)
 		}
 		return nil, err

@@ -155,6 +155,11 @@ func (c *Client) closeConn() error {
 	return err
 }
 
+// isTransient reports whether err means that the cluster is unavailable or that the outcome is unknown.
+func isTransient(err error) bool {
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
+}
+
 // isFinalDecision reports whether err is the cluster's final decision on a request, as opposed to
 // the failure of a single attempt. A node that was removed or has failed does not know the outcome
 // of earlier attempts.

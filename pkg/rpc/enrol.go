@@ -83,7 +83,7 @@ func callAnonymously(ctx context.Context, lookup func(ctx context.Context, host 
 			}
 
 			var refusal *store.Error
-			if errors.As(err, &refusal) && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
+			if errors.As(err, &refusal) && !isTransient(err) {
 				return refusal
 			}
 			if ctx.Err() == nil || failures[server.String()] == "" {

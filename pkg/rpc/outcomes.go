@@ -82,7 +82,11 @@ func (c *Client) finalRefusal() *store.Error {
 		}
 	}
 
-	if unreached && refusal != nil && (refusal.Code == store.CodeUnavailable || refusal.Code == store.CodeIntegrity) {
+	if refusal == nil {
+		return nil
+	}
+	concernsOneServer := refusal.Code == store.CodeUnavailable || refusal.Code == store.CodeIntegrity
+	if unreached && concernsOneServer {
 		return nil // another server may be starting
 	}
 	return refusal

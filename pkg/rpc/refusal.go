@@ -78,15 +78,16 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 // untrustedServer returns the error for a server whose certificate failed verification.
 func (c *Client) untrustedServer(server string, err *tls.CertificateVerificationError) *store.Error {
 	var invalid x509.CertificateInvalidError
+	expired := errors.As(err, &invalid) && invalid.Reason == x509.Expired
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return store.Errorf(store.CodeDenied, "the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated", server).
 			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s", c.loginHint())
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
+	case expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
 			WithHint("check this machine's clock; if it is correct, replace the CA as a node's log describes,\nthen %s", c.loginHint())
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+	case expired:
 		at := invalid.Cert
 		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(at.NotBefore), formatTime(at.NotAfter), formatTime(time.Now())).

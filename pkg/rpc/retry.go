@@ -116,7 +116,9 @@ func callOnce[A, R any](ctx context.Context, c *Client, method *server.Method[A,
 			if err == nil {
 				return v, nil
 			}
-			if reused && !reconnected && errors.Is(err, wire.ErrBroken) && !deadlinePassed(ctx) {
+			closedWhileIdle := reused && errors.Is(err, wire.ErrBroken)
+			mayReconnect := !reconnected && !deadlinePassed(ctx)
+			if closedWhileIdle && mayReconnect {
 				c.dropConn(conn)
 				reconnected = true
 				asked--
@@ -175,7 +177,8 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 				}
 			}
 			c.nextServer(conn, refusal != nil || errors.Is(err, wire.ErrBroken))
-			if len(failures) == 0 && errors.Is(err, context.DeadlineExceeded) && conn.Raw.HasResponded() { // the server is not to blame
+			firstAttemptTimedOut := len(failures) == 0 && errors.Is(err, context.DeadlineExceeded)
+			if firstAttemptTimedOut && conn.Raw.HasResponded() { // the server is not to blame
 				return zero, final(store.Errorf(store.CodeUnavailable, "timed out while waiting for a response from %s", server))
 			}
 		} else if errors.Is(err, store.ErrInvalid) {
@@ -265,7 +268,10 @@ func (c *Client) connectTimeout() time.Duration {
 func (c *Client) nextServer(conn *wire.Conn, broken bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn == conn && (broken || len(c.servers) > 1) {
+	if c.conn != conn {
+		return // another call has already moved on
+	}
+	if broken || len(c.servers) > 1 {
 		c.closeConn()
 		c.current++
 	}

@@ -40,7 +40,8 @@ func notSocket(path string) bool {
 // as another user. It returns nil if this process runs as root or as the node's user.
 func otherUserRefusal(path string, conn net.Conn) *store.Error {
 	owner, err := wire.PeerUID(conn)
-	if err != nil || os.Geteuid() == 0 || owner == uint32(os.Geteuid()) {
+	allowed := os.Geteuid() == 0 || owner == uint32(os.Geteuid())
+	if err != nil || allowed {
 		return nil
 	}
 	return socketDenied(path, int(owner))

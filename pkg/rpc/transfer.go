@@ -178,15 +178,18 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
 		unknown = unknown || lost
-		seeker, ok := r.(io.Seeker)
 		retryable := lost || errors.Is(err, store.ErrUnavailable)
 		// If the request has no expected revision, a conflict may only mean that an earlier attempt is
 		// still running.
 		busy := errors.Is(err, store.ErrConflict) && args.ExpectRevision == nil
-		if unknown && (!isFinalDecision(err) || busy) {
+		undecided := !isFinalDecision(err) || busy
+		if unknown && undecided {
 			retryable = true // the outcome of this restore is still unknown
 		}
-		if ok && retryable && (unknown || lastErr == nil || hasTimeForAttempt(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
+		seeker, canRewind := r.(io.Seeker)
+		canRetry := canRewind && retryable
+		worthTrying := unknown || lastErr == nil || hasTimeForAttempt(ctx, time.Since(began))
+		if canRetry && worthTrying && waitRetry(ctx, &pause, 0) {
 			if _, err := seeker.Seek(0, io.SeekStart); err == nil {
 				continue
 			}

@@ -69,7 +69,10 @@ func authenticateClient(r *http.Request, img *store.Image, t *store.Tenant, ref 
 		return nil, ""
 	}
 	client, err := store.Stored[store.Client](doc)
-	if err != nil || !client.AcceptsRegistrationToken(t) || !pki.TokenMatches(client.RegistrationTokenHash, secret) {
+	if err != nil || !client.AcceptsRegistrationToken(t) {
+		return nil, ""
+	}
+	if !pki.TokenMatches(client.RegistrationTokenHash, secret) {
 		return nil, ""
 	}
 	return client, client.RegistrationTokenHash

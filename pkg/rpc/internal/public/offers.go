@@ -65,7 +65,8 @@ var features = []feature{
 func (m metadata) offers(f feature, value json.RawMessage) bool {
 	offered := m.list(f.offeredBy)
 	isURL := strings.HasSuffix(f.field, "_endpoint")
-	if offered == nil || isURL || string(value) == "true" {
+	onlyEnables := isURL || string(value) == "true" // the value is not a choice from a list
+	if offered == nil || onlyEnables {
 		return m.has(f.offeredBy)
 	}
 
@@ -94,8 +95,12 @@ func (reg *registration) limitToOffers(m metadata, current *store.Client) error 
 
 	for _, f := range features {
 		value := requested[f.field]
-		unsigned := string(value) == `"none"` && (f.field == "userinfo_signed_response_alg" || f.field == "request_object_signing_alg")
-		if isEmpty(value) || unsigned || bytes.Equal(value, stored[f.field]) || m.offers(f, value) {
+		signingIsOptional := f.field == "userinfo_signed_response_alg" || f.field == "request_object_signing_alg"
+		unsigned := signingIsOptional && string(value) == `"none"`
+		if isEmpty(value) || unsigned {
+			continue // the feature is not requested
+		}
+		if bytes.Equal(value, stored[f.field]) || m.offers(f, value) {
 			continue
 		}
 		if some := m.offeredItems(f, value); len(some) > 0 {

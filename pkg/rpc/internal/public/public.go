@@ -127,7 +127,9 @@ type endpoint func(*Handler, http.ResponseWriter, *http.Request, *store.Image, *
 // after, and clients try both.
 func route(path string) (issuer string, answer endpoint) {
 	for _, known := range []string{"/.well-known/oauth-authorization-server", "/.well-known/openid-configuration"} {
-		if rest, found := strings.CutPrefix(path, known); found && (rest == "" || rest[0] == '/') {
+		rest, found := strings.CutPrefix(path, known)
+		endsSegment := rest == "" || rest[0] == '/'
+		if found && endsSegment {
 			return rest, (*Handler).metadata
 		}
 		if rest, found := strings.CutSuffix(path, known); found {

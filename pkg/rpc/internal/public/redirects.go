@@ -28,13 +28,17 @@ func checkSchemes(c, current *store.Client) error {
 		known = slices.Concat(current.RedirectURIs, current.PostLogoutRedirectURIs)
 	}
 	for _, uri := range slices.Concat(c.RedirectURIs, c.PostLogoutRedirectURIs) {
-		if scheme := schemeOf(uri); hasCustomScheme(uri) && !reader.IsAppScheme(scheme) && !slices.Contains(known, uri) {
+		scheme := schemeOf(uri)
+		isSystemScheme := hasCustomScheme(uri) && !reader.IsAppScheme(scheme)
+		if isSystemScheme && !slices.Contains(known, uri) {
 			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri",
 				"the scheme "+scheme+" belongs to an operating system; use a scheme of your application, such as com.example.app")
 		}
 		// Only operators may use these hosts: their port cannot vary, and they raise the cluster's level.
 		isRedirect := slices.Contains(c.RedirectURIs, uri) || c.TokenEndpointAuthMethod == store.AuthNone
-		if u, err := url.Parse(uri); err == nil && isRedirect && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost") {
+		u, err := url.Parse(uri)
+		isLocalhostSubdomain := err == nil && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost")
+		if isRedirect && isLocalhostSubdomain {
 			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri", "http is allowed only for 127.0.0.1, [::1] and localhost")
 		}
 	}

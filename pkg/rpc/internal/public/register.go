@@ -103,9 +103,14 @@ func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) 
 
 	id, text, _ := strings.Cut(token, ".")
 	secret, err := decodeToken(text)
+	if err != nil || !pki.TokenID(id) {
+		return by, unauthorized(token)
+	}
 	var record mutation.TokenRecord
-	if err != nil || !pki.TokenID(id) || !img.System(applier.TokenPath(id), &record) || !pki.TokenMatches(record.Hash, secret) ||
-		record.Role != string(access.Registrar) || !record.BoundTo(t.Slug, t.UID) {
+	if !img.System(applier.TokenPath(id), &record) || !pki.TokenMatches(record.Hash, secret) {
+		return by, unauthorized(token)
+	}
+	if record.Role != string(access.Registrar) || !record.BoundTo(t.Slug, t.UID) {
 		return by, unauthorized(token)
 	}
 	if state, _ := record.State(h.Now()); state != mutation.TokenOpen {

@@ -133,7 +133,8 @@ func (reg *registration) chooseScopes(allowed []string) error {
 		scopes = slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return !slices.Contains(requested, s) })
 		useless := len(scopes) == 0 || slices.Equal(scopes, []string{"offline_access"})
 		onlyOffline := slices.Equal(requested, []string{"offline_access"})
-		if onlyOffline || (useless && slices.Contains(requested, "openid")) {
+		fellBackToOIDC := useless && slices.Contains(requested, "openid")
+		if onlyOffline || fellBackToOIDC {
 			scopes = allowed
 		}
 		if len(scopes) == 0 {

@@ -90,8 +90,10 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 
 	place := map[string]int{kinds.Keyset: 2, kinds.Client: 3, kinds.Scope: 4} // sort order by kind; jwks.json is omitted because its keyset is listed
 	for op, ref := range changes {
-		at := place[ref.Kind]
-		if op == '-' && at > 0 && all[ref.Tenant].Whole != wholeRemoved {
+		if op != '-' {
+			continue
+		}
+		if at, listed := place[ref.Kind]; listed && all[ref.Tenant].Whole != wholeRemoved {
 			gone[at] = append(gone[at], ref.String())
 		}
 	}
@@ -144,7 +146,8 @@ func Complete(r *cluster.RestoreAnswer) {
 	r.Breakdown = breakDown(func(yield func(byte, store.Ref) bool) {
 		for _, ch := range r.Changes {
 			ref, err := store.ParseRef(ch.Name)
-			if err == nil && len(ch.Op) == 1 && !yield(ch.Op[0], ref) {
+			wellFormed := err == nil && len(ch.Op) == 1
+			if wellFormed && !yield(ch.Op[0], ref) {
 				return
 			}
 		}

@@ -75,10 +75,11 @@ func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswe
 	answer := new(cluster.IdentifyAnswer)
 	var slow []candidate
 	for _, one := range candidates {
+		hasSlowHash := one.hash != "" && !secrethash.IsFast(one.hash)
 		switch {
 		case first && s.matchesQuickly(&one):
 			answer.Matches = append(answer.Matches, one.SecretMatch)
-		case one.hash != "" && !secrethash.IsFast(one.hash) && one.key() > after:
+		case hasSlowHash && one.key() > after:
 			// A different keyed digest rules nothing out, because it may come from another cluster.
 			slow = append(slow, one)
 		}
@@ -176,7 +177,8 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 	}
 
 	for _, e := range revocation.Secrets(s.Image) {
-		if (s.Tenant == "" || e.Tenant == s.Tenant) && e.At >= s.NotBefore {
+		tenantMatches := s.Tenant == "" || e.Tenant == s.Tenant
+		if tenantMatches && e.At >= s.NotBefore {
 			addEnded(e.Tenant, e.Client, store.EndedSecret{ID: e.ID, Mark: e.Mark, Hash: e.Hash, EndedAt: e.At, EndedBy: e.By})
 		}
 	}

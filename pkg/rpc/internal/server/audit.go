@@ -150,12 +150,14 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 			}
 		}
 
-		switch {
-		case p.More && size < auditPage && ctx.Err() == nil && time.Now().Before(searchDeadline):
-			// Read the next page.
-		case len(found.Lines) > 0 || p.More || wait.Err() != nil:
+		hasTime := ctx.Err() == nil && time.Now().Before(searchDeadline)
+		if p.More {
+			if size >= auditPage || !hasTime {
+				return found, nil
+			}
+		} else if len(found.Lines) > 0 || wait.Err() != nil {
 			return found, nil
-		default:
+		} else {
 			s.record.Wait(wait, p.Next.Seq)
 		}
 	}
@@ -169,7 +171,10 @@ func (s *Server) filterLine(line string, wanted *auditlines.Filter, tenant *stor
 		return line, true
 	}
 
-	if !wanted.MayMatch(line) || (tenant != nil && !strings.Contains(line, tenant.Slug)) {
+	if !wanted.MayMatch(line) {
+		return "", false
+	}
+	if tenant != nil && !strings.Contains(line, tenant.Slug) {
 		return "", false
 	}
 	var l audit.Line

@@ -63,7 +63,9 @@ func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy,
 
 		var best audit.Copy
 		for i, m := range members {
-			if at, ok := answers[i].Removals[f.ID]; ok && (f.Removed.IsZero() || at.Before(f.Removed)) {
+			at, ok := answers[i].Removals[f.ID]
+			earliest := f.Removed.IsZero() || at.Before(f.Removed)
+			if ok && earliest {
 				f.Removed = at
 			}
 			c := copyOf(answers[i].Copies, f.ID)
@@ -103,7 +105,8 @@ func (s *Server) removedNodes(members []cluster.Member) []mutation.Certificate {
 	newest := map[string]mutation.Certificate{}
 	for doc := range img.Scan(applier.CertsPrefix) {
 		var c mutation.Certificate
-		if img.System(doc.Path, &c) && c.NodeID != "" && applier.Newer(c, newest[c.NodeID]) {
+		ofNode := img.System(doc.Path, &c) && c.NodeID != ""
+		if ofNode && applier.Newer(c, newest[c.NodeID]) {
 			newest[c.NodeID] = c
 		}
 	}

@@ -81,7 +81,10 @@ func (s *Server) member(nameOrID string) (cluster.Member, bool) {
 func (s *Server) handOverAuditLog(ctx context.Context, by Caller, nameOrID string) (failure string) {
 	source, isMember := s.member(nameOrID)
 	_, hasLeader := s.node.Leader()
-	if _, err := s.copyStore(); err != nil || !isMember || access.Check(by.Actor, access.Members, "") != nil {
+	if _, err := s.copyStore(); err != nil {
+		return ""
+	}
+	if !isMember || access.Check(by.Actor, access.Members, "") != nil {
 		return ""
 	}
 	if !hasLeader { // without a leader the removal fails right away, and the client retries
@@ -207,7 +210,8 @@ func (h *handover) resume(ctx context.Context, existing audit.Copy) (audit.Curso
 	}
 
 	var line audit.Line
-	if len(page.Lines) > 0 && json.Unmarshal([]byte(page.Lines[0]), &line) == nil && line.Hash == existing.Hash {
+	sourceHasLine := len(page.Lines) > 0 && json.Unmarshal([]byte(page.Lines[0]), &line) == nil
+	if sourceHasLine && line.Hash == existing.Hash {
 		return audit.Cursor{Seq: existing.Last}, nil
 	}
 	return audit.Cursor{}, h.copies.DeleteCopy(existing.ID)
@@ -248,8 +252,12 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 // inherit fetches the departing member's copy of a former member's audit log, unless this node's
 // own copy is at least as complete.
 func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
-	_, isMember := h.server.member(theirs.ID)
-	if isMember || ours.Complete || ours.Last > theirs.Last || (ours.Damaged && theirs.Damaged) {
+	if _, isMember := h.server.member(theirs.ID); isMember {
+		return nil
+	}
+	oursSuffices := ours.Complete || ours.Last > theirs.Last
+	bothDamaged := ours.Damaged && theirs.Damaged
+	if oursSuffices || bothDamaged {
 		return nil
 	}
 	if ours.Damaged {

@@ -82,9 +82,11 @@ func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(
 		}
 		r.cursors[logID] = page.Next
 		for _, text := range page.Lines {
-			candidate := strings.Contains(text, `"target":"node/`) // much faster than decoding
+			if !strings.Contains(text, `"target":"node/`) { // much faster than decoding
+				continue
+			}
 			var line audit.Line
-			if candidate && json.Unmarshal([]byte(text), &line) == nil && removesNode(&line, node) {
+			if json.Unmarshal([]byte(text), &line) == nil && removesNode(&line, node) {
 				r.found = line.Time
 				return
 			}
@@ -115,7 +117,8 @@ func removesNode(line *audit.Line, node mutation.Certificate) bool {
 // removal. The removed node logs the removal too, but usually too late for the other members to copy
 // that record.
 func (s *Server) recordSelfRemoval(by Caller, args cluster.RemoveRequest, answer *cluster.RemoveAnswer) {
-	if !by.Forwarded || by.Conn.NodeID != answer.Removed.ID || !s.hasAuditLog() {
+	fromRemovedNode := by.Forwarded && by.Conn.NodeID == answer.Removed.ID
+	if !fromRemovedNode || !s.hasAuditLog() {
 		return
 	}
 	e := removeEvent(&args)

@@ -102,7 +102,8 @@ func (s *Server) write(ctx context.Context, by Caller, args mutation.Request) (*
 	}
 
 	a.Published = !a.DryRun && s.published(ctx, a.Index)
-	if !a.Published && !a.DryRun && s.node.Stopping() { // make the client retry on a node that can publish it
+	unpublished := !a.Published && !a.DryRun
+	if unpublished && s.node.Stopping() { // make the client retry on a node that can publish it
 		return nil, store.Errorf(store.CodeUnknown, "the change was committed at index %d, but node %s is stopping and has not published it", a.Index, s.node.Name())
 	}
 	return a, nil

@@ -82,7 +82,10 @@ func (m *mirrorReport) obsolete(family []mirrorReport, complete bool) bool {
 		}
 		needed = needed || (m.final() && m.takesOver(other))
 	}
-	return m.Retired && !m.Lapsed && complete && !needed
+	if !complete || needed {
+		return false
+	}
+	return m.Retired && !m.Lapsed
 }
 
 // takesOver reports whether m makes an earlier entry of the same family unnecessary.
@@ -102,7 +105,10 @@ func (m *mirrorReport) takesOver(earlier *mirrorReport) bool {
 		return false
 	case sameProcess:
 		// A member may not have noticed yet that the connection with a previous token has ended.
-		return m.connected() && !earlier.final() && (sameToken || m.HeardAt > earlier.HeardAt)
+		if !sameToken && m.HeardAt <= earlier.HeardAt {
+			return false
+		}
+		return m.connected() && !earlier.final()
 	}
 	return restarted || (len(earlier.Runs) == 0 && m.connected()) // the latter was upgraded from 0.4.0
 }

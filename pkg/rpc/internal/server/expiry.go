@@ -52,7 +52,8 @@ func expiringCA(img *store.Image, now store.Time) (expiry store.Time, phase stri
 func reusableTokens(img *store.Image, now store.Time) (tokens []cluster.Token) {
 	for d := range img.Scan(applier.MirrorsPrefix) {
 		var r mutation.MirrorRecord
-		if img.System(d.Path, &r) && !r.OfTrust() && r.RevokedAt == 0 {
+		isToken := img.System(d.Path, &r) && !r.OfTrust()
+		if isToken && r.RevokedAt == 0 {
 			if len(r.Tenants) > maxTenantsPerToken {
 				r.Tenants = nil
 			}
@@ -61,7 +62,8 @@ func reusableTokens(img *store.Image, now store.Time) (tokens []cluster.Token) {
 	}
 	for d := range img.Scan(applier.TokensPrefix) {
 		var r mutation.TokenRecord
-		if img.System(d.Path, &r) && r.Role == string(access.Registrar) && r.RevokedAt == 0 {
+		ofRegistrar := img.System(d.Path, &r) && r.Role == string(access.Registrar)
+		if ofRegistrar && r.RevokedAt == 0 {
 			tokens = append(tokens, tokenOf(&r, now))
 		}
 	}

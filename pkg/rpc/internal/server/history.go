@@ -61,15 +61,19 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 			return nil, err
 		}
 		s.baseline().Attribute(img, answer.Changes)
-		if tenant != nil && answer.Restrict(tenant.UID) && a.WaitMS > 0 {
+		watching := a.WaitMS > 0
+		withheld := tenant != nil && answer.Restrict(tenant.UID)
+		if withheld && watching {
 			// Some of the changes belong to an earlier tenant with the same slug and were withheld. Report
 			// a gap, so that the watcher reloads the current state.
 			answer = gapPage(a.After, history.PointOf(img))
 		}
-		if n := len(answer.Changes); n > 0 && a.WaitMS > 0 && !s.published(ctx, answer.Changes[n-1].Index) {
+		if n := len(answer.Changes); n > 0 && watching && !s.published(ctx, answer.Changes[n-1].Index) {
 			return nil, store.Errorf(store.CodeUnavailable, "node %q has not published revision %d yet", s.node.Name(), answer.Next.Revision)
 		}
-		if len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More || a.Last > 0 || wait.Err() != nil {
+		hasNews := len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More
+		stopWaiting := a.Last > 0 || wait.Err() != nil
+		if hasNews || stopWaiting {
 			info.Index, info.Revision, info.Cursor = img.Index, img.Revision(), history.PointOf(img).String()
 			return &cluster.HistoryAnswer{Page: *answer, ReadInfo: info, Tenant: a.Tenant}, nil
 		}
@@ -112,7 +116,8 @@ func (s *Server) historyAt(ctx context.Context, img *store.Image, q history.Quer
 	if err != nil {
 		return nil, err
 	}
-	if !page.More && q.Last == 0 && page.Next.Revision < now.Revision { // the newest changes were not written in time
+	reachedEnd := !page.More && q.Last == 0
+	if reachedEnd && page.Next.Revision < now.Revision { // the newest changes were not written in time
 		page.Holes = append(page.Holes, history.Hole{From: page.Next, To: now})
 		page.Next = now
 	}
@@ -144,7 +149,8 @@ func (s *Server) fillHistoryGaps() {
 		for _, m := range s.node.Members() {
 			p, heard := s.node.LastHeard(m.ID)
 			unpolled := !heard && !m.Voter // non-voters do not poll each other
-			if m.ID == s.node.ID() || (!p.History && !unpolled) {
+			mayHaveHistory := p.History || unpolled
+			if m.ID == s.node.ID() || !mayHaveHistory {
 				continue
 			}
 			ask := func(ctx context.Context, q history.Query) (*history.Page, error) {

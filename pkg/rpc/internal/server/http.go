@@ -328,10 +328,11 @@ func retryWithoutLeader[R any](ctx context.Context, call func() (R, error)) (R, 
 	for {
 		v, err := call()
 		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
-		if !retryable || errors.As(err, new(*wire.Goodbye)) || time.Now().After(end) { // a Goodbye means that this node rejects the caller for good
+		rejectedForGood := errors.As(err, new(*wire.Goodbye))
+		if !retryable || rejectedForGood {
 			return v, err
 		}
-		if !sleep(ctx, httpPause) {
+		if time.Now().After(end) || !sleep(ctx, httpPause) {
 			return v, err
 		}
 	}

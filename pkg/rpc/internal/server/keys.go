@@ -175,7 +175,10 @@ func (s *Server) checkKeysAt(ctx context.Context, m cluster.Member, tenant strin
 
 		n.Checked = true
 		n.Refused = set.Refuses(tokens)
-		if len(n.Refused) == 0 || time.Now().After(end) || !sleep(ctx, 100*time.Millisecond) {
+		if len(n.Refused) == 0 {
+			return n
+		}
+		if time.Now().After(end) || !sleep(ctx, 100*time.Millisecond) {
 			return n
 		}
 	}

@@ -59,7 +59,10 @@ func (s *Server) lastReports(members []cluster.Member, relayed []map[string]last
 		}
 		for _, ofVoter := range relayed {
 			theirs, found := ofVoter[m.ID]
-			if best, known := reports[m.ID]; found && (!known || theirs.AgeMS < best.AgeMS) {
+			if !found {
+				continue
+			}
+			if best, known := reports[m.ID]; !known || theirs.AgeMS < best.AgeMS {
 				reports[m.ID] = theirs
 			}
 		}

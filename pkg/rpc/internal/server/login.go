@@ -33,8 +33,9 @@ func (s *Server) login(ctx context.Context, req cluster.LoginRequest, source str
 			return nil, store.Errorf(store.CodeUnavailable, "too many concurrent login requests")
 		}
 		answer, err := onLeader(ctx, s, Caller{Actor: by}, peerLogin, req)
+		issued := err == nil && answer.Enrolment != nil
 		// A mirror's certificate is useful only for opening a stream, and that is recorded.
-		if err == nil && answer.Enrolment != nil && !req.Mirror {
+		if issued && !req.Mirror {
 			err = s.recordLogin(ctx, answer.Enrolment, source)
 		}
 		return answer, err

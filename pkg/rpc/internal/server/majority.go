@@ -46,8 +46,9 @@ func compareDigests(index uint64, members []cluster.Member, nodes []cluster.Node
 	}
 
 	for i := range nodes {
-		if n := &nodes[i]; digests[i] != "" && digests[i] != majority && len(seen) > 1 {
-			addStateFault(n, majority)
+		outsideMajority := digests[i] != "" && digests[i] != majority
+		if outsideMajority && len(seen) > 1 {
+			addStateFault(&nodes[i], majority)
 		}
 	}
 }

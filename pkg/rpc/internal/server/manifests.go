@@ -87,7 +87,8 @@ func (s *Server) receiveManifests(ctx context.Context, c *streamCall) error {
 	}
 	// Wait until the change is published. This costs little time, because the client is still reading
 	// the list of changed objects.
-	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() {
+	changed := reply.Applied != nil && !applied.DryRun && applied.Changes()
+	if changed && !fromNode {
 		applied.Published = s.published(ctx, applied.Index)
 	}
 	return wire.WriteJSON(conn, reply)
@@ -100,7 +101,9 @@ func (s *Server) applyManifests(ctx context.Context, wanted []plan.Wanted, req w
 	if req.Apply == nil {
 		return nil, store.Errorf(store.CodeInvalid, "invalid request: the apply arguments are missing")
 	}
-	if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !fromNode {
+	leader, known := s.node.Leader()
+	isFollower := known && leader.ID != s.node.ID()
+	if isFollower && !fromNode {
 		return forwardManifests(ctx, s.dialStream(leader), wanted, req, by)
 	}
 

@@ -124,7 +124,11 @@ func (s *Server) list(ctx context.Context, by Caller, a cluster.ListRequest) (*c
 // mayListTenants returns a more helpful error than [access.Check] for a caller who is bound to a
 // tenant. It never rejects a caller that access.Check allows.
 func mayListTenants(by access.Actor) error {
-	if by.Tenant == "" || access.Check(by, access.Read, by.Tenant) != nil || access.Check(by, access.Read, "") == nil {
+	if by.Tenant == "" {
+		return nil
+	}
+	onlyOwnTenant := access.Check(by, access.Read, by.Tenant) == nil && access.Check(by, access.Read, "") != nil
+	if !onlyOwnTenant {
 		return nil // access.Check decides
 	}
 	return store.Errorf(store.CodeDenied, "%s may not list all tenants: it is bound to tenant %q", by, by.Tenant).

@@ -24,8 +24,14 @@ func (s *Server) request(ctx context.Context, by Caller, args cluster.RequestQue
 	}
 
 	st := &cluster.RequestState{FormatVersion: store.FormatVersion, Kind: "request", ID: args.ID, State: cluster.RequestNotSeen, Changed: []string{}, Seen: info}
+	mayRead := func(r *store.Record) bool {
+		if by.Tenant == "" {
+			return true
+		}
+		return changedOnly(r, by.Tenant) && s.hadSlug(ctx, img, by.Tenant, r.Revision)
+	}
 	switch r := img.Request(args.ID); {
-	case r != nil && by.Tenant != "" && !(changedOnly(r, by.Tenant) && s.hadSlug(ctx, img, by.Tenant, r.Revision)):
+	case r != nil && !mayRead(r):
 		err = store.Errorf(store.CodeDenied, "%s may not read request %s: it does not belong to this tenant", by.Actor, args.ID)
 	case r != nil:
 		fillRequest(st, r)

@@ -82,7 +82,8 @@ func (s *Server) identifySecret(ctx context.Context, by Caller, a cluster.Identi
 	}
 
 	answer, err := s.secrets.Identify(ctx, search)
-	if err == nil && len(answer.Matches) == 0 && s.secrets.IsNewSearch(a) {
+	noMatch := err == nil && len(answer.Matches) == 0
+	if noMatch && s.secrets.IsNewSearch(a) {
 		target := "cluster"
 		if a.Tenant != "" {
 			target = "tenant/" + a.Tenant

@@ -120,7 +120,8 @@ func (c *Method[A, R]) Do(ctx context.Context, s *Server, by Caller, args A) (v 
 		}
 		return c.handle(s, ctx, by, args)
 	})
-	if e == nil && !by.Forwarded && errors.Is(err, store.ErrDenied) {
+	unrecorded := e == nil && !by.Forwarded
+	if unrecorded && errors.Is(err, store.ErrDenied) {
 		s.recordRefusal(by.Actor, "read", c.Name, err)
 	}
 	return v, err
@@ -180,9 +181,10 @@ func (s *Server) serveCalls(codec wire.ServerCodec, by access.Actor, service str
 		c, err := find(service, r.ServiceMethod)
 		if err == nil {
 			call, reply = c.Messages()
-			// Serve will deny this caller. It needs the arguments only to describe the attempt in the
+			// If Serve will deny this caller, it needs the arguments only to describe the attempt in the
 			// audit log, which is not worth decoding a large request for.
-			if c.Allows(by) != nil && (c.OnlyReads() || len(codec.Body) > wire.MaxHead) {
+			worthDescribing := !c.OnlyReads() && len(codec.Body) <= wire.MaxHead
+			if c.Allows(by) != nil && !worthDescribing {
 				codec.Body = append(codec.Body[:0], "{}"...)
 			}
 		}

@@ -236,7 +236,8 @@ func (s *Server) untrackConn(conn net.Conn) {
 // other users are rejected, regardless of the socket's file mode.
 func (s *Server) serveLocal(conn net.Conn) {
 	uid, err := wire.PeerUID(conn)
-	if err != nil || (uid != 0 && uid != uint32(os.Geteuid())) {
+	isAdmin := uid == 0 || uid == uint32(os.Geteuid())
+	if err != nil || !isAdmin {
 		s.log.Warn("rejected a connection to the socket", "uid", uid, "error", err)
 		s.refuseUser(conn, uid)
 		return

@@ -103,7 +103,8 @@ func addWarnings(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, 
 	// member may be the one that makes the backups.
 	old := slices.ContainsFunc(certs, func(c cluster.CertInfo) bool { return now.Std().Sub(c.Issued.Std()) > 24*time.Hour })
 	st.NoBackup = old && !slices.ContainsFunc(st.Nodes, func(n cluster.NodeStatus) bool {
-		return n.MakesBackups || n.LastBackup != 0 || n.Reason == "backup" || n.State == "lost"
+		hasBackups := n.MakesBackups || n.LastBackup != 0 || n.Reason == "backup"
+		return hasBackups || n.State == "lost"
 	})
 
 	// 2. Renewal is due when a third of a certificate's lifetime is left. Warn when a sixth is left.
@@ -152,7 +153,9 @@ func (s *Server) progress() cluster.Progress {
 			p.LastBackup = store.TimeOf(at)
 		}
 	}
-	if failed := s.keyExecFailed.Load(); failed != nil && time.Since(*failed) < keyExecWarningTTL && p.Reason == "" {
+	failed := s.keyExecFailed.Load()
+	failedRecently := failed != nil && time.Since(*failed) < keyExecWarningTTL
+	if failedRecently && p.Reason == "" {
 		p.Reason = "key_exec"
 	}
 	return p

@@ -60,7 +60,8 @@ func runStream[R any](ctx context.Context, s *Server, c *streamCall, outcome fun
 		}
 		return work(ctx)
 	})
-	if e == nil && !c.by.Forwarded && errors.Is(err, store.ErrDenied) {
+	unrecorded := e == nil && !c.by.Forwarded
+	if unrecorded && errors.Is(err, store.ErrDenied) {
 		s.recordRefusal(c.by.Actor, "read", "stream."+c.req.Op, err)
 	}
 	return v, err
@@ -190,7 +191,9 @@ func (s *Server) receiveRestore(ctx context.Context, c *streamCall) error {
 	archive := wire.NewChunkReader(conn, func() { go waitForClose(conn.Conn, cancel) })
 	var reply wire.StreamReply
 	restored, err := runStream(ctx, s, c, restoreOutcome, func(ctx context.Context) (*cluster.RestoreAnswer, error) {
-		if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !fromNode {
+		leader, known := s.node.Leader()
+		isFollower := known && leader.ID != s.node.ID()
+		if isFollower && !fromNode {
 			return forwardArchive(ctx, s.dialStream(leader), archive, req, by)
 		}
 
@@ -204,10 +207,13 @@ func (s *Server) receiveRestore(ctx context.Context, c *streamCall) error {
 		reply = wire.StreamRefusal(err)
 	}
 	reply.Restored = restored
-	if _, err := io.CopyN(io.Discard, archive, maxDrain); err != nil && !errors.Is(err, io.EOF) && reply.Err == nil {
+	_, err = io.CopyN(io.Discard, archive, maxDrain)
+	drainFailed := err != nil && !errors.Is(err, io.EOF)
+	if drainFailed && reply.Err == nil {
 		return err
 	}
-	if reply.Restored != nil && !fromNode && !req.Restore.DryRun {
+	changed := reply.Restored != nil && !req.Restore.DryRun
+	if changed && !fromNode {
 		reply.Restored.Published = s.published(ctx, reply.Restored.Index)
 	}
 	return wire.WriteJSON(conn, reply)

@@ -67,7 +67,8 @@ func (s *Server) eventTenantUID(e *audit.Event) string {
 		if !known && img.System(applier.TrustStatusPath(pki.TrustOfSerial(e.Serial)), &trust) {
 			cert.TenantUID = trust.TenantUID
 		}
-		if !known || cert.Revoked || cert.TenantUID != "" {
+		valid := known && !cert.Revoked
+		if !valid || cert.TenantUID != "" {
 			return cmp.Or(cert.TenantUID, history.UnknownTenant)
 		}
 	}
@@ -99,8 +100,11 @@ func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) er
 	}
 	img := s.node.Image()
 	record := img.Request(id)
-	if record == nil || img.TenantUID(by.Tenant) == "" || s.node.Good(by) != nil {
-		return nil // the request is new, or the node will reject the caller anyway
+	if record == nil {
+		return nil // the request is new
+	}
+	if img.TenantUID(by.Tenant) == "" || s.node.Good(by) != nil {
+		return nil // the node will reject the caller anyway
 	}
 	if s.hadSlug(ctx, img, by.Tenant, record.Revision) {
 		return nil
@@ -161,7 +165,10 @@ func restoredAfter(img *store.Image, revision uint64) bool {
 			continue
 		}
 		var r store.Record
-		if json.Unmarshal(line, &r) != nil || (r.Refusal == nil && r.Revision > revision) {
+		if json.Unmarshal(line, &r) != nil {
+			return true
+		}
+		if r.Refusal == nil && r.Revision > revision {
 			return true
 		}
 	}

@@ -71,7 +71,10 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args PageRequest) (*
 		// other tokens.
 		for d := range img.ScanFrom(applier.MirrorsPrefix, max(applier.MirrorsPrefix, args.Continue)) {
 			var r mutation.MirrorRecord
-			listed := img.System(d.Path, &r) && !r.OfTrust() && (r.RevokedAt == 0 || r.RevokedAt.Add(applier.TokenMemory) > now)
+			if !img.System(d.Path, &r) || r.OfTrust() {
+				continue
+			}
+			listed := r.RevokedAt == 0 || r.RevokedAt.Add(applier.TokenMemory) > now
 			if args.Brief {
 				r.Tenants = nil
 			}

@@ -153,7 +153,8 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 	var pending, absent, stopped []cluster.Unconfirmed
 	for i := range mirrors {
 		m := &mirrors[i]
-		if bound != "" && m.Reason != feed.ReasonLost && !tokenCovers(img, m.TokenID, bound) { // it serves an earlier tenant with the same slug
+		checkTenant := bound != "" && m.Reason != feed.ReasonLost
+		if checkTenant && !tokenCovers(img, m.TokenID, bound) { // it serves an earlier tenant with the same slug
 			continue
 		}
 		if m.Confirmed {

@@ -90,7 +90,8 @@ func (c *Codec) ReadFrame() (seq uint64, method string, err error) {
 
 	seq = binary.BigEndian.Uint64(b)
 	m := uint32(b[8])
-	if 9+m > n || (m > maxMethod && c.caller != nil) {
+	methodTooLong := m > maxMethod && c.caller != nil
+	if 9+m > n || methodTooLong {
 		return 0, "", errors.New("invalid frame header")
 	}
 
@@ -189,7 +190,7 @@ func (c *Codec) awaitFrame() error {
 			return err
 		}
 		_, err := c.r.Peek(1)
-		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) || c.calls.Load() == 0 {
+		if !errors.Is(err, os.ErrDeadlineExceeded) || c.calls.Load() == 0 {
 			return err
 		}
 	}

@@ -45,7 +45,8 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 
 		switch {
 		case unknown && retryable:
-			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the manifests were applied (request ID %s): %v", args.RequestID, err).
+			return nil, store.Errorf(store.CodeUnknown,
+				"it is not known whether the manifests were applied (request ID %s): %v", args.RequestID, err).
 				WithHint("run the same command again; changes that were already applied are not repeated")
 		case lastErr != nil && retryable:
 			return nil, suggestStatus(lastErr)

@@ -18,7 +18,10 @@ import (
 func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
 	origin, err := callOptional(ctx, c, server.ClusterAuthenticateArchive, proof)
 	if err == nil && origin == nil {
-		origin = &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the node runs an earlier version, which cannot authenticate archives"}
+		origin = &cluster.Origin{
+			Authenticity: snapshot.Unauthenticated,
+			Reason:       "the node runs an earlier version, which cannot authenticate archives",
+		}
 	}
 	return origin, err
 }

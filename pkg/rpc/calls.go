@@ -212,7 +212,8 @@ func (c *Client) Certs(ctx context.Context, o cluster.ReadOptions) (*cluster.Cer
 }
 
 // allPages reads a list page by page. The result has the ReadInfo of the first page.
-func allPages[T any](ctx context.Context, c *Client, list *server.Method[server.PageRequest, *server.Page[T]], read cluster.ReadOptions) (*server.Page[T], error) {
+func allPages[T any](ctx context.Context, c *Client, list *server.Method[server.PageRequest, *server.Page[T]],
+	read cluster.ReadOptions) (*server.Page[T], error) {
 	args := server.PageRequest{ReadOptions: read, Paged: true}
 	all, err := callRetrying(ctx, c, list, args)
 	for err == nil && all.Continue != "" {
@@ -373,6 +374,7 @@ func rekeyUnfinished(r *cluster.Rekeyed, err error) error {
 	if why == "" {
 		why = err.Error()
 	}
-	return store.Errorf(store.CodeUnavailable, "the cluster key rotation has not finished (new key %s, %s): %s", r.KeyID, r.Phase, why).
+	return store.Errorf(store.CodeUnavailable, "the cluster key rotation has not finished (new key %s, %s): %s",
+		r.KeyID, r.Phase, why).
 		WithHint("the cluster keeps working; if a voter is permanently down, remove it: cpctl cluster remove NAME\ncontinue with: cpctl cluster rekey")
 }

@@ -37,7 +37,8 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 	}
 	c.loadRenewed()
 	if c.credentials.Load() == nil {
-		return nil, store.Errorf(store.CodeDenied, "server %s requires a client certificate, but none is configured", to.name).
+		return nil, store.Errorf(store.CodeDenied, "server %s requires a client certificate, but none is configured",
+			to.name).
 			WithHint("log in with a token: cpctl login %s --token-file FILE --name CONTEXT", store.ShellWord(to.name))
 	}
 

@@ -12,7 +12,8 @@ import (
 func (c *Client) State(ctx context.Context, args cluster.StateRequest) (*cluster.StateAnswer, error) {
 	answer := new(cluster.StateAnswer)
 	progress := &progressReader{ctx: ctx}
-	reply, err := c.readStream(ctx, wire.StreamRequest{Op: wire.StreamDocuments, Documents: &args}, func(conn net.Conn) (err error) {
+	req := wire.StreamRequest{Op: wire.StreamDocuments, Documents: &args}
+	reply, err := c.readStream(ctx, req, func(conn net.Conn) (err error) {
 		from := wire.DeadlineConn{Conn: conn}
 		if err := wire.AwaitReady(from, "read several tenants at once"); err != nil {
 			return err

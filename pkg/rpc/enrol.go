@@ -27,7 +27,8 @@ func Enrol(ctx context.Context, servers []string, token pki.Token, req cluster.E
 
 // EnrolWith is like [Enrol] but resolves host names with lookup. If lookup is nil, it uses the
 // system resolver.
-func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string) ([]string, error), servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
+func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string) ([]string, error),
+	servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	req.Token = token.ID
 	req.Secret = token.Secret[:]
 
@@ -138,7 +139,8 @@ func dialForEnrolment(ctx context.Context, server endpoint, cfg *tls.Config) (ne
 	var notTLS tls.RecordHeaderError
 	switch {
 	case errors.As(err, &notTLS), errors.As(err, &alert) && alert.Op == "remote error":
-		return nil, store.Errorf(store.CodeDenied, "server %s is not a cpctl node that accepts join or login tokens: %v", server, err).
+		return nil, store.Errorf(store.CodeDenied,
+			"server %s is not a cpctl node that accepts join or login tokens: %v", server, err).
 			WithHint("check that the address and port match the node's --listen flag; the token was not sent")
 	case err != nil:
 		return nil, err

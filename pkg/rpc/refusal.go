@@ -19,7 +19,9 @@ import (
 // TLS alerts (RFC 8446, section 6) with which a server rejects the client. crypto/tls exports no
 // type for alerts received from the peer, so they are matched by text.
 var (
-	alertBad       = tls.AlertError(42).Error() // bad_certificate: revoked, issued on the other side of a disaster recovery, or a role without access
+	// alertBad is bad_certificate: the certificate is revoked, was issued on the other side of a
+	// disaster recovery, or has a role without access.
+	alertBad       = tls.AlertError(42).Error()
 	alertRevoked   = tls.AlertError(44).Error() // certificate_revoked
 	alertExpired   = tls.AlertError(45).Error() // certificate_expired: expired or not yet valid
 	alertUnknown   = tls.AlertError(46).Error() // certificate_unknown
@@ -81,12 +83,16 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 	expired := errors.As(err, &invalid) && invalid.Reason == x509.Expired
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return store.Errorf(store.CodeDenied, "the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated", server).
-			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s", c.loginHint())
+		return store.Errorf(store.CodeDenied,
+			"the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated",
+			server).
+			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s",
+				c.loginHint())
 	case expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint("check this machine's clock; if it is correct, replace the CA as a node's log describes,\nthen %s", c.loginHint())
+			WithHint("check this machine's clock; if it is correct, replace the CA as a node's log describes,\nthen %s",
+				c.loginHint())
 	case expired:
 		at := invalid.Cert
 		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",
@@ -114,10 +120,12 @@ func (c *Client) explainAlert(server, alert string) *store.Error {
 			WithHint("compare the clocks of both machines; if the certificate has expired, %s", c.loginHint())
 	case alertUnknownCA:
 		return refused("it was issued by another cluster, or by a CA that has since been rotated").
-			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s", c.loginHint())
+			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s",
+				c.loginHint())
 	case alertBad, alertRevoked, alertUnknown, alertDenied, alertRequired:
 		if c.hasTrust() {
-			return refused("its trust was deleted, or it was issued before the cluster was recovered").WithHint("%s", c.loginHint())
+			return refused("its trust was deleted, or it was issued before the cluster was recovered").
+				WithHint("%s", c.loginHint())
 		}
 		return refused("it was revoked, or was issued before the cluster was recovered").
 			WithHint("%s", c.loginHint())
@@ -125,7 +133,8 @@ func (c *Client) explainAlert(server, alert string) *store.Error {
 		return store.Errorf(store.CodeDenied, "server %s does not support the protocol of this cpctl version", server).
 			WithHint("check that the port is a node's --listen port and that the versions match: cpctl version")
 	case alertVersion:
-		return store.Errorf(store.CodeDenied, "server %s does not support TLS 1.3", server).WithHint("check that the port is a node's --listen port")
+		return store.Errorf(store.CodeDenied, "server %s does not support TLS 1.3", server).
+			WithHint("check that the port is a node's --listen port")
 	}
 
 	return nil // internal errors and similar alerts may be temporary
@@ -145,13 +154,15 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 
 	switch {
 	case now.After(cert.NotAfter) && id.Trust != "":
-		return store.Errorf(store.CodeDenied, "the login of %s expired on %s", id, formatTime(cert.NotAfter)).WithHint("%s", c.loginHint())
+		return store.Errorf(store.CodeDenied, "the login of %s expired on %s", id, formatTime(cert.NotAfter)).
+			WithHint("%s", c.loginHint())
 	case now.After(cert.NotAfter):
 		return store.Errorf(store.CodeDenied, "the certificate of %s expired on %s", id, formatTime(cert.NotAfter)).
 			WithHint("log in again with a new token: %s\nan admin can create the token: cpctl token create --role %s --name %s\n(the time on this machine is %s)",
 				c.loginCommand(), store.ShellWord(string(id.Role)), store.ShellWord(id.Name), formatTime(now))
 	case now.Before(cert.NotBefore):
-		return clockError("the certificate of %s is not valid before %s, but the time on this machine is %s", id, formatTime(cert.NotBefore), formatTime(now)).
+		return clockError("the certificate of %s is not valid before %s, but the time on this machine is %s",
+			id, formatTime(cert.NotBefore), formatTime(now)).
 			WithHint("check this machine's clock")
 	}
 

@@ -24,7 +24,8 @@ func callRetrying[A, R any](ctx context.Context, c *Client, method *server.Metho
 }
 
 // errUnsupportedMethod is returned if the server does not have the method.
-var errUnsupportedMethod = store.Errorf(store.CodeUnavailable, "the node runs an earlier version, which does not support this command").
+var errUnsupportedMethod = store.Errorf(store.CodeUnavailable,
+	"the node runs an earlier version, which does not support this command").
 	WithHint("use another node with --server, or upgrade this one")
 
 // callRetryingWith is like callRetrying but calls args to get the arguments for each attempt.
@@ -37,7 +38,8 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method *server.M
 			return last
 		}
 
-		e := store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: it was sent, but no response arrived")
+		e := store.Errorf(store.CodeUnknown,
+			"it is not known whether the request took effect: it was sent, but no response arrived")
 		next := "run the same command again to complete it"
 		if token, ok := any(sent).(cluster.TokenRequest); ok {
 			next = "run the command again; this attempt may have created a token that nobody received, so revoke it with: cpctl token revoke " + store.ShellWord(token.ID)
@@ -49,7 +51,8 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method *server.M
 		if serverErr != nil {
 			e = serverErr
 			if !errtext.StatesOutcome(serverErr.Message) {
-				e = store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: %s", serverErr.Message)
+				e = store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: %s",
+					serverErr.Message)
 			}
 			if strings.Contains(details, serverErr.Message) { // do not repeat the message
 				details = serverErr.Hint
@@ -97,7 +100,7 @@ func callOptional[A, R any](ctx context.Context, c *Client, method *server.Metho
 		}
 		return r, err
 	}, func(err error) (bool, error) {
-		return errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown), err
+		return errors.Is(err, wire.ErrBroken) || isTransient(err), err
 	}, func(last *store.Error) *store.Error { return last })
 }
 
@@ -179,7 +182,8 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 			c.nextServer(conn, refusal != nil || errors.Is(err, wire.ErrBroken))
 			firstAttemptTimedOut := len(failures) == 0 && errors.Is(err, context.DeadlineExceeded)
 			if firstAttemptTimedOut && conn.Raw.HasResponded() { // the server is not to blame
-				return zero, final(store.Errorf(store.CodeUnavailable, "timed out while waiting for a response from %s", server))
+				return zero, final(store.Errorf(store.CodeUnavailable,
+					"timed out while waiting for a response from %s", server))
 			}
 		} else if errors.Is(err, store.ErrInvalid) {
 			return zero, err // later attempts would fail too
@@ -324,7 +328,8 @@ func (c *Client) timedOut(failures map[string]string, after time.Duration) *stor
 	}
 	if reached == "" && slices.Contains(reasons, wire.NoAnswer) {
 		return store.Errorf(store.CodeUnavailable, "no response from %s%s", servers, took).
-			WithHint("%s\nthe node may be hung, or the network may be down; try another member with --server", strings.Join(lines, "; "))
+			WithHint("%s\nthe node may be hung, or the network may be down; try another member with --server",
+				strings.Join(lines, "; "))
 	}
 	if reached == "" {
 		return store.Errorf(store.CodeUnavailable, "cannot connect to %s%s", servers, took).
@@ -350,5 +355,16 @@ func (c *Client) timedOut(failures map[string]string, after time.Duration) *stor
 // isConnectError reports whether why, a result of [wire.Reason], means that the server was
 // unreachable.
 func isConnectError(why string) bool {
-	return slices.Contains([]string{wire.NoAnswer, errSelf.Error(), "connection refused", "no such file or directory", "permission denied", "i/o timeout", "no route to host", "network is unreachable", "host is unreachable", "no such host"}, why)
+	return slices.Contains([]string{
+		wire.NoAnswer,
+		errSelf.Error(),
+		"connection refused",
+		"no such file or directory",
+		"permission denied",
+		"i/o timeout",
+		"no route to host",
+		"network is unreachable",
+		"host is unreachable",
+		"no such host",
+	}, why)
 }

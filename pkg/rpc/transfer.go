@@ -83,7 +83,8 @@ func (p *progressReader) Read(b []byte) (int, error) {
 
 // readStream runs a read-only stream. It retries after temporary errors as long as canRetry returns
 // true.
-func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error, canRetry func() bool) (*wire.StreamReply, error) {
+func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error,
+	canRetry func() bool) (*wire.StreamReply, error) {
 	pause := firstPause
 	var lastErr error // last error from a server
 	for {
@@ -92,7 +93,8 @@ func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfe
 			return reply, nil
 		}
 		if errors.As(err, new(transferError)) && stall.Expired(ctx) {
-			err = store.Errorf(store.CodeUnavailable, "timed out during the download").WithHint("increase --timeout (at most 1h)")
+			err = store.Errorf(store.CodeUnavailable, "timed out during the download").
+				WithHint("increase --timeout (at most 1h)")
 		}
 		if lastErr == nil || !deadlinePassed(ctx) { // prefer an earlier error to a timeout
 			lastErr = err
@@ -173,7 +175,8 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 		case lastErr != nil: // report the earlier error, which is more useful than a timeout
 			err = lastErr
 		default:
-			err = store.Errorf(store.CodeUnavailable, "timed out while sending the archive; nothing was changed").WithHint("increase --timeout (at most 1h)")
+			err = store.Errorf(store.CodeUnavailable, "timed out while sending the archive; nothing was changed").
+				WithHint("increase --timeout (at most 1h)")
 		}
 
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
@@ -195,7 +198,8 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 			}
 		}
 		if unknown && retryable {
-			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the archive was restored (request ID %s): %v", args.RequestID, err)
+			return nil, store.Errorf(store.CodeUnknown,
+				"it is not known whether the archive was restored (request ID %s): %v", args.RequestID, err)
 		}
 		return nil, suggestStatus(err)
 	}

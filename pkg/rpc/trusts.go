@@ -106,7 +106,8 @@ func (l TrustLogin) send(ctx context.Context, req cluster.LoginRequest) (reply w
 		}
 		switch {
 		case !reply.Trusts:
-			return store.Errorf(store.CodeRefused, "server %s runs an earlier version of cpctl that does not support trusts", server).
+			return store.Errorf(store.CodeRefused,
+				"server %s runs an earlier version of cpctl that does not support trusts", server).
 				WithHint("upgrade every node, then create the trust: cpctl trust create")
 		case reply.Err != nil:
 			return reply.Err

@@ -47,7 +47,8 @@ func serve(w http.ResponseWriter, r *http.Request, t *store.Tenant, b []byte) {
 	}
 
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", fmt.Sprintf("public, max-age=%d", int(time.Duration(t.KeyPolicy.JWKSMaxAge).Seconds())))
+	maxAge := time.Duration(t.KeyPolicy.JWKSMaxAge)
+	w.Header().Set("Cache-Control", fmt.Sprintf("public, max-age=%d", int(maxAge.Seconds())))
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(b)))
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(b))
 }

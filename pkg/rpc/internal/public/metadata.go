@@ -13,7 +13,10 @@ import (
 type metadata jsonObject
 
 // requiredMetadata lists the fields that a tenant can override but not remove.
-var requiredMetadata = []string{"jwks_uri", "response_types_supported", "subject_types_supported", "id_token_signing_alg_values_supported"}
+var requiredMetadata = []string{
+	"jwks_uri", "response_types_supported", "subject_types_supported",
+	"id_token_signing_alg_values_supported",
+}
 
 // grantEndpoints maps a grant type to the endpoint that it needs in addition to the token endpoint.
 var grantEndpoints = map[string]string{

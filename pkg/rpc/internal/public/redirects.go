@@ -39,7 +39,8 @@ func checkSchemes(c, current *store.Client) error {
 		u, err := url.Parse(uri)
 		isLocalhostSubdomain := err == nil && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost")
 		if isRedirect && isLocalhostSubdomain {
-			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri", "http is allowed only for 127.0.0.1, [::1] and localhost")
+			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri",
+				"http is allowed only for 127.0.0.1, [::1] and localhost")
 		}
 	}
 	return nil
@@ -62,7 +63,8 @@ func originsOf(c *store.Client) []string {
 	defaultPorts := map[string]string{"https": ":443", "http": ":80"}
 	for _, uri := range c.RedirectURIs {
 		if u, err := url.Parse(uri); err == nil && defaultPorts[u.Scheme] != "" {
-			origins = append(origins, u.Scheme+"://"+strings.TrimSuffix(strings.ToLower(u.Host), defaultPorts[u.Scheme]))
+			host := strings.TrimSuffix(strings.ToLower(u.Host), defaultPorts[u.Scheme])
+			origins = append(origins, u.Scheme+"://"+host)
 		}
 	}
 	slices.Sort(origins)
@@ -80,7 +82,8 @@ func (reg *registration) allowOrigins() {
 // 7.3). A client with a loopback URI is treated as native, because many declare themselves as
 // "web".
 func (reg *registration) stripLoopbackPorts() {
-	isLoopback := func(uri string) bool { return strings.HasPrefix(uri, "http:") } // validation allows http only for loopback
+	// Validation allows http only for loopback.
+	isLoopback := func(uri string) bool { return strings.HasPrefix(uri, "http:") }
 	if slices.ContainsFunc(reg.client.RedirectURIs, isLoopback) {
 		reg.patch["application_type"] = encode("native")
 	} else if reg.client.ApplicationType != "native" {

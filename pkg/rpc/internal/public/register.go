@@ -125,7 +125,12 @@ func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) 
 func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
 	reg.stripLoopbackPorts()
 	ref := store.Ref{Kind: kinds.Client, Tenant: by.Tenant, Name: reg.id(by.Tenant)}
-	req := mutation.Request{Name: ref.Name, Patch: encode(reg.patch), IfNotExists: true, Registration: &mutation.Registration{Token: by.token}}
+	req := mutation.Request{
+		Name:         ref.Name,
+		Patch:        encode(reg.patch),
+		IfNotExists:  true,
+		Registration: &mutation.Registration{Token: by.token},
+	}
 	var doc []byte
 	if known := by.img.Get(ref.Path()); known != nil {
 		var err error
@@ -149,7 +154,8 @@ func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registr
 
 // repeat returns the document of a public client that registers again. If the client no longer
 // matches the tenant's scopes, repeat sends the request to the leader, which updates it.
-func (h *Handler) repeat(ctx context.Context, by registrar, reg *registration, req mutation.Request, known *store.Doc) ([]byte, error) {
+func (h *Handler) repeat(ctx context.Context, by registrar, reg *registration, req mutation.Request,
+	known *store.Doc) ([]byte, error) {
 	client, err := store.Stored[store.Client](known)
 	if err != nil {
 		return nil, err

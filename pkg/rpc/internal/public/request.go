@@ -29,7 +29,8 @@ type registration struct {
 // read parses a registration request and validates it like any other client of the tenant. current
 // is the client to update, or nil for a new client. allowMachine is true if the client may have the
 // client_credentials grant.
-func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, current *store.Client, allowMachine bool) (*registration, error) {
+func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, current *store.Client,
+	allowMachine bool) (*registration, error) {
 	// 1. Parse the body.
 	body, err := io.ReadAll(r.Body)
 	var large *http.MaxBytesError

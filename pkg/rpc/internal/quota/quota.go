@@ -65,11 +65,13 @@ func (c *Callers) Add(by access.Actor, protocol string, conn net.Conn) (quota *Q
 	name := by.String()
 	q := c.quotas[name]
 	if q != nil && q.conns >= maxConns {
-		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections from %s: the limit is %d", by, maxConns).
+		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections from %s: the limit is %d",
+			by, maxConns).
 			WithHint("close some connections; a single connection can carry any number of calls")
 	}
 	if !local && !c.port.Take(by) {
-		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections: this node has reached its limit of %d", MaxConnections).
+		return nil, nil, store.Errorf(store.CodeUnavailable,
+			"too many connections: this node has reached its limit of %d", MaxConnections).
 			WithHint("try another node, or retry later")
 	}
 

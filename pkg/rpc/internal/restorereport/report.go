@@ -16,9 +16,21 @@ import (
 
 // Answer converts the leader's report of a restore to the response for the client.
 func Answer(r *cluster.Restored, dryRun bool) *cluster.RestoreAnswer {
-	out := &cluster.RestoreAnswer{FormatVersion: store.FormatVersion, Kind: "restore", Archive: r.Archive,
-		Changes: []cluster.Change{}, Digest: r.Digest, Revision: r.Revision, Index: r.Index, Replayed: r.Replayed, DryRun: dryRun, NewKeysets: r.NewKeys, Saved: r.Saved,
-		LostSettings: r.LostSettings[:min(len(r.LostSettings), cluster.MaxChanges)], SideEffects: r.SideEffects}
+	out := &cluster.RestoreAnswer{
+		FormatVersion: store.FormatVersion,
+		Kind:          "restore",
+		Archive:       r.Archive,
+		Changes:       []cluster.Change{},
+		Digest:        r.Digest,
+		Revision:      r.Revision,
+		Index:         r.Index,
+		Replayed:      r.Replayed,
+		DryRun:        dryRun,
+		NewKeysets:    r.NewKeys,
+		Saved:         r.Saved,
+		LostSettings:  r.LostSettings[:min(len(r.LostSettings), cluster.MaxChanges)],
+		SideEffects:   r.SideEffects,
+	}
 	if r.Replayed {
 		out.ChangedTotal = r.Total
 		return out
@@ -73,12 +85,20 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 		count(t, op, ref.Kind == kinds.Tenant)
 	}
 
-	b := &cluster.Breakdown{Tenants: make([]cluster.TenantDifference, 0, len(all)), TenantsTotal: len(all), Gone: []string{}}
+	b := &cluster.Breakdown{
+		Tenants:      make([]cluster.TenantDifference, 0, len(all)),
+		TenantsTotal: len(all),
+		Gone:         []string{},
+	}
 	for _, t := range all {
 		b.Tenants = append(b.Tenants, *t)
 	}
 	slices.SortFunc(b.Tenants, func(a, b cluster.TenantDifference) int {
-		return cmp.Or(-cmp.Compare(severity(a), severity(b)), -cmp.Compare(a.Removed, b.Removed), cmp.Compare(a.Tenant, b.Tenant))
+		return cmp.Or(
+			-cmp.Compare(severity(a), severity(b)),
+			-cmp.Compare(a.Removed, b.Removed),
+			cmp.Compare(a.Tenant, b.Tenant),
+		)
 	})
 
 	gone := [][]string{nil, lostKeys, nil, nil, nil}
@@ -88,7 +108,8 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 		}
 	}
 
-	place := map[string]int{kinds.Keyset: 2, kinds.Client: 3, kinds.Scope: 4} // sort order by kind; jwks.json is omitted because its keyset is listed
+	// place is the sort order of the kinds. jwks.json is omitted because its keyset is listed.
+	place := map[string]int{kinds.Keyset: 2, kinds.Client: 3, kinds.Scope: 4}
 	for op, ref := range changes {
 		if op != '-' {
 			continue
@@ -152,6 +173,8 @@ func Complete(r *cluster.RestoreAnswer) {
 			}
 		}
 	}, nil)
-	changedKeysets := slices.ContainsFunc(r.Changes, func(ch cluster.Change) bool { return ch.Op == "~" && strings.HasPrefix(ch.Name, "keyset/") })
+	changedKeysets := slices.ContainsFunc(r.Changes, func(ch cluster.Change) bool {
+		return ch.Op == "~" && strings.HasPrefix(ch.Name, "keyset/")
+	})
 	r.Partial = changedKeysets || len(r.Changes) < r.ChangedTotal
 }

@@ -102,7 +102,8 @@ func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswe
 		answer.Unchecked, answer.Continue = len(slow), c.continuation(s.IdentifyRequest, position)
 	}
 	if len(answer.Matches) > maxMatches {
-		return nil, store.Errorf(store.CodeRefused, "%d clients share this secret, which is too many to list", len(answer.Matches)).
+		return nil, store.Errorf(store.CodeRefused, "%d clients share this secret, which is too many to list",
+			len(answer.Matches)).
 			WithHint("search one tenant at a time with -t")
 	}
 	return answer, nil
@@ -124,7 +125,11 @@ func (s *Search) matchesQuickly(c *candidate) bool {
 	if secrethash.IsFast(c.hash) {
 		return secrethash.Verify(c.hash, []byte(s.Secret))
 	}
-	return c.mark != "" && subtle.ConstantTimeCompare([]byte(c.mark), []byte(s.Key.SecretMark(c.Tenant, c.ClientID, s.Secret))) == 1
+	if c.mark == "" {
+		return false
+	}
+	mark := s.Key.SecretMark(c.Tenant, c.ClientID, s.Secret)
+	return subtle.ConstantTimeCompare([]byte(c.mark), []byte(mark)) == 1
 }
 
 // candidates returns the current and former secrets in the searched tenants, except those whose hint
@@ -138,7 +143,15 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 			return
 		}
 		listed[identity] = true
-		match := cluster.SecretMatch{Tenant: tenant, ClientID: client, ID: e.ID, State: "revoked", ExpiresAt: e.EndedAt, RevokedBy: e.EndedBy, Reason: e.Reason}
+		match := cluster.SecretMatch{
+			Tenant:    tenant,
+			ClientID:  client,
+			ID:        e.ID,
+			State:     "revoked",
+			ExpiresAt: e.EndedAt,
+			RevokedBy: e.EndedBy,
+			Reason:    e.Reason,
+		}
 		if e.EndedBy == "" {
 			match.State = "expired"
 		}
@@ -164,7 +177,13 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 				if hasHint && secret.Hint != hint {
 					continue
 				}
-				match := cluster.SecretMatch{Tenant: slug, ClientID: client.ID, ID: secret.ID, State: secret.State, ExpiresAt: secret.ExpiresAt}
+				match := cluster.SecretMatch{
+					Tenant:    slug,
+					ClientID:  client.ID,
+					ID:        secret.ID,
+					State:     secret.State,
+					ExpiresAt: secret.ExpiresAt,
+				}
 				if secret.ExpiresAt != 0 && secret.ExpiresAt <= s.Now {
 					match.State = "expired"
 				}
@@ -179,7 +198,13 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 	for _, e := range revocation.Secrets(s.Image) {
 		tenantMatches := s.Tenant == "" || e.Tenant == s.Tenant
 		if tenantMatches && e.At >= s.NotBefore {
-			addEnded(e.Tenant, e.Client, store.EndedSecret{ID: e.ID, Mark: e.Mark, Hash: e.Hash, EndedAt: e.At, EndedBy: e.By})
+			addEnded(e.Tenant, e.Client, store.EndedSecret{
+				ID:      e.ID,
+				Mark:    e.Mark,
+				Hash:    e.Hash,
+				EndedAt: e.At,
+				EndedBy: e.By,
+			})
 		}
 	}
 	return all, nil

@@ -34,7 +34,11 @@ type newcomers struct {
 }
 
 func newNewcomers() *newcomers {
-	return &newcomers{slots: make(chan struct{}, EnrolAtOnce), logins: make(chan struct{}, loginsAtOnce), waiting: limit.Conns{Most: EnrolWaiting}}
+	return &newcomers{
+		slots:   make(chan struct{}, EnrolAtOnce),
+		logins:  make(chan struct{}, loginsAtOnce),
+		waiting: limit.Conns{Most: EnrolWaiting},
+	}
 }
 
 // serveNewcomer serves the single enrollment request on a connection.
@@ -71,7 +75,8 @@ func (s *Server) serveNewcomer(conn net.Conn) {
 		return
 	}
 	if err := wire.WriteJSON(conn, reply); err != nil {
-		s.log.Warn("cannot send the response to a join or login request; the caller can retry", "token", req.Args.Token, "error", err)
+		s.log.Warn("cannot send the response to a join or login request; the caller can retry",
+			"token", req.Args.Token, "error", err)
 	}
 }
 
@@ -93,7 +98,8 @@ func EnrolNewcomer(ctx context.Context, s *Server, args cluster.EnrolRequest, so
 		return nil, store.Errorf(store.CodeUnavailable, "too many concurrent join or login requests")
 	}
 
-	return s.recordEnrolment(ctx, args.Token, newEvent(s, newcomerEvent, Caller{Actor: by}, &args), func(ctx context.Context) (*cluster.Enrolment, error) {
+	event := newEvent(s, newcomerEvent, Caller{Actor: by}, &args)
+	return s.recordEnrolment(ctx, args.Token, event, func(ctx context.Context) (*cluster.Enrolment, error) {
 		return onLeader(ctx, s, Caller{Actor: by}, peerEnrol, args)
 	})
 }
@@ -103,7 +109,8 @@ func EnrolNewcomer(ctx context.Context, s *Server, args cluster.EnrolRequest, so
 func (s *Server) logEnrolment(by access.Actor, args cluster.EnrolRequest, err error) {
 	switch {
 	case err == nil:
-		s.log.Info("issued a certificate for a join or login token", "by", by.String(), "from", by.Source, "node", args.NodeID)
+		s.log.Info("issued a certificate for a join or login token",
+			"by", by.String(), "from", by.Source, "node", args.NodeID)
 	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknown):
 		s.log.Debug("join or login request failed temporarily", "by", by.String(), "from", by.Source, "error", err)
 	default:

@@ -54,7 +54,9 @@ func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesReq
 	defer cancel()
 
 	members := s.node.Members()
-	lists, errs := askEach(members, func(m cluster.Member) (*cluster.ArchiveList, error) { return askMember(ctx, s, m, peerArchives, req) })
+	lists, errs := askEach(members, func(m cluster.Member) (*cluster.ArchiveList, error) {
+		return askMember(ctx, s, m, peerArchives, req)
+	})
 
 	all := &cluster.ArchiveList{Items: []cluster.Archive{}, Unlisted: map[string]string{}}
 	for i, m := range members {

@@ -17,7 +17,9 @@ import (
 
 // Limits on reading audit logs.
 const (
-	auditPage         = 256 << 10        // bytes per page; well below MaxFrame, because JSON escaping expands the audit records
+	// auditPage is the size of a page in bytes. It is well below MaxFrame, because JSON escaping
+	// expands the audit records.
+	auditPage         = 256 << 10
 	auditSearchTime   = time.Second      // a search returns partial results after this time
 	auditTimeout      = 5 * time.Second  // time for another member to respond
 	maxAuditWait      = 30 * time.Second // longest wait for new audit records
@@ -84,7 +86,8 @@ func callMember[A, R any](ctx context.Context, s *Server, id string, within time
 		return r, "", nil
 	}
 
-	return r, "", store.Errorf(store.CodeNotFound, "member with ID %q not found", id).WithHint("see: cpctl cluster members -o json")
+	return r, "", store.Errorf(store.CodeNotFound, "member with ID %q not found", id).
+		WithHint("see: cpctl cluster members -o json")
 }
 
 // waitTime returns how long to wait for new audit records.
@@ -151,15 +154,15 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		}
 
 		hasTime := ctx.Err() == nil && time.Now().Before(searchDeadline)
-		if p.More {
-			if size >= auditPage || !hasTime {
-				return found, nil
-			}
-		} else if len(found.Lines) > 0 || wait.Err() != nil {
-			return found, nil
-		} else {
-			s.record.Wait(wait, p.Next.Seq)
+		mayReadMore := size < auditPage && hasTime
+		if p.More && mayReadMore {
+			continue
 		}
+		hasNews := len(found.Lines) > 0 || p.More
+		if hasNews || wait.Err() != nil {
+			return found, nil
+		}
+		s.record.Wait(wait, p.Next.Seq)
 	}
 }
 

@@ -37,7 +37,9 @@ func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy,
 	members := s.node.Members()
 	removed := s.removedNodes(members)
 
-	lacksCopy := slices.ContainsFunc(removed, func(c mutation.Certificate) bool { return !copyOf(own, c.NodeID).Complete })
+	lacksCopy := slices.ContainsFunc(removed, func(c mutation.Certificate) bool {
+		return !copyOf(own, c.NodeID).Complete
+	})
 	answers, _ := askEach(members, func(m cluster.Member) (none cluster.AuditAnswer, err error) {
 		if m.ID == s.node.ID() {
 			return cluster.AuditAnswer{Copies: own, Removals: s.removalTimes(removed, own)}, nil
@@ -117,7 +119,8 @@ func (s *Server) removedNodes(members []cluster.Member) []mutation.Certificate {
 	var leaving mutation.LeavingNodes
 	img.System(applier.LeavingPath, &leaving)
 	var removed []mutation.Certificate
-	for _, c := range slices.SortedFunc(maps.Values(newest), func(a, b mutation.Certificate) int { return cmp.Compare(b.IssuedAt, a.IssuedAt) }) {
+	newestFirst := func(a, b mutation.Certificate) int { return cmp.Compare(b.IssuedAt, a.IssuedAt) }
+	for _, c := range slices.SortedFunc(maps.Values(newest), newestFirst) {
 		if decision := leaving.Of(c.NodeID); decision != nil {
 			c.Why = decision.Why
 		} else if !c.Removed() { // the node is not a member yet because it is still joining

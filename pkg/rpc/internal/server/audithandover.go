@@ -133,7 +133,8 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 	}
 	source, ok := s.member(args.Node)
 	if !ok || source.ID == s.node.ID() {
-		return none, store.Errorf(store.CodeNotFound, "ID %q does not belong to another member of this cluster", args.Node)
+		return none, store.Errorf(store.CodeNotFound, "ID %q does not belong to another member of this cluster",
+			args.Node)
 	}
 
 	h := &handover{server: s, copies: copies, source: source, by: by.Actor}
@@ -161,7 +162,8 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 
 	for _, theirs := range end.Copies {
 		if err := h.inherit(ctx, theirs, copyOf(existing, theirs.ID)); err != nil {
-			s.log.Warn("cannot copy the audit log of a former member", "member", theirs.Name, "from", source.Name, "error", err)
+			s.log.Warn("cannot copy the audit log of a former member",
+				"member", theirs.Name, "from", source.Name, "error", err)
 		}
 	}
 	return none, nil
@@ -239,7 +241,8 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 
 		if len(batch) > 0 {
 			if err := h.copies.AppendCopy(args.Node, name, batch); err != nil {
-				return stored, fmt.Errorf("node %q cannot store the copy of the audit log: %w", h.server.node.Name(), err)
+				return stored, fmt.Errorf("node %q cannot store the copy of the audit log: %w",
+					h.server.node.Name(), err)
 			}
 		}
 		stored, batch, size = page.Next, nil, 0
@@ -266,7 +269,11 @@ func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
 		}
 		ours.Last = 0
 	}
-	_, err := h.pull(ctx, theirs.Name, cluster.AuditRequest{Node: theirs.ID, Holder: h.source.ID, Behind: audit.Cursor{Seq: ours.Last}})
+	_, err := h.pull(ctx, theirs.Name, cluster.AuditRequest{
+		Node:   theirs.ID,
+		Holder: h.source.ID,
+		Behind: audit.Cursor{Seq: ours.Last},
+	})
 	if err != nil || !theirs.Complete {
 		return err
 	}
@@ -284,7 +291,11 @@ func (h *handover) follow(cursor audit.Cursor) {
 		members := s.node.Members() // empty if the Raft configuration is unavailable
 		removed := len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
 		ctx, cancel := context.WithTimeout(s.ctx, followTime)
-		next, err := h.pull(ctx, h.source.Name, cluster.AuditRequest{Node: id, Behind: cursor, WaitMS: followInterval.Milliseconds()})
+		next, err := h.pull(ctx, h.source.Name, cluster.AuditRequest{
+			Node:   id,
+			Behind: cursor,
+			WaitMS: followInterval.Milliseconds(),
+		})
 		cancel()
 		cursor = next
 		if err == nil {

@@ -74,7 +74,8 @@ func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy)
 // scan continues to search one audit log for the node's removal. It ignores audit records from before
 // the node's last certificate was issued, because they may be about an earlier node with the same
 // name.
-func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
+func (r *removalSearch) scan(node mutation.Certificate, logID string,
+	read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
 	for r.found.IsZero() && time.Now().Before(deadline) {
 		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage)
 		if err != nil {

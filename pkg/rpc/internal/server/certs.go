@@ -47,7 +47,12 @@ func CertsOf(img *store.Image, now store.Time) []cluster.CertInfo {
 	}
 
 	slices.SortFunc(all, func(a, b mutation.Certificate) int {
-		return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name), cmp.Compare(a.IssuedAt, b.IssuedAt), cmp.Compare(a.Serial, b.Serial))
+		return cmp.Or(
+			cmp.Compare(a.Role, b.Role),
+			cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.IssuedAt, b.IssuedAt),
+			cmp.Compare(a.Serial, b.Serial),
+		)
 	})
 	out := make([]cluster.CertInfo, len(all))
 	for i, c := range all {
@@ -71,8 +76,20 @@ func trustedAuthorities(img *store.Image) (ids []string) {
 // certInfo returns the description of a certificate. newest is the serial of its latest
 // renewal.
 func certInfo(c mutation.Certificate, newest string, trusted []string, now store.Time) cluster.CertInfo {
-	i := cluster.CertInfo{Serial: c.Serial, Role: c.Role, Name: c.Name, Tenant: c.Tenant, NodeID: c.NodeID, State: cluster.CertGood,
-		Issued: c.IssuedAt, NotAfter: c.NotAfter, Revoked: c.Revoked, Why: c.Why, Line: c.LineOf(), Authority: c.Authority}
+	i := cluster.CertInfo{
+		Serial:    c.Serial,
+		Role:      c.Role,
+		Name:      c.Name,
+		Tenant:    c.Tenant,
+		NodeID:    c.NodeID,
+		State:     cluster.CertGood,
+		Issued:    c.IssuedAt,
+		NotAfter:  c.NotAfter,
+		Revoked:   c.Revoked,
+		Why:       c.Why,
+		Line:      c.LineOf(),
+		Authority: c.Authority,
+	}
 	switch {
 	case c.Revoked:
 		i.State = cluster.CertRevoked
@@ -93,7 +110,10 @@ func (s *Server) revokeHere(ctx context.Context, by Caller, args cluster.RevokeR
 	if err != nil {
 		return nil, err
 	}
-	return &cluster.RevokeAnswer{Certificate: certInfo(c, c.Serial, trustedAuthorities(s.node.Image()), store.TimeOf(time.Now())), Index: index}, nil
+	return &cluster.RevokeAnswer{
+		Certificate: certInfo(c, c.Serial, trustedAuthorities(s.node.Image()), store.TimeOf(time.Now())),
+		Index:       index,
+	}, nil
 }
 
 // renewHere issues a new certificate for the caller, which may be an operator or a node.

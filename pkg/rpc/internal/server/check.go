@@ -21,7 +21,9 @@ func (s *Server) check(ctx context.Context, _ Caller, args cluster.CheckRequest)
 	}
 	out := &cluster.CheckReport{FormatVersion: store.FormatVersion, Kind: "check_report", ClusterID: s.node.ClusterID(),
 		Repair: args.Repair, Nodes: make([]cluster.NodeCheck, len(members))}
-	checks, errs := askEach(members, func(m cluster.Member) (*cluster.SelfCheck, error) { return askMember(ctx, s, m, peerCheck, args) })
+	checks, errs := askEach(members, func(m cluster.Member) (*cluster.SelfCheck, error) {
+		return askMember(ctx, s, m, peerCheck, args)
+	})
 	for i, m := range members {
 		n := cluster.NodeCheck{Name: m.Name, ID: m.ID, Voter: m.Voter, Faults: []cluster.Fault{}}
 		if c := checks[i]; errs[i] != nil {

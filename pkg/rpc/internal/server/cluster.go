@@ -39,7 +39,8 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method *Metho
 	defer end()
 	v, err = callPeer(ctx, s.peers, m, method, &by.Actor, args)
 	if wire.IsUnknownMethod(err, method.Name) {
-		return v, store.Errorf(store.CodeRefused, "the leader runs an earlier version of cpctl that %s", cmp.Or(method.olderLeader, "does not support this command")).
+		return v, store.Errorf(store.CodeRefused, "the leader runs an earlier version of cpctl that %s",
+			cmp.Or(method.olderLeader, "does not support this command")).
 			WithHint("upgrade every node first; see: cpctl cluster status")
 	}
 	if report, ok := s.node.LastHeard(m.ID); ok && err != nil {
@@ -52,12 +53,16 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method *Metho
 func (s *Server) noLeaderError() *store.Error {
 	name, since, disks := s.node.Name(), s.node.SinceContact(), s.describeFullDisks()
 	if since < 0 && len(s.node.Members()) == 0 { // omit errtext.NoLeader, for which clients suggest a recovery
-		return store.Errorf(store.CodeUnavailable, "node %q has not joined its cluster yet; check its log, and that the members can reach its --listen or --advertise address", name)
+		return store.Errorf(store.CodeUnavailable,
+			"node %q has not joined its cluster yet; check its log, and that the members can reach its --listen or --advertise address",
+			name)
 	}
 	if since < 0 {
-		return store.Errorf(store.CodeUnavailable, "node %q %s and has had no contact with a leader since it started%s", name, errtext.NoLeader, disks)
+		return store.Errorf(store.CodeUnavailable,
+			"node %q %s and has had no contact with a leader since it started%s", name, errtext.NoLeader, disks)
 	}
-	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with a leader was %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
+	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with a leader was %s ago%s",
+		name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
 }
 
 // recentReport is the maximum age of the progress reports that describeFullDisks uses. Without a
@@ -104,7 +109,9 @@ func (s *Server) write(ctx context.Context, by Caller, args mutation.Request) (*
 	a.Published = !a.DryRun && s.published(ctx, a.Index)
 	unpublished := !a.Published && !a.DryRun
 	if unpublished && s.node.Stopping() { // make the client retry on a node that can publish it
-		return nil, store.Errorf(store.CodeUnknown, "the change was committed at index %d, but node %s is stopping and has not published it", a.Index, s.node.Name())
+		return nil, store.Errorf(store.CodeUnknown,
+			"the change was committed at index %d, but node %s is stopping and has not published it",
+			a.Index, s.node.Name())
 	}
 	return a, nil
 }

@@ -58,7 +58,8 @@ func (s *Server) pruneMirrors() {
 
 		all := s.collectReports(s.ctx, nil, reportTimeout)
 		families := map[string][]mirrorReport{}
-		for _, m := range slices.Concat(all.mirrors, s.reportsOf(s.mirrors.Mirrors(), time.Now())) { // a report omits superseded entries
+		own := s.reportsOf(s.mirrors.Mirrors(), time.Now()) // a report omits superseded entries
+		for _, m := range slices.Concat(all.mirrors, own) {
 			families[m.family()] = append(families[m.family()], m)
 		}
 		var obsolete []feed.Mirror
@@ -168,7 +169,8 @@ func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.Dismi
 	result := &cluster.Dismissed{Mirrors: append([]string{}, names...), Unknown: all.unreachable}
 	for i, err := range errs {
 		member := cluster.Unconfirmed{Name: cmp.Or(members[i].Name, members[i].ID)}
-		if err == nil || slices.ContainsFunc(result.Unknown, func(u cluster.Unconfirmed) bool { return u.Name == member.Name }) {
+		isMember := func(u cluster.Unconfirmed) bool { return u.Name == member.Name }
+		if err == nil || slices.ContainsFunc(result.Unknown, isMember) {
 			continue
 		}
 		member.Reason = silenceReason(err)

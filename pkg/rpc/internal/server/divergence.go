@@ -69,7 +69,8 @@ func (s *Server) sendState(ctx context.Context, c *streamCall) error {
 
 // FetchState fetches another member's state and passes it to the function take. The parameter behind
 // is the minimum log index of that state.
-func (s *Server) FetchState(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error {
+func (s *Server) FetchState(ctx context.Context, m cluster.Member, behind uint64,
+	take func(snapshot.Manifest, io.Reader) error) error {
 	raw, err := s.node.Dial(ctx, m, wire.ProtocolStream)
 	if err != nil {
 		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: %v", m.Address, err)

@@ -96,7 +96,12 @@ func policyEvent(a *cluster.PolicyRequest) audit.Event {
 	if a.Set == nil {
 		return audit.Event{}
 	}
-	return audit.Event{Type: "policy.set", Target: "cluster", RequestID: a.RequestID, Message: "key_import " + a.Set.KeyImport}
+	return audit.Event{
+		Type:      "policy.set",
+		Target:    "cluster",
+		RequestID: a.RequestID,
+		Message:   "key_import " + a.Set.KeyImport,
+	}
 }
 
 func enrolEvent(a *cluster.EnrolRequest) audit.Event {
@@ -221,7 +226,12 @@ func restoreEvent(r *wire.StreamRequest) audit.Event {
 	if r.Restore.ReinstateRevoked {
 		options = append(options, "with --reinstate-revoked")
 	}
-	return audit.Event{Type: "restore", Target: "cluster", RequestID: r.Restore.RequestID, Message: strings.Join(options, ", ")}
+	return audit.Event{
+		Type:      "restore",
+		Target:    "cluster",
+		RequestID: r.Restore.RequestID,
+		Message:   strings.Join(options, ", "),
+	}
 }
 
 func applyEvent(r *wire.StreamRequest) audit.Event {
@@ -230,7 +240,12 @@ func applyEvent(r *wire.StreamRequest) audit.Event {
 	case a == nil, a.DryRun:
 		return audit.Event{}
 	case a.Undo > 0:
-		return audit.Event{Type: "undo", Target: "cluster", RequestID: a.RequestID, Message: fmt.Sprintf("revision %d", a.Undo)}
+		return audit.Event{
+			Type:      "undo",
+			Target:    "cluster",
+			RequestID: a.RequestID,
+			Message:   fmt.Sprintf("revision %d", a.Undo),
+		}
 	case a.Restore:
 		return audit.Event{Type: "restore", Target: "cluster", RequestID: a.RequestID, Message: "in part"}
 	}

@@ -23,7 +23,8 @@ import (
 type streamDialer func(ctx context.Context) (net.Conn, error)
 
 // forwardArchive forwards an archive to the leader and returns the leader's response.
-func forwardArchive(ctx context.Context, dial streamDialer, archive io.Reader, req wire.StreamRequest, by access.Actor) (*cluster.RestoreAnswer, error) {
+func forwardArchive(ctx context.Context, dial streamDialer, archive io.Reader, req wire.StreamRequest,
+	by access.Actor) (*cluster.RestoreAnswer, error) {
 	return forwardStream(ctx, dial, "archive", req, by, func(conn net.Conn) (answer *cluster.RestoreAnswer, sent bool, err error) {
 		sent, err = wire.SendArchive(wire.DeadlineConn{Conn: conn}, archive, req.Restore.WithoutKeys)
 		if err != nil {
@@ -39,7 +40,8 @@ func forwardArchive(ctx context.Context, dial streamDialer, archive io.Reader, r
 }
 
 // forwardManifests forwards manifests to the leader and returns the leader's response.
-func forwardManifests(ctx context.Context, dial streamDialer, wanted []plan.Wanted, req wire.StreamRequest, by access.Actor) (*cluster.Applied, error) {
+func forwardManifests(ctx context.Context, dial streamDialer, wanted []plan.Wanted, req wire.StreamRequest,
+	by access.Actor) (*cluster.Applied, error) {
 	return forwardStream(ctx, dial, "manifests", req, by, func(conn net.Conn) (applied *cluster.Applied, sent bool, err error) {
 		sent, err = wire.SendManifests(wire.DeadlineConn{Conn: conn}, req.Apply, wanted)
 		if err == nil {
@@ -124,11 +126,14 @@ func mentionOldLeader(err error, report cluster.Progress) error {
 	if !errors.Is(err, store.ErrInvalid) || !errors.As(err, &refusal) {
 		return err
 	}
-	hasUnknownField := slices.ContainsFunc(refusal.Fields, func(f store.Field) bool { return strings.HasPrefix(f.Message, errtext.UnknownField) })
+	hasUnknownField := slices.ContainsFunc(refusal.Fields, func(f store.Field) bool {
+		return strings.HasPrefix(f.Message, errtext.UnknownField)
+	})
 	mayLackField := hasUnknownField && max(report.Level, report.KnownLevel) < mutation.Level
 	if report.Level != 0 && !mayLackField {
 		return err
 	}
-	advice := fmt.Sprintf("the leader, node %s, runs an older version that may not support every field of this request: upgrade it first", report.Name)
+	advice := fmt.Sprintf("the leader, node %s, runs an older version that may not support every field of this request: upgrade it first",
+		report.Name)
 	return refusal.WithHint("%s", strings.TrimPrefix(refusal.Hint+"\n"+advice, "\n"))
 }

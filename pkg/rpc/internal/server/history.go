@@ -33,11 +33,13 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		return nil, err
 	}
 	if s.changes == nil {
-		return nil, store.Errorf(store.CodeUnavailable, "history is disabled on node %q (--history-keep 0)", s.node.Name())
+		return nil, store.Errorf(store.CodeUnavailable, "history is disabled on node %q (--history-keep 0)",
+			s.node.Name())
 	}
 	if a.WaitMS > 0 {
 		if !s.watchers.Take(by.Actor) {
-			return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers", s.node.Name(), maxWatchers).
+			return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers",
+				s.node.Name(), maxWatchers).
 				WithHint("try another member with --server")
 		}
 		defer s.watchers.Give(by.Actor)
@@ -69,7 +71,8 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 			answer = gapPage(a.After, history.PointOf(img))
 		}
 		if n := len(answer.Changes); n > 0 && watching && !s.published(ctx, answer.Changes[n-1].Index) {
-			return nil, store.Errorf(store.CodeUnavailable, "node %q has not published revision %d yet", s.node.Name(), answer.Next.Revision)
+			return nil, store.Errorf(store.CodeUnavailable, "node %q has not published revision %d yet",
+				s.node.Name(), answer.Next.Revision)
 		}
 		hasNews := len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More
 		stopWaiting := a.Last > 0 || wait.Err() != nil

@@ -291,7 +291,11 @@ func retryChange[R any](ctx context.Context, id string, call func(context.Contex
 
 	var unknown error
 	v, err := retryWithoutLeader(ctx, func() (R, error) {
-		v, err := call(ctx, attempt{ageUS: max(time.Since(createdAt).Microseconds(), 0), noTime: !known, again: unknown != nil})
+		v, err := call(ctx, attempt{
+			ageUS:  max(time.Since(createdAt).Microseconds(), 0),
+			noTime: !known,
+			again:  unknown != nil,
+		})
 		if errors.Is(err, store.ErrUnknown) {
 			unknown = err
 		}

@@ -135,7 +135,12 @@ func (s *Server) checkKeys(ctx context.Context, by Caller, args cluster.KeyCheck
 		if err != nil {
 			return nil, err
 		}
-		out := &cluster.KeyCheck{FormatVersion: store.FormatVersion, Kind: "key_check", Tenant: tenant, Index: info.Index}
+		out := &cluster.KeyCheck{
+			FormatVersion: store.FormatVersion,
+			Kind:          "key_check",
+			Tenant:        tenant,
+			Index:         info.Index,
+		}
 		out.Keys, err = node.SampleTokens(tenant)
 		if err != nil {
 			return nil, err

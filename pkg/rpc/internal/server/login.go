@@ -81,7 +81,13 @@ func (s *Server) recordLogin(ctx context.Context, issued *cluster.Enrolment, sou
 // recordRejectedLogin records which check of a login failed, within the rate limit for anonymous
 // callers.
 func (s *Server) recordRejectedLogin(by access.Actor, req *cluster.LoginRequest, rejection *store.Error) {
-	e := audit.Event{Source: by.Source, Type: "login", Target: "trust/" + by.Name, Result: string(rejection.Code), Message: rejection.Message}
+	e := audit.Event{
+		Source:  by.Source,
+		Type:    "login",
+		Target:  "trust/" + by.Name,
+		Result:  string(rejection.Code),
+		Message: rejection.Message,
+	}
 	bucket := &s.record.newcomers
 	if len(rejection.Fields) > 0 {
 		check := rejection.Fields[0]

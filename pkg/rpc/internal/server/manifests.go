@@ -29,7 +29,9 @@ func (s *Server) receiveManifests(ctx context.Context, c *streamCall) error {
 	// 1. Prepare to send the planned changes to the caller while they are being applied.
 	lists := make(chan []plan.Object, 2) // the planned changes, then the actual ones if they differ
 	sent := make(chan error, 1)
-	send := withRecovery(s, func(context.Context) (struct{}, error) { return struct{}{}, wire.WriteObjects(conn, lists) })
+	send := withRecovery(s, func(context.Context) (struct{}, error) {
+		return struct{}{}, wire.WriteObjects(conn, lists)
+	})
 	go func() {
 		_, err := send(ctx)
 		sent <- err
@@ -49,7 +51,8 @@ func (s *Server) receiveManifests(ctx context.Context, c *streamCall) error {
 		if err := turn.enter(ctx); err != nil {
 			return nil, err
 		}
-		wanted, err := wire.ReadLines[plan.Wanted](&manifestReader{body, func(n int) error { return turn.grow(ctx, n) }})
+		grow := func(n int) error { return turn.grow(ctx, n) }
+		wanted, err := wire.ReadLines[plan.Wanted](&manifestReader{body, grow})
 		if err != nil && !errors.As(err, new(*store.Error)) {
 			err = store.Errorf(store.CodeInvalid, "cannot read the manifests: %v", err)
 			if _, broken := io.CopyN(io.Discard, body, maxDrain); !errors.Is(broken, io.EOF) {
@@ -148,7 +151,8 @@ func (t *applyTurn) wait(ctx context.Context, q *limit.Queue, group string) erro
 	defer cancel()
 	leave, err := q.Enter(ctx, group)
 	if err != nil {
-		return store.Errorf(store.CodeUnavailable, "nothing was changed: too many applies and diffs are in progress on node %q", t.s.node.Name()).
+		return store.Errorf(store.CodeUnavailable,
+			"nothing was changed: too many applies and diffs are in progress on node %q", t.s.node.Name()).
 			WithHint("try again, or increase --timeout")
 	}
 	t.held = append(t.held, leave)

@@ -19,7 +19,8 @@ import (
 // only on the Unix socket. Over the network, even an admin needs a join token.
 func (s *Server) enrol(ctx context.Context, by Caller, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	if by.Source != access.Unix {
-		return nil, store.Errorf(store.CodeDenied, "%s is not using a node's Unix socket: adding a node over the network requires a join token", by).
+		return nil, store.Errorf(store.CodeDenied,
+			"%s is not using a node's Unix socket: adding a node over the network requires a join token", by).
 			WithHint("create a join token: cpctl token create --role node --name NAME --out FILE")
 	}
 	args.Token, args.Secret = "", nil // tokens are accepted only over ProtocolEnrol
@@ -35,7 +36,8 @@ func (s *Server) admitHere(ctx context.Context, _ Caller, args cluster.AdmitRequ
 // node forwards the call.
 func (s *Server) join(ctx context.Context, by Caller, args cluster.AdmitRequest) (struct{}, error) {
 	if args.NodeID != by.Conn.NodeID {
-		return struct{}{}, store.Errorf(store.CodeDenied, "%s may not join on behalf of another node (%s)", by.Conn.By, args.NodeID)
+		return struct{}{}, store.Errorf(store.CodeDenied, "%s may not join on behalf of another node (%s)",
+			by.Conn.By, args.NodeID)
 	}
 	return onLeader(ctx, s, by, ClusterAdmit.peer, args)
 }
@@ -60,7 +62,9 @@ func (s *Server) removeMember(ctx context.Context, by Caller, args cluster.Remov
 	if args.Name == s.node.Name() || args.Name == s.node.ID() { // this node was removed before the response arrived
 		return &cluster.RemoveAnswer{Removed: cluster.MemberName{Name: s.node.Name(), ID: s.node.ID()}}, nil
 	}
-	return nil, store.Errorf(store.CodeDenied, "nothing was changed: node %q, which received the request, is no longer a member: %s", s.node.Name(), goodbye.Err.Message).
+	return nil, store.Errorf(store.CodeDenied,
+		"nothing was changed: node %q, which received the request, is no longer a member: %s",
+		s.node.Name(), goodbye.Err.Message).
 		WithHint("try another node with --server; see: cpctl cluster members")
 }
 
@@ -69,7 +73,10 @@ func (s *Server) removeHere(ctx context.Context, by Caller, args cluster.RemoveR
 	if err != nil {
 		return nil, err
 	}
-	answer := &cluster.RemoveAnswer{Removed: memberName(r.Gone), Votes: &cluster.Votes{Voters: r.Voters, CanLose: r.CanLose}}
+	answer := &cluster.RemoveAnswer{
+		Removed: memberName(r.Gone),
+		Votes:   &cluster.Votes{Voters: r.Voters, CanLose: r.CanLose},
+	}
 	s.recordSelfRemoval(by, args, answer)
 	return answer, nil
 }
@@ -131,7 +138,11 @@ func (s *Server) promoteHere(ctx context.Context, by Caller, args cluster.Member
 	if err != nil {
 		return nil, err
 	}
-	return &cluster.PromoteAnswer{Promoted: memberName(p.Member), Votes: cluster.Votes{Voters: p.Voters, CanLose: p.CanLose}, Changed: p.Changed}, nil
+	return &cluster.PromoteAnswer{
+		Promoted: memberName(p.Member),
+		Votes:    cluster.Votes{Voters: p.Voters, CanLose: p.CanLose},
+		Changed:  p.Changed,
+	}, nil
 }
 
 // setAutoremove configures the automatic removal of unreachable members, or returns the current
@@ -176,7 +187,8 @@ const leaveRetryInterval = 50 * time.Millisecond
 // leave removes this node from the cluster and stops it.
 func (s *Server) leave(ctx context.Context, by Caller, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
 	if args.Node != "" && args.Node != s.node.Name() { // a host name may resolve to several nodes
-		return nil, store.Errorf(store.CodeRefused, "the request to leave reached node %q instead of %q; nothing was changed", s.node.Name(), args.Node).
+		return nil, store.Errorf(store.CodeRefused,
+			"the request to leave reached node %q instead of %q; nothing was changed", s.node.Name(), args.Node).
 			WithHint("remove it by name: cpctl cluster remove %s", store.ShellWord(args.Node))
 	}
 
@@ -199,7 +211,13 @@ func (s *Server) leave(ctx context.Context, by Caller, args cluster.LeaveRequest
 // leaveCluster asks the leader to remove this node. It retries until ctx is done, because this node
 // may be the leader and must then transfer leadership first.
 func (s *Server) leaveCluster(ctx context.Context, by Caller, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
-	ask := cluster.RemoveRequest{Name: s.node.ID(), RequestID: args.RequestID, AgeUS: args.AgeUS, NoTime: args.NoTime, Left: true}
+	ask := cluster.RemoveRequest{
+		Name:      s.node.ID(),
+		RequestID: args.RequestID,
+		AgeUS:     args.AgeUS,
+		NoTime:    args.NoTime,
+		Left:      true,
+	}
 	began := time.Now()
 	var unknown error // the error of the last attempt with an unknown outcome
 	missing := handoverWithoutLeader

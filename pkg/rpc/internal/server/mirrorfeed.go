@@ -26,7 +26,13 @@ func (s *Server) newFeed() *feed.Feed {
 	if !ok {
 		return nil
 	}
-	return feed.New(feed.Options{Node: node, Log: s.log, CatchUp: s.catchUpForMirror, Audit: s.auditMirror, ReportUses: s.ReportUses})
+	return feed.New(feed.Options{
+		Node:       node,
+		Log:        s.log,
+		CatchUp:    s.catchUpForMirror,
+		Audit:      s.auditMirror,
+		ReportUses: s.ReportUses,
+	})
 }
 
 // serveMirrors starts accepting the streams of mirrors.
@@ -90,8 +96,14 @@ func (s *Server) recordRejectedMirror(by access.Actor, goodbye *protocol.Goodbye
 		return
 	}
 
-	s.recordAnonymous("rejected a mirror", audit.Event{Actor: by.String(), Source: by.Source, Type: "connect", Target: protocol.ALPN,
-		Result: string(store.CodeDenied), Message: goodbye.Message})
+	s.recordAnonymous("rejected a mirror", audit.Event{
+		Actor:   by.String(),
+		Source:  by.Source,
+		Type:    "connect",
+		Target:  protocol.ALPN,
+		Result:  string(store.CodeDenied),
+		Message: goodbye.Message,
+	})
 }
 
 // catchUpForMirror implements [feed.Options.CatchUp].

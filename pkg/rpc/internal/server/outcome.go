@@ -50,7 +50,8 @@ func applyOutcome(e *audit.Event, v *cluster.Applied) {
 	e.Index, e.Revision = v.Index, v.Revision
 	e.Result = resultOf(v.Replayed, false, v.Changes())
 	if e.Result == audit.OK {
-		e.Message = fmt.Sprintf("%d created, %d updated, %d deleted, %d adopted", v.Created, v.Updated, v.Deleted, v.Adopted)
+		e.Message = fmt.Sprintf("%d created, %d updated, %d deleted, %d adopted",
+			v.Created, v.Updated, v.Deleted, v.Adopted)
 	}
 }
 

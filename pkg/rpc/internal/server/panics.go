@@ -15,7 +15,8 @@ func (s *Server) recoverPanic(err *error) {
 		return
 	}
 	s.log.Error("panic while handling a call; this is a bug in cpctl", "panic", cause, "stack", string(debug.Stack()))
-	*err = store.Errorf(store.CodeInternal, "node %q could not finish the request because of a bug in cpctl; a change may have been made", s.node.Name()).
+	*err = store.Errorf(store.CodeInternal,
+		"node %q could not finish the request because of a bug in cpctl; a change may have been made", s.node.Name()).
 		WithHint("check the object before you retry; see the node's log for details")
 }
 

@@ -77,7 +77,8 @@ func newEvent[A any](s *Server, describe func(*A) audit.Event, by Caller, args *
 
 // recordCall runs work and records its outcome before the caller gets the response. If the audit
 // log is required, it also records the request before running work.
-func recordCall[R any](ctx context.Context, s *Server, by access.Actor, e *audit.Event, outcome func(*audit.Event, R), work func(context.Context) (R, error)) (R, error) {
+func recordCall[R any](ctx context.Context, s *Server, by access.Actor, e *audit.Event,
+	outcome func(*audit.Event, R), work func(context.Context) (R, error)) (R, error) {
 	work = withRecovery(s, work)
 	if e == nil {
 		return work(ctx)
@@ -89,7 +90,8 @@ func recordCall[R any](ctx context.Context, s *Server, by access.Actor, e *audit
 	key := e.Actor + " " + e.Type + " " + e.Target + " " + e.RequestID
 	if e.Source != access.Unix && r.denials.Full(e.Actor, time.Now()) {
 		var zero R
-		return zero, store.Errorf(store.CodeUnavailable, "too many denied or ineffective requests from %s: try again shortly", e.Actor).
+		return zero, store.Errorf(store.CodeUnavailable,
+			"too many denied or ineffective requests from %s: try again shortly", e.Actor).
 			WithHint("see the permissions of each role: cpctl help roles")
 	}
 	if !r.pending.Seen(key) {
@@ -143,7 +145,8 @@ func (r *auditRecord) limitFor(by access.Actor, result string) (buckets *limit.B
 // recordEnrolment runs and logs an enrollment, whose caller has presented only a token ID. Anyone can
 // make up an ID, so the request is logged in advance only if the token exists, and the records for
 // rejected requests are rate limited.
-func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Event, work func(context.Context) (*cluster.Enrolment, error)) (*cluster.Enrolment, error) {
+func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Event,
+	work func(context.Context) (*cluster.Enrolment, error)) (*cluster.Enrolment, error) {
 	work = withRecovery(s, work)
 	if e == nil {
 		return work(ctx)

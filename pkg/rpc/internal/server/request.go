@@ -23,7 +23,14 @@ func (s *Server) request(ctx context.Context, by Caller, args cluster.RequestQue
 		return nil, err
 	}
 
-	st := &cluster.RequestState{FormatVersion: store.FormatVersion, Kind: "request", ID: args.ID, State: cluster.RequestNotSeen, Changed: []string{}, Seen: info}
+	st := &cluster.RequestState{
+		FormatVersion: store.FormatVersion,
+		Kind:          "request",
+		ID:            args.ID,
+		State:         cluster.RequestNotSeen,
+		Changed:       []string{},
+		Seen:          info,
+	}
 	mayRead := func(r *store.Record) bool {
 		if by.Tenant == "" {
 			return true
@@ -32,7 +39,8 @@ func (s *Server) request(ctx context.Context, by Caller, args cluster.RequestQue
 	}
 	switch r := img.Request(args.ID); {
 	case r != nil && !mayRead(r):
-		err = store.Errorf(store.CodeDenied, "%s may not read request %s: it does not belong to this tenant", by.Actor, args.ID)
+		err = store.Errorf(store.CodeDenied, "%s may not read request %s: it does not belong to this tenant",
+			by.Actor, args.ID)
 	case r != nil:
 		fillRequest(st, r)
 	default:
@@ -49,7 +57,9 @@ func expiredRequestError(img *store.Image, id string) error {
 	counters := img.Counters()
 	horizon := max(counters.Horizon, counters.Time-store.RequestMemory-1)
 	if created := store.TimeOf(createdAt); ok && created <= horizon {
-		return store.Errorf(store.CodeRequestReused, "the outcome of request %s is unknown: it was created at %s, and the records of requests created up to %s have expired", id, created, horizon).
+		return store.Errorf(store.CodeRequestReused,
+			"the outcome of request %s is unknown: it was created at %s, and the records of requests created up to %s have expired",
+			id, created, horizon).
 			WithHint("check the object; to make the change now, use a new request ID")
 	}
 	return nil

@@ -88,7 +88,8 @@ func (s *Server) identifySecret(ctx context.Context, by Caller, a cluster.Identi
 		if a.Tenant != "" {
 			target = "tenant/" + a.Tenant
 		}
-		s.recordRefusal(by.Actor, "secret.check", target, store.Errorf(store.CodeDenied, "search for an unknown client secret"))
+		s.recordRefusal(by.Actor, "secret.check", target, store.Errorf(store.CodeDenied,
+			"search for an unknown client secret"))
 	}
 	return answer, err
 }

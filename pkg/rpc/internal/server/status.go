@@ -45,8 +45,16 @@ func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.St
 // memberStatus collects the state of all members.
 func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	members, self := s.node.Members(), s.progress()
-	out := &cluster.Status{FormatVersion: store.FormatVersion, Kind: "cluster_status", ClusterID: s.node.ClusterID(),
-		Term: self.Term, CommitIndex: self.Commit, Level: level(s.node.Image().Counters().Level), Counts: s.node.Image().Counts(), Nodes: make([]cluster.NodeStatus, len(members))}
+	out := &cluster.Status{
+		FormatVersion: store.FormatVersion,
+		Kind:          "cluster_status",
+		ClusterID:     s.node.ClusterID(),
+		Term:          self.Term,
+		CommitIndex:   self.Commit,
+		Level:         level(s.node.Image().Counters().Level),
+		Counts:        s.node.Image().Counts(),
+		Nodes:         make([]cluster.NodeStatus, len(members)),
+	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var relayed []map[string]lastReport
@@ -70,7 +78,8 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 		p := reports[i]
 		if m.Voter {
 			voters++
-			if p != nil && !last[m.ID].Lagging && !p.Short { // a voter that lags or has a full disk cannot help to commit
+			// A voter that lags or has a full disk cannot help to commit.
+			if p != nil && !last[m.ID].Lagging && !p.Short {
 				alive++
 			}
 		}
@@ -101,7 +110,9 @@ const maxEnding = 1000
 func addWarnings(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, now store.Time) {
 	// 1. Warn about backups, unless the cluster is less than a day old or a member is lost. The lost
 	// member may be the one that makes the backups.
-	old := slices.ContainsFunc(certs, func(c cluster.CertInfo) bool { return now.Std().Sub(c.Issued.Std()) > 24*time.Hour })
+	old := slices.ContainsFunc(certs, func(c cluster.CertInfo) bool {
+		return now.Std().Sub(c.Issued.Std()) > 24*time.Hour
+	})
 	st.NoBackup = old && !slices.ContainsFunc(st.Nodes, func(n cluster.NodeStatus) bool {
 		hasBackups := n.MakesBackups || n.LastBackup != 0 || n.Reason == "backup"
 		return hasBackups || n.State == "lost"
@@ -162,8 +173,16 @@ func (s *Server) progress() cluster.Progress {
 }
 
 // nodeStatus returns the status of a member. p is its progress report, or nil if it did not respond.
-func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports map[string]lastReport, all *cluster.Status) cluster.NodeStatus {
-	n := cluster.NodeStatus{Name: m.Name, ID: m.ID, Address: m.Address, Role: "follower", State: "lost", LastContactMS: -1}
+func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports map[string]lastReport,
+	all *cluster.Status) cluster.NodeStatus {
+	n := cluster.NodeStatus{
+		Name:          m.Name,
+		ID:            m.ID,
+		Address:       m.Address,
+		Role:          "follower",
+		State:         "lost",
+		LastContactMS: -1,
+	}
 	if !m.Voter {
 		n.Role = "non-voter"
 	}
@@ -200,7 +219,8 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports m
 		n.State, n.Reason = "degraded", "lagging"
 	case p.SkewMS != 0 && p.Leads: // degraded, because nothing expires while the leader's clock is wrong
 		n.State, n.Reason = "degraded", "clock_skew"
-	case p.AheadMS != 0 && p.Leads: // the last command's timestamp is in the future; see docs/reference/cluster.md#clocks
+	case p.AheadMS != 0 && p.Leads:
+		// The last command's timestamp is in the future; see docs/reference/cluster.md#clocks.
 		n.State, n.Reason = "degraded", "time_ahead"
 	case p.SkewMS != 0: // a wrong clock on a follower is reported but does no harm
 		n.Reason = "clock_skew"

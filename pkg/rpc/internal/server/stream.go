@@ -47,7 +47,8 @@ type streamCall struct {
 }
 
 // runStream authorizes the caller of a stream, runs work, and records it in the audit log.
-func runStream[R any](ctx context.Context, s *Server, c *streamCall, outcome func(*audit.Event, R), work func(context.Context) (R, error)) (R, error) {
+func runStream[R any](ctx context.Context, s *Server, c *streamCall, outcome func(*audit.Event, R),
+	work func(context.Context) (R, error)) (R, error) {
 	if c.req.IsDownload() { // the client does not wait longer for the first chunk
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, wire.StreamStall-wire.StreamAnswerTime)
@@ -75,7 +76,8 @@ func (s *Server) serveStream(raw net.Conn, caller *wire.Caller) {
 		size, err := callerQuota.Take(wait, 0, streamMemory)
 		cancel()
 		if err != nil {
-			s.refuseConn(raw, wire.ProtocolStream, store.Errorf(store.CodeUnavailable, "too many requests are in progress: try again shortly"))
+			s.refuseConn(raw, wire.ProtocolStream, store.Errorf(store.CodeUnavailable,
+				"too many requests are in progress: try again shortly"))
 			return
 		}
 		defer callerQuota.Give(size)
@@ -92,7 +94,13 @@ func (s *Server) serveStream(raw net.Conn, caller *wire.Caller) {
 		return
 	}
 
-	c := &streamCall{Stream: Streams[req.Op], conn: conn, req: req, by: Caller{Actor: caller.By, Conn: caller}, fromNode: caller.By.Role == access.Node}
+	c := &streamCall{
+		Stream:   Streams[req.Op],
+		conn:     conn,
+		req:      req,
+		by:       Caller{Actor: caller.By, Conn: caller},
+		fromNode: caller.By.Role == access.Node,
+	}
 	if c.fromNode && req.From != nil {
 		c.by = Caller{Actor: *req.From, Forwarded: true, Conn: caller}
 	}
@@ -135,7 +143,8 @@ func (s *Server) sendStaleSnapshot(ctx context.Context, c *streamCall) error {
 	read := &cluster.ReadInfo{Node: s.node.Name(), AgeMS: -1}
 	return s.sendArchive(ctx, c, read, func(ctx context.Context) (*store.Image, error) {
 		if c.by.Conn.By.Source != access.Unix {
-			return nil, store.Errorf(store.CodeDenied, "a stale archive can be saved only through the node's own Unix socket").
+			return nil, store.Errorf(store.CodeDenied,
+				"a stale archive can be saved only through the node's own Unix socket").
 				WithHint("run the command on the node's machine, as root or as the node's user, with --data-dir")
 		}
 
@@ -151,7 +160,8 @@ func (s *Server) sendStaleSnapshot(ctx context.Context, c *streamCall) error {
 }
 
 // sendArchive streams the state that image returns. It adds read, which may be nil, to the reply.
-func (s *Server) sendArchive(ctx context.Context, c *streamCall, read *cluster.ReadInfo, image func(context.Context) (*store.Image, error)) error {
+func (s *Server) sendArchive(ctx context.Context, c *streamCall, read *cluster.ReadInfo,
+	image func(context.Context) (*store.Image, error)) error {
 	conn := c.conn
 	img, err := runStream(ctx, s, c, imageOutcome, image)
 	if err != nil {
@@ -247,7 +257,8 @@ func (s *Server) sendDocuments(ctx context.Context, c *streamCall) error {
 }
 
 // readDocuments authorizes a request for documents, and returns an iterator over them.
-func (s *Server) readDocuments(ctx context.Context, c *streamCall) (documents iter.Seq2[cluster.StateItem, error], reply wire.StreamReply, err error) {
+func (s *Server) readDocuments(ctx context.Context,
+	c *streamCall) (documents iter.Seq2[cluster.StateItem, error], reply wire.StreamReply, err error) {
 	reply, err = runStream(ctx, s, c, noOutcome, func(ctx context.Context) (reply wire.StreamReply, err error) {
 		documents, reply, err = s.documents(ctx, c.by.Actor, c.req.Documents)
 		return reply, err
@@ -255,7 +266,8 @@ func (s *Server) readDocuments(ctx context.Context, c *streamCall) (documents it
 	return documents, reply, err
 }
 
-func (s *Server) documents(ctx context.Context, by access.Actor, a *cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], wire.StreamReply, error) {
+func (s *Server) documents(ctx context.Context, by access.Actor,
+	a *cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], wire.StreamReply, error) {
 	var none wire.StreamReply
 	if a == nil {
 		return nil, none, store.Errorf(store.CodeInvalid, "invalid request: the read arguments are missing")

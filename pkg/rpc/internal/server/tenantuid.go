@@ -137,7 +137,8 @@ func (s *Server) hadSlug(ctx context.Context, img *store.Image, slug string, rev
 
 // nextTenantChange returns the first change of a tenant document after a revision, or nil if there
 // was none. known is false if the history cannot tell.
-func (s *Server) nextTenantChange(ctx context.Context, img *store.Image, slug string, revision uint64) (next *history.Change, known bool) {
+func (s *Server) nextTenantChange(ctx context.Context, img *store.Image, slug string,
+	revision uint64) (next *history.Change, known bool) {
 	if s.changes == nil {
 		return nil, false
 	}

@@ -15,13 +15,29 @@ import (
 // tokenOf returns the description of a token.
 func tokenOf(r *mutation.TokenRecord, now store.Time) cluster.Token {
 	state, _ := r.State(now)
-	return cluster.Token{ID: r.ID, Role: r.Role, Name: r.Name, Tenant: r.Tenant, State: state, ExpiresAt: r.ExpiresAt, CreatedAt: r.CreatedAt,
-		CreatedBy: r.CreatedBy, UsedAt: r.UsedAt, Serial: r.Serial, RevokedAt: r.RevokedAt, RevokedBy: r.RevokedBy}
+	return cluster.Token{
+		ID:        r.ID,
+		Role:      r.Role,
+		Name:      r.Name,
+		Tenant:    r.Tenant,
+		State:     state,
+		ExpiresAt: r.ExpiresAt,
+		CreatedAt: r.CreatedAt,
+		CreatedBy: r.CreatedBy,
+		UsedAt:    r.UsedAt,
+		Serial:    r.Serial,
+		RevokedAt: r.RevokedAt,
+		RevokedBy: r.RevokedBy,
+	}
 }
 
 // mirrorTokenOf returns the description of a mirror token.
 func mirrorTokenOf(r *mutation.MirrorRecord, img *store.Image, now store.Time) cluster.Token {
-	scope := &cluster.MirrorScope{AllTenants: r.AllTenants, Tenants: append([]string{}, r.Tenants...), SigningKeys: r.SigningKeys}
+	scope := &cluster.MirrorScope{
+		AllTenants:  r.AllTenants,
+		Tenants:     append([]string{}, r.Tenants...),
+		SigningKeys: r.SigningKeys,
+	}
 	for _, slug := range r.Tenants {
 		if !r.Covers(img, slug) {
 			scope.Deleted = append(scope.Deleted, slug)

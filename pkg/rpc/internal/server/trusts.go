@@ -22,7 +22,11 @@ func (s *Server) listTrusts(ctx context.Context, by Caller, args cluster.TrustsR
 	}
 	var found mutation.Found
 	img.System(applier.ClusterPath, &found)
-	list := &cluster.TrustList{ReadInfo: info, Items: []mutation.TrustRecord{}, Fingerprints: pki.FormatFingerprints(found.CA, found.NextCA)}
+	list := &cluster.TrustList{
+		ReadInfo:     info,
+		Items:        []mutation.TrustRecord{},
+		Fingerprints: pki.FormatFingerprints(found.CA, found.NextCA),
+	}
 
 	if args.Name != "" {
 		list.Items = make([]mutation.TrustRecord, 1)
@@ -49,7 +53,11 @@ func (s *Server) listTrusts(ctx context.Context, by Caller, args cluster.TrustsR
 func createTrustEvent(t *mutation.Trust) audit.Event {
 	holder := access.Actor{Role: access.Role(t.Role), Name: t.Name, Tenant: t.Tenant}.String()
 	if m := t.Mirror; m != nil {
-		holder += describeMirrorScope(&cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys})
+		holder += describeMirrorScope(&cluster.MirrorScope{
+			AllTenants:  m.AllTenants,
+			Tenants:     m.Tenants,
+			SigningKeys: m.SigningKeys,
+		})
 	}
 	message := fmt.Sprintf("for %s, issuer %s", holder, t.Issuer)
 	for _, c := range t.Claims {

@@ -162,9 +162,14 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 			continue
 		}
 
-		entry := cluster.Unconfirmed{Name: mirrorName(m.TokenName, m.Name), Reason: "has not confirmed the change", Pending: m.connected() || m.Dropped}
+		entry := cluster.Unconfirmed{
+			Name:    mirrorName(m.TokenName, m.Name),
+			Reason:  "has not confirmed the change",
+			Pending: m.connected() || m.Dropped,
+		}
 		if m.excluded != "" {
-			entry.Reason = fmt.Sprintf("does not receive tenant %s: its token or trust is for an earlier tenant with that slug", m.excluded)
+			entry.Reason = fmt.Sprintf("does not receive tenant %s: its token or trust is for an earlier tenant with that slug",
+				m.excluded)
 			entry.Pending = false // waiting does not help
 		} else if !m.connected() {
 			entry.Reason = fmt.Sprintf("disconnected at %s (%s)", m.DisconnectedAt, m.Reason)
@@ -254,7 +259,9 @@ func mirroredTenants(img *store.Image, req *cluster.WaitRequest) (some, all bool
 			return token.Covers(img, tenant) || (deleted && slices.Contains(token.Tenants, tenant))
 		}
 		some = some || slices.ContainsFunc(tokens, covers)
-		all = all && slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool { return !token.Gate && covers(token) })
+		all = all && slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool {
+			return !token.Gate && covers(token)
+		})
 	}
 	return some, some && all
 }

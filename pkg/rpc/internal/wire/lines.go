@@ -80,13 +80,15 @@ func readLines[T any](r io.Reader, maxLines, maxLine int, maxBytes int64) ([]T, 
 			b.decode()
 		})
 		if count > maxLines {
-			err = store.Errorf(store.CodeInvalid, "too many objects in one request (the limit is %d); apply fewer tenants at a time", maxLines)
+			err = store.Errorf(store.CodeInvalid,
+				"too many objects in one request (the limit is %d); apply fewer tenants at a time", maxLines)
 		}
 	}
 	decoding.Wait()
 
 	if limited.N <= 0 {
-		return nil, store.Errorf(store.CodeInvalid, "the manifests exceed the limit of %d MiB per request; apply fewer tenants at a time", maxBytes>>20)
+		return nil, store.Errorf(store.CodeInvalid,
+			"the manifests exceed the limit of %d MiB per request; apply fewer tenants at a time", maxBytes>>20)
 	}
 	if !errors.Is(err, io.EOF) {
 		return nil, err

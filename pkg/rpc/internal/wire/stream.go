@@ -101,7 +101,8 @@ func AwaitReady(r io.Reader, feature string) error {
 		return err
 	}
 	if reply.Err == nil || errtext.IsUnknownStream(reply.Err.Message) {
-		return store.Errorf(store.CodeRefused, "a node runs an older version that cannot %s; nothing was changed", feature).
+		return store.Errorf(store.CodeRefused, "a node runs an older version that cannot %s; nothing was changed",
+			feature).
 			WithHint("upgrade all nodes, then try again")
 	}
 	return reply.Err

@@ -310,6 +310,10 @@ func TestRekeyStepMustMatchTheRotation(t *testing.T) {
 			w.atPhase(mutation.RollBegun)
 			return one(w.rekeyStep(mutation.RekeyRetire, "r1", mutation.KeyName{}))
 		}, store.CodeConflict, other),
+		rejects("second switch", func(w *world) []mutation.Mutation {
+			w.atPhase(mutation.RollSwitched)
+			return one(w.rekeyStep(mutation.RekeySwitch, "r1", mutation.KeyName{}))
+		}, store.CodeConflict, other),
 		rejects("keeping the current key as an old one", func(w *world) []mutation.Mutation {
 			w.sealWorld()
 			return one(w.rekeyStep(mutation.RekeyKeep, "r1", oldKey))

@@ -304,3 +304,13 @@ func TestStageCommitChecksRevisionsAndLevel(t *testing.T) {
 		wantResult(t, tt.name, w.do(commit), tt.code, tt.reason)
 	}
 }
+
+func TestStageChecksThePathsOfDocumentsFromTheLeader(t *testing.T) {
+	w := atLevel2(t)
+	w.stage("st1")
+	upload := put("st1", doc(w.tx.Get(clientAt("acme", "web"))))
+	upload.Complete = true
+	w.must(w.system(mutation.SysStagePut, upload))
+	upload.Docs[0].Path = ClusterPath
+	wantResult(t, "system path", w.do(w.system(mutation.SysStagePut, upload)), store.CodeInternal, "not a valid object path")
+}

@@ -94,17 +94,18 @@ func TestRevokedCertificateKeepsItsFirstReason(t *testing.T) {
 
 func TestSetTimeIsValidated(t *testing.T) {
 	for _, tt := range []struct {
-		name      string
+		name, id  string
 		to        store.Time
 		mutations int
 		staging   bool
 		code      store.Code
 		reason    string
 	}{
-		{"valid", begin, 1, false, "", ""},
-		{"zero", 0, 1, false, store.CodeRefused, "cannot change the cluster time"},
-		{"second mutation", begin, 2, false, store.CodeInternal, "must be the only mutation"},
-		{"during a restore", begin, 1, true, store.CodeRefused, "is in progress"},
+		{"valid", "", begin, 1, false, "", ""},
+		{"zero", "", 0, 1, false, store.CodeRefused, "cannot change the cluster time"},
+		{"request ID", "r1", begin, 1, false, store.CodeInternal, "without a request ID"},
+		{"second mutation", "", begin, 2, false, store.CodeInternal, "must be the only mutation"},
+		{"during a restore", "", begin, 1, true, store.CodeRefused, "is in progress"},
 	} {
 		w := populated(t)
 		w.raise(3)
@@ -112,7 +113,7 @@ func TestSetTimeIsValidated(t *testing.T) {
 			w.stage("st1")
 		}
 		c := w.command(slices.Repeat(one(w.system(mutation.SysTime, mutation.TimeSet{Time: tt.to})), tt.mutations)...)
-		c.ID = ""
+		c.ID = tt.id
 		wantResult(t, tt.name, w.apply(c), tt.code, tt.reason)
 	}
 }

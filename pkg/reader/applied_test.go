@@ -11,7 +11,11 @@ import (
 
 // slot returns a marker slot in the format that the node writes.
 func slot(sequence int, state string) []byte {
-	text := fmt.Sprintf(`%d {"state":%q,"index":%d,"boot_id":"b"}`, sequence, state, sequence)
+	return slotOf(fmt.Sprintf(`%d {"state":%q,"index":%d,"boot_id":"b"}`, sequence, state, sequence))
+}
+
+// slotOf pads a record and adds its checksum.
+func slotOf(text string) []byte {
 	text += strings.Repeat(" ", slotSize-10-len(text)) + "\n"
 	return fmt.Appendf(nil, "%08x %s", crc32.Checksum([]byte(text), castagnoli), text)
 }
@@ -85,4 +89,19 @@ func FuzzSlots(f *testing.F) {
 			t.Errorf("%d bytes are a record", len(b))
 		}
 	})
+}
+
+func TestMarkerSlotWithInvalidContentIsIgnored(t *testing.T) {
+	for name, tt := range map[string]struct {
+		text string
+		want bool
+	}{
+		"valid":        {`5 {"state":"done"}`, true},
+		"no sequence":  {`x {"state":"done"}`, false},
+		"invalid JSON": {`5 {"state":"done"`, false},
+	} {
+		if _, got := decodeSlot(slotOf(tt.text)); got != tt.want {
+			t.Errorf("%s: decodeSlot = %t, want %t", name, got, tt.want)
+		}
+	}
 }

@@ -21,3 +21,13 @@ func TestLoadDoesNotKeepAFailedResult(t *testing.T) {
 		t.Errorf("second Get = %d, %v; want 1, nil", got, err)
 	}
 }
+
+func TestLoadFailsWhenTheFilesAreWithdrawn(t *testing.T) {
+	w := newWorld(t)
+	w.start("")
+	w.stop()
+	w.mark(map[string]string{"state": `"withdrawn"`})
+	if _, err := reader.Load(w.reader(), (*reader.View).Tenants).Get(); !errors.Is(err, reader.ErrWithdrawn) {
+		t.Errorf("Get = %v, want ErrWithdrawn", err)
+	}
+}

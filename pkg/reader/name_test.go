@@ -58,3 +58,23 @@ func TestSlugRulesMatchTheNode(t *testing.T) {
 		}
 	}
 }
+
+// A later version may publish other files.
+func TestChangedPathsOfUnknownFilesAreSkipped(t *testing.T) {
+	for path, want := range map[string]bool{
+		"tenants/acme/clients/web.json": true,
+		"keys/acme/jwks.json":           true,
+		"tenants/acme/users/web.json":   false,
+		"tenants/acme/clients/web.txt":  false,
+		"tenants/acme/clients/%.json":   false,
+		"tenants/acme/other.json":       false,
+		"other/acme/tenant.json":        false,
+		"other/acme/clients/web.json":   false,
+		"tenants":                       false,
+		"keys":                          false,
+	} {
+		if ref, got := refOf(path); got != want {
+			t.Errorf("refOf(%s) = %v, %t; want %t", path, ref, got, want)
+		}
+	}
+}

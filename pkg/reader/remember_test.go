@@ -168,3 +168,21 @@ func TestCachedSecretExpires(t *testing.T) {
 		t.Errorf("the digest was not erased: got %s", got)
 	}
 }
+
+func TestCachedSecretIsNotSharedWithARestoredClient(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.client("acme", "web", 1, withSecrets(slowSecret(w, "old")))
+	w.start("")
+	_, get := cached(w)
+	if !get("web").CheckSecret([]byte("old"), time.Now()) {
+		t.Fatal("before the restore: CheckSecret(old) = false, want true")
+	}
+	w.client("acme", "web", 2, withSecrets(slowSecret(w, "first"), slowSecret(w, "second")))
+	w.replace()
+	for secret, want := range map[string]bool{"old": false, "first": true, "second": true} {
+		if got := get("web").CheckSecret([]byte(secret), time.Now()); got != want {
+			t.Errorf("CheckSecret(%s) = %t, want %t", secret, got, want)
+		}
+	}
+}

@@ -518,6 +518,7 @@ func TestReadNamesTheReasonForAMalformedFile(t *testing.T) {
 		{"HMAC is not hex", headName, m.HMAC, "x" + m.HMAC[1:], "malformed hmac"},
 		{"negative version", headName, `"1.1"`, `"1.-1"`, "invalid format version"},
 		{"field of another type", headName, `"term": 4`, `"term": "4"`, "cannot unmarshal"},
+		{"no list of cluster keys", headName, `"seal_key_ids"`, `"other"`, "seal_key_ids is missing"},
 		{"cluster ID too long", headName, testCluster, strings.Repeat("a", 129), "cluster ID is too long"},
 		{"cluster ID is not ASCII", headName, testCluster, "é", "visible ASCII"},
 		{"created after its last change", tenant, `"create_revision": 1`, `"create_revision": 3`, "inconsistent revisions"},

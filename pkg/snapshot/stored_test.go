@@ -76,3 +76,21 @@ func TestReadAcceptsStoredDocumentsThatAreNowInvalid(t *testing.T) {
 		})
 	}
 }
+
+// The digests of these archives are correct, so only the comparison with the path can reject them.
+func TestReadRejectsADocumentOfAnotherTenant(t *testing.T) {
+	acme, globex := tenantDoc(t, "acme", `{"slug":"acme"}`, 1), tenantDoc(t, "globex", `{"slug":"globex"}`, 1)
+	keys := keysetDocs(t, "acme", "key-a", 1)
+	for _, d := range []doc{
+		acme,
+		clientDoc(t, "acme", "api", `{"grant_types":["client_credentials"]}`, 1),
+		scopeDoc(t, "acme", "orders", `{}`, 1),
+		keys[1],
+	} {
+		t.Run(d.path, func(t *testing.T) {
+			misplaced := doc{strings.Replace(d.path, "acme", "globex", 1), d.bytes}
+			img, _ := build(t, acme, globex, keys[0], keys[1], misplaced).Freeze(1, 1)
+			wantRefused(t, pack(t, img), store.CodeIntegrity, misplaced.path, `must be "globex"`)
+		})
+	}
+}

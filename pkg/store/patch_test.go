@@ -222,3 +222,13 @@ func TestInvalidStoredDocumentCanStillBeUpdated(t *testing.T) {
 		t.Errorf("view: %.200v", err)
 	}
 }
+
+func TestNewClientCannotExceedTheSizeLimit(t *testing.T) {
+	patch := func(size int) string {
+		return `{"grant_types": [], "settings": {"a": "` + strings.Repeat("x", size) + `"}}`
+	}
+	room := MaxDocument - serverReserve - len(Encode(patchedClient(t, nil, patch(0))))
+	patchedClient(t, nil, patch(room))
+	_, err := CompleteClient(nil, "acme", "app", []byte(patch(room+1)))
+	wantFieldError(t, "one byte more", err, "bytes long in canonical form")
+}

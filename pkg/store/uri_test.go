@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -189,6 +190,15 @@ func TestIssuerPageAndOriginValidation(t *testing.T) {
 	} {
 		if err := c.check(c.uri); (err == nil) != c.ok {
 			t.Errorf("%s %q: err = %v, want accepted = %v", c.what, c.uri, err, c.ok)
+		}
+	}
+}
+
+func TestRedirectURIRejectsCharactersThatParsersTreatDifferently(t *testing.T) {
+	for _, c := range " \"<>\\^`{|}\x7f" {
+		err := CheckRedirectURI("web", "https://app.example/a"+string(c)+"b")
+		if want := "must be percent-encoded"; !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: CheckRedirectURI = %v, want %q", c, err, want)
 		}
 	}
 }

@@ -82,7 +82,12 @@ func Open(dataDir string) (*Reader, error) {
 	if _, err := os.Lstat(filepath.Join(dataDir, appliedName)); err == nil {
 		return nil, fmt.Errorf("%s is the directory of published files; use its parent, the node's --data-dir", dataDir)
 	}
-	return &Reader{Interval: 100 * time.Millisecond, parent: dataDir, data: filepath.Join(dataDir, "data"), boot: boot}, nil
+	return &Reader{
+		Interval: 100 * time.Millisecond,
+		parent:   dataDir,
+		data:     filepath.Join(dataDir, "data"),
+		boot:     boot,
+	}, nil
 }
 
 // open opens the current data/ and checks that its files may be used.
@@ -130,11 +135,14 @@ func (r *Reader) openAnyAge() (d dir, rec appliedRecord, err error) {
 func (r *Reader) checkRecord(rec appliedRecord) error {
 	switch {
 	case rec.State == stateWithdrawn && rec.Revoked:
-		return fmt.Errorf("%w: %s; create a new one (cpctl token create --role mirror, or --role gate for a gate) and put it in the token file; with --trust, the trust was deleted and must be created again", ErrWithdrawn, freshness.TokenRevoked)
+		return fmt.Errorf("%w: %s; create a new one (cpctl token create --role mirror, or --role gate for a gate) and put it in the token file; with --trust, the trust was deleted and must be created again",
+			ErrWithdrawn, freshness.TokenRevoked)
 	case rec.State == stateWithdrawn:
-		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: it is replacing its files, or its --files-dir has changed)", ErrWithdrawn)
+		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: it is replacing its files, or its --files-dir has changed)",
+			ErrWithdrawn)
 	case r.boot.ID != "" && rec.BootID != r.boot.ID:
-		return notReady("the node has not verified %s since the machine started; in a container with its own boot_id, set %s", r.data, freshness.BootIDEnv)
+		return notReady("the node has not verified %s since the machine started; in a container with its own boot_id, set %s",
+			r.data, freshness.BootIDEnv)
 	case rec.Replaced:
 		return notReady("%s is an old directory that the node has replaced; %s", r.data, mountHint)
 	}

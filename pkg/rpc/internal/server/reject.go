@@ -87,7 +87,9 @@ func (s *Server) refuseUser(conn net.Conn, uid uint32) {
 		return
 	}
 
-	why := store.Errorf(store.CodeDenied, "the socket of node %q accepts only root and user %d, but the node sees you as user %d", s.node.Name(), os.Geteuid(), uid).
+	why := store.Errorf(store.CodeDenied,
+		"the socket of node %q accepts only root and user %d, but the node sees you as user %d",
+		s.node.Name(), os.Geteuid(), uid).
 		WithHint("run the command as the node's user, or log in over the network: cpctl login --help\nroot in a container or another user namespace does not count as root")
 	s.refuseConn(conn, protocol, why)
 }

@@ -28,7 +28,8 @@ func (c *Client) ListMirrors(ctx context.Context, args cluster.MirrorsRequest) (
 			return nil, err
 		}
 		if args.Stopped && !page.Stopped {
-			return nil, store.Errorf(store.CodeUnavailable, "the node runs an earlier version, which cannot list stopped mirrors").
+			return nil, store.Errorf(store.CodeUnavailable,
+				"the node runs an earlier version, which cannot list stopped mirrors").
 				WithHint("use another node with --server, or upgrade this one")
 		}
 		all.Index, all.Items, args.Continue = page.Index, append(all.Items, page.Items...), page.Continue
@@ -81,7 +82,10 @@ func waitAnswerOf(status *cluster.Status, index uint64) *cluster.WaitAnswer {
 	for _, n := range status.Nodes {
 		switch {
 		case n.State == "lost":
-			absent = append(absent, cluster.Unconfirmed{Name: n.Name, Reason: "is unreachable: " + cmp.Or(n.Silent, wire.NoAnswer)})
+			absent = append(absent, cluster.Unconfirmed{
+				Name:   n.Name,
+				Reason: "is unreachable: " + cmp.Or(n.Silent, wire.NoAnswer),
+			})
 		case n.PublishedIndex < index:
 			pending = append(pending, cluster.Unconfirmed{Name: n.Name, Reason: server.NotPublished, Pending: true})
 		}

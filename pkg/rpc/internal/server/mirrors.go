@@ -96,7 +96,10 @@ func (m *mirrorReport) final() bool { return protocol.EndsProcess(m.Reason) && l
 // restarts reports whether m is a later process in the data directory of another one of its family.
 // If both have run at the same time, m is a clone instead.
 func (m *mirrorReport) restarts(earlier *mirrorReport) bool {
-	if len(m.Runs) == 0 || len(earlier.Runs) == 0 || !slices.Contains(m.Runs[1:], earlier.Runs[0]) {
+	if len(m.Runs) == 0 || len(earlier.Runs) == 0 {
+		return false
+	}
+	if !slices.Contains(m.Runs[1:], earlier.Runs[0]) {
 		return false
 	}
 	// The conversion of a time is off by as much as the report was delayed.
@@ -143,10 +146,11 @@ func mergeMirrors(reports []mirrorReport) []mirrorReport {
 	for i := range reports {
 		m := &reports[i]
 		restarted := slices.ContainsFunc(later[m.key()], func(next *mirrorReport) bool { return next.restarts(m) })
+		stillRuns := m.connected() || m.Dropped
 		switch {
 		case ambiguous[m.family()]:
 			m.Runs = nil
-		case restarted && !m.connected() && !m.Dropped: // if it still runs, it was cloned instead
+		case restarted && !stillRuns: // if it still runs, it was cloned instead
 			continue
 		}
 		if other := best[m.key()]; other == nil || m.supersedes(other) {
@@ -164,7 +168,9 @@ func mergeMirrors(reports []mirrorReport) []mirrorReport {
 // pageOfMirrors returns as many of the merged mirrors after a key as fit in a response, and the key
 // to continue from if there are more.
 func pageOfMirrors(merged []mirrorReport, after string) (page []mirrorReport, next string) {
-	start, found := slices.BinarySearchFunc(merged, after, func(m mirrorReport, key string) int { return strings.Compare(m.key(), key) })
+	start, found := slices.BinarySearchFunc(merged, after, func(m mirrorReport, key string) int {
+		return strings.Compare(m.key(), key)
+	})
 	if found {
 		start++
 	}
@@ -235,8 +241,12 @@ func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
 	out := cluster.Mirror{
 		Instance: m.Instance, Name: m.Host, Version: m.Version,
 		Node: node, Address: m.Address, TokenID: m.TokenID, TokenName: m.TokenName, Gate: m.Gate,
-		MirrorScope: cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: append([]string{}, m.Tenants...), SigningKeys: m.SigningKeys},
-		State:       cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: timeOrNone(m.ConnectedAt),
+		MirrorScope: cluster.MirrorScope{
+			AllTenants:  m.AllTenants,
+			Tenants:     append([]string{}, m.Tenants...),
+			SigningKeys: m.SigningKeys,
+		},
+		State: cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: timeOrNone(m.ConnectedAt),
 	}
 	switch {
 	case !m.DisconnectedAt.IsZero():
@@ -279,7 +289,9 @@ func (s *Server) collectReports(ctx context.Context, wait *cluster.WaitRequest, 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	members := s.node.Members()
-	reports, errs := askEach(members, func(m cluster.Member) (*memberReport, error) { return s.fetchReport(ctx, m, wait) })
+	reports, errs := askEach(members, func(m cluster.Member) (*memberReport, error) {
+		return s.fetchReport(ctx, m, wait)
+	})
 
 	all := &survey{members: len(members)}
 	for i, m := range members {
@@ -299,7 +311,11 @@ func (s *Server) collectReports(ctx context.Context, wait *cluster.WaitRequest, 
 	for _, m := range s.node.Members() {
 		if wait != nil && !slices.ContainsFunc(members, func(asked cluster.Member) bool { return asked.ID == m.ID }) {
 			all.members++
-			all.unpublished = append(all.unpublished, cluster.Unconfirmed{Name: cmp.Or(m.Name, m.ID), Reason: "has just joined", Pending: true})
+			all.unpublished = append(all.unpublished, cluster.Unconfirmed{
+				Name:    cmp.Or(m.Name, m.ID),
+				Reason:  "has just joined",
+				Pending: true,
+			})
 		}
 	}
 	return all
@@ -316,7 +332,9 @@ func (all *survey) markIncomplete(img *store.Image, tenants []string) {
 		if !known {
 			var token mutation.MirrorRecord
 			img.System(applier.MirrorPath(m.TokenID), &token) // a token that is not here yet names no tenants
-			deleted = slices.DeleteFunc(slices.Clone(token.Tenants), func(slug string) bool { return token.Covers(img, slug) })
+			deleted = slices.DeleteFunc(slices.Clone(token.Tenants), func(slug string) bool {
+				return token.Covers(img, slug)
+			})
 			deletedByToken[m.TokenID] = deleted
 		}
 
@@ -380,7 +398,13 @@ func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsR
 	}
 	all.markIncomplete(s.node.Image(), nil)
 	page, next := pageOfMirrors(all.mirrors, req.Continue)
-	list := &cluster.MirrorList{Index: s.node.Image().Index, Items: []cluster.Mirror{}, Continue: next, Stopped: req.Stopped, Unknown: all.unreachable}
+	list := &cluster.MirrorList{
+		Index:    s.node.Image().Index,
+		Items:    []cluster.Mirror{},
+		Continue: next,
+		Stopped:  req.Stopped,
+		Unknown:  all.unreachable,
+	}
 	for _, m := range page {
 		list.Items = append(list.Items, m.Mirror)
 	}

@@ -52,6 +52,10 @@ jobs:
           echo "CPCTL_CONFIG=$RUNNER_TEMP/context" >> "$GITHUB_ENV"
       - name: login
         run: cpctl login "$SERVERS" --trust tenants-merge --ca-fingerprint "$CA_FINGERPRINT" --name prod
+      - name: check that the manifests are current # a re-run of an old job would delete newer clients
+        run: |
+          git fetch --quiet --depth 1 origin "$GITHUB_REF"
+          git diff --quiet HEAD:tenants FETCH_HEAD:tenants || { echo "nothing was applied, because the branch has newer manifests; run the job of its latest commit" >&2; exit 1; }
       - name: apply
         run: |
           cpctl diff -f tenants --prune --out "$RUNNER_TEMP/plan.json"
@@ -74,5 +78,9 @@ jobs:
           echo "CPCTL_CONFIG=$RUNNER_TEMP/context" >> "$GITHUB_ENV"
       - name: login
         run: cpctl login "$SERVERS" --trust tenants-merge --ca-fingerprint "$CA_FINGERPRINT" --name prod
+      - name: check that the manifests are current # a re-run of an old job would delete newer clients
+        run: |
+          git fetch --quiet --depth 1 origin "$GITHUB_REF"
+          git diff --quiet HEAD:tenants FETCH_HEAD:tenants || { echo "nothing was applied, because the branch has newer manifests; run the job of its latest commit" >&2; exit 1; }
       - name: apply
         run: cpctl apply -f tenants --prune --yes --wait

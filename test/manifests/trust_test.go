@@ -52,6 +52,23 @@ func githubVariables(t *testing.T, github *issuer.Issuer, job map[string]any) []
 	return []string{"ACTIONS_ID_TOKEN_REQUEST_URL=" + service.URL + "/?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job-token"}
 }
 
+// pushCommit adds a file to the branch main of the checkout's origin, which it creates first if necessary. The
+// checkout stays at its first commit, like that of a job that is run again.
+func (w *checkout) pushCommit(t *testing.T, file string) {
+	t.Helper()
+	w.run(t, `set -e
+		commit() { git add "$1"; git -c user.name=test -c user.email=test@example.com commit -qm "$1"; }
+		if [ ! -d origin ]; then
+			git init -qb main
+			commit tenants
+			git clone -q . origin
+			git remote add origin "$PWD/origin"
+		fi
+		cd origin
+		touch "$1"
+		commit "$1"`, file)
+}
+
 func TestDocumentedGitLabJobWorks(t *testing.T) {
 	t.Parallel()
 	const heading = "In GitLab CI"
@@ -66,7 +83,8 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	w := newCheckout(t, c)
 	w.createTrusts(t, c, heading, "https://gitlab.com", gitlab)
 	configDir := t.TempDir()
-	w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(configDir, "config"))
+	w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(configDir, "config"), "CI_COMMIT_BRANCH=main")
+	w.pushCommit(t, "README.md")
 
 	jwtFor := func(branch string) string {
 		return "JWT=" + gitlab.Sign(map[string]any{"aud": job.Tokens["JWT"].Aud, "project_id": "456789", "ref_type": "branch", "ref": branch, "ref_protected": "true"})
@@ -102,6 +120,11 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	w.run(t, "cpctl client get c0000")
+
+	w.pushCommit(t, "tenants/newer.yaml")
+	if out, err := run(jwtFor("main")); err == nil || !strings.Contains(out, "has newer manifests") {
+		t.Errorf("the job of an old commit: %v\n%s", err, out)
+	}
 
 	c.Must(c.Nodes[0].Server(), "trust", "delete", "tenants-apply", "--yes")
 	if out, err := w.try(t, "cpctl tenant list"); err == nil || !strings.Contains(out, " --trust tenants-apply --ca-fingerprint sha256:") || !strings.Contains(out, " --token-file - ") {

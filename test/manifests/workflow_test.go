@@ -323,7 +323,9 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	}
 	w.env = append(append(w.env, githubVariables(t, github, merge)...), "BATCH_SECRET=a-secret-that-nobody-can-guess")
 
-	// 4. After the merge, the job applies the manifests.
+	// 4. After the merge, the job applies the manifests. Later commits to other files do not stop it.
+	w.pushCommit(t, "README.md")
+	w.env = append(w.env, "GITHUB_REF=refs/heads/main")
 	output, err = w.runJob(t, workflow.Jobs["apply"], plan)
 	if err != nil || !strings.Contains(output, "4 added") {
 		t.Errorf("the job of the merge: %v\n%s", err, output)
@@ -349,6 +351,16 @@ func TestDocumentedGitHubWorkflowWorks(t *testing.T) {
 	if output, err = w.runJob(t, workflow.Jobs["apply"], plan); err != nil {
 		t.Errorf("the job of the next merge: %v\n%s", err, output)
 	}
+
+	// 6. Once newer manifests are applied, an old job fails instead of pruning their objects.
+	w.pushCommit(t, "tenants/newer.yaml")
+	w.run(t, `echo '{kind: scope, tenant: t00, name: newer}' | cpctl apply -f - --server "$1"`, c.Nodes[0].Server())
+	for _, name := range []string{"apply", "apply-unguarded"} {
+		if output, err = w.runJob(t, workflow.Jobs[name], plan); err == nil || !strings.Contains(output, "has newer manifests") {
+			t.Errorf("the job %s of an old commit: %v\n%s", name, err, output)
+		}
+	}
+	c.Must(c.Nodes[0].Server(), "scope", "get", "newer", "-t", "t00")
 }
 
 // releaseScript returns the script of a step in the release workflow.

@@ -28,7 +28,7 @@ func (d *Document) Locate(err error) error {
 		if !exact {
 			continue
 		}
-		if hint := d.origins(f); hint != "" {
+		if hint := d.hint(f); hint != "" {
 			typed = typed.WithHint("%s", strings.Trim(hint+"\n"+typed.Hint, "\n"))
 		}
 		rest := append(append([]store.Field{}, typed.Fields[:i]...), typed.Fields[i+1:]...)
@@ -119,7 +119,7 @@ func (d *Document) valuesHint(line int) string {
 func (d *Document) fault(f store.Field) cli.Fault {
 	at, _ := d.find(f)
 	fault := d.source.fault(at, f.Message)
-	fault.Path, fault.Hint = f.Path, d.origins(f)
+	fault.Path, fault.Hint = f.Path, d.hint(f)
 	return fault
 }
 
@@ -131,7 +131,7 @@ func (s *source) fault(at position, message string) cli.Fault {
 
 func (s *source) faults(parseErrs []parseError) []cli.Fault {
 	var faults []cli.Fault
-	for _, t := range parseErrs {
+	for _, t := range s.withCauses(parseErrs) {
 		faults = append(faults, s.fault(t.at, t.message))
 	}
 	return faults
@@ -147,10 +147,10 @@ func (d *Document) find(f store.Field) (at position, exact bool) {
 	return d.part.start.plus(position{nearest.Line, nearest.Column}), n != nil && f.Path != ""
 }
 
-// origins returns a hint that points to the values that were inserted into the field, or "".
-func (d *Document) origins(f store.Field) string {
+// hint points to the values that were inserted into a rejected field, or to a missing space. It may be empty.
+func (d *Document) hint(f store.Field) string {
 	_, n := d.findNode(f)
-	return d.source.values.origins(n)
+	return cmp.Or(d.source.values.origins(n), d.spaceHint(n))
 }
 
 // findNode is like [part.walkPath] for the field that f refers to. Both results are nil if the document

@@ -22,6 +22,7 @@ var (
 
 	// oneWordField matches the fields whose values cannot contain a space, and are quoted in errors.
 	oneWordField = lazy.Regexp(`^(?:kind|tenant|slug|client_id|state|consent|registration|depends_on|claims|identity_providers|scope_name|format_version|` +
+		`resources\.introspection_client|restrict\.(?:client|scope)|` +
 		`(?:\w+_)?(?:scopes|ttl|algs?|enc)|(?:application|subject|grant|response)_types?|\w+_(?:uris|method|modes?|format|allowed|period|age)|prepublish|max_session)$`)
 )
 
@@ -60,6 +61,10 @@ func hideStrayLines(n *yaml.Node, field string, textAt scalarText) {
 		for _, item := range n.Content {
 			hideStrayLines(item, field, textAt)
 		}
+	case n.Kind == yaml.MappingNode && (field == "resources" || field == "restrict"):
+		for pair := range slices.Chunk(n.Content, 2) { // the names are qualified, because a client's "scope" has spaces
+			hideStrayLines(pair[1], field+"."+pair[0].Value, textAt)
+		}
 	case n.Kind == yaml.MappingNode && hasFixedKeys:
 		kind := ""
 		for pair := range slices.Chunk(n.Content, 2) {
@@ -73,9 +78,13 @@ func hideStrayLines(n *yaml.Node, field string, textAt scalarText) {
 			hideStrayLines(pair[1], name, textAt)
 		}
 	case n.Kind == yaml.ScalarNode:
-		word, _, hasSpace := strings.Cut(n.Value, " ")
+		word, rest, hasSpace := strings.Cut(n.Value, " ")
 		if hasSpace && oneWordField().MatchString(field) && !strings.Contains(textAt(n), n.Value) {
-			n.Value = word + " " + hidden
+			cause := "next line is indented too far or lacks a dash"
+			if strings.HasPrefix(rest, "- ") {
+				cause = "misplaced list item on the next line"
+			}
+			n.Value = word + " " + hidden + " (" + cause + ")"
 		}
 	}
 }

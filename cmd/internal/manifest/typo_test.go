@@ -3,10 +3,12 @@ package manifest
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/state/fields"
+	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -106,7 +108,7 @@ func TestStrayLinesAreHiddenInMessages(t *testing.T) {
 		"client_id: web\naccess_token_ttl: 5m\n  hunter2",
 		"client_id: web\ngrant_types:\n- client_credentials\n  hunter2",
 	} {
-		if shown, _ := errorsOf("kind: client\n" + text); strings.Contains(shown, "hunter2") || !strings.Contains(shown, hidden+`"`) {
+		if shown, _ := errorsOf("kind: client\n" + text); strings.Contains(shown, "hunter2") || !strings.Contains(shown, hidden+" (next line is indented") {
 			t.Errorf("%q is reported as\n%s", text, shown)
 		}
 	}
@@ -116,21 +118,53 @@ func TestStrayLinesAreHiddenInMessages(t *testing.T) {
 	}
 }
 
+// manifestUpTo returns a manifest that ends with the key of a field, and the start of a line below that key.
+func manifestUpTo(f fields.Field) (text, indent string) {
+	required := map[string][]string{
+		"tenant": {"slug: a"},
+		"client": {"client_id: a", "redirect_uris: [https://a.example/cb]"},
+		"scope":  {"name: a"},
+	}
+	indent = "\n"
+	for _, line := range append(required[f.Kind], "kind: "+f.Kind) {
+		if !strings.HasPrefix(line, f.Path+":") {
+			text += indent + line
+		}
+	}
+	for _, parent := range fields.Of(f.Kind) {
+		if !f.IsBelow(parent.Path) {
+			continue
+		}
+		text += indent + parent.Last() + ":"
+		if parent.List {
+			text += indent + "-"
+		}
+		indent += "  "
+	}
+	return text + indent + f.Last() + ":", indent + "  "
+}
+
+// oneWordField repeats a part of the schema. It must match each field whose errors quote the value, and no
+// field that would store the replacement.
 func TestStrayLinesAreHiddenAfterEveryField(t *testing.T) {
-	for kind, name := range map[string]string{"tenant": "slug", "client": "client_id", "scope": "name"} {
-		for _, f := range fields.Of(kind) {
-			text, indent := "- kind: "+kind, "\n  "
-			if f.Path != name {
-				text += indent + name + ": a"
+	for _, f := range slices.Concat(fields.Of("tenant"), fields.Of("client"), fields.Of("scope")) {
+		start, indent := manifestUpTo(f)
+		for _, value := range []string{" a", " https://a.example/", indent + "- a", indent + "- https://a.example/"} {
+			text := start + value + indent + "  hunter2\n"
+			if shown, _ := errorsOf(text); strings.Contains(shown, "hunter2") {
+				t.Errorf("a line after %s is shown; add the field to oneWordField:\n%s", f.Name(), shown)
 			}
-			for key := range strings.SplitSeq(f.Path, ".") {
-				text += indent + key + ":"
-				indent += "  "
+
+			docs, _ := newSource("a.yaml", []byte(text)).documents()
+			if len(docs) != 1 {
+				t.Fatalf("%q is not valid YAML", text)
 			}
-			for _, value := range []string{" a", indent + "- a"} {
-				if shown, _ := errorsOf(text + value + indent + "  hunter2\n"); strings.Contains(shown, "hunter2") {
-					t.Errorf("a line after %s is shown:\n%s", f.Name(), shown)
-				}
+			w, err := docs[0].Wanted(func() (string, error) { return "acme", nil })
+			if err != nil {
+				continue
+			}
+			if doc, err := Complete(w); err == nil && strings.Contains(string(store.Encode(doc)), hidden) {
+				t.Errorf("a valid value of %s is cut; remove the field from oneWordField", f.Name())
 			}
 		}
 	}

@@ -98,16 +98,25 @@ func repaired(text []byte) []byte {
 // missingColon is the parser's error for a key without a colon.
 const missingColon = "could not find expected ':'"
 
+// [withCause] replaces these messages if it finds a more specific cause.
+const (
+	keyWithoutColon = "missing colon after this key"
+	unexpectedColon = "unexpected colon; quote strings that contain a colon, and check the indentation"
+	expectedKey     = "expected a key; check the quotes and the indentation"
+)
+
 // parserMessages maps parser errors to more helpful messages.
 var parserMessages = []struct{ parser, message string }{
 	{"found a tab character", "YAML cannot be indented with tabs; use spaces"},
 	{"found unexpected end of stream", "the quoted string that starts here is not closed"},
 	{"did not find expected ',' or ']'", "the list is missing a comma or a closing bracket"},
 	{"did not find expected ',' or '}'", "the object is missing a comma or a closing brace"},
-	{"mapping values are not allowed", "unexpected colon; quote strings that contain a colon, and check the indentation"},
-	{"did not find expected key", "expected a key; check the quotes and the indentation"},
+	{"mapping values are not allowed", unexpectedColon},
+	{"did not find expected key", expectedKey},
 	{"did not find expected '-' indicator", "expected \"-\"; check the indentation"},
-	{missingColon, "missing colon after this key"},
+	{missingColon, keyWithoutColon},
+	{"block sequence entries are not allowed", "misplaced list item; start it on a new line, and check the indentation"},
+	{"did not find expected alphabetic", `a string that starts with "*" or "&" must be quoted`},
 	{"unknown anchor", `could not find alias; a string that starts with "*" must be quoted`}, // its name may be a secret
 }
 

@@ -28,8 +28,9 @@ func NewExport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "Export tenants, clients and scopes as manifests",
 		Long: "Export the cluster's tenants, clients and scopes as YAML manifests, for \"cpctl apply\". Defaults\n" +
-			"and fields set by the server are omitted, but tenant policies and quotas are written in full.\n" +
-			"Unmodified built-in scopes and self-registered clients are skipped.\n\n" +
+			"and fields set by the server are omitted, but tenant policies and quotas are written in full,\n" +
+			"including key_policy.rotates, which the server sets. Unmodified built-in scopes and\n" +
+			"self-registered clients are skipped.\n\n" +
 			"Manifests contain no secrets or signing keys; use \"cpctl snapshot save\" for a full backup. To\n" +
 			"move clients to another cluster and keep their secrets, use --secret-hashes.\n\n" +
 			"With --out DIR, each object is written to its own file, such as DIR/acme/clients/web.yaml.\n" +

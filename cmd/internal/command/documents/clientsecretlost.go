@@ -48,7 +48,7 @@ func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, 
 	}
 	switch {
 	case stored != "":
-		return lost(o.flags.out + " still has an older one")
+		return lost(o.flags.out + " holds another secret")
 	case !o.flags.cmd.Flags().Changed("request-id") && !o.hidesSecret(e): // no other process has sent this request
 		return lost("the response that had it was lost")
 	}

@@ -39,6 +39,9 @@ func (s *source) excerpt(at position) string {
 	for _, line = range lines {
 		length = scanner.scan(line)
 	}
+	if secret := generatedForm().FindStringIndex(line); secret != nil {
+		length = min(length, secret[0])
+	}
 	if strings.Trim(line[length:], punctuation) != "" {
 		line, column = line[:length]+hidden, min(column, utf8.RuneCountInString(line[:length])+1)
 	}

@@ -45,6 +45,16 @@ func (s *Secret) String() string {
 
 var variableForm = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
+// generatedForm matches a secret that cpctl has generated.
+var generatedForm = lazy.Regexp(`cps_[\w-]{43}`)
+
+// IsMisplacedSecret reports whether the name of a variable or file is really a generated secret, as after a
+// shell has expanded {env: $NAME}. Such a name must not be printed or saved in a plan.
+func IsMisplacedSecret(name string) bool {
+	name = filepath.Base(strings.TrimSpace(name))
+	return generatedForm().FindString(name) == name
+}
+
 // parseSecret parses the client_secret field. A relative path is resolved against dir. Errors never
 // include the value.
 func parseSecret(value []byte, dir string) (*Secret, error) {
@@ -69,6 +79,8 @@ func parseSecret(value []byte, dir string) (*Secret, error) {
 	text, isText := output.Text(members[0].Value)
 	switch {
 	case !isText || text == "":
+	case IsMisplacedSecret(text):
+		return nil, errors.New("must have a name, not the secret itself; write " + form + ", without a $")
 	case members[0].Name == "file":
 		if !filepath.IsAbs(text) {
 			text = dir + string(filepath.Separator) + text // "-" is a file name here, not stdin
@@ -179,7 +191,7 @@ const minStrongSecret = 16
 // NoteShort warns about a guessable secret. Such secrets are accepted because an application may
 // already use them.
 func NoteShort(e *cli.Env, client, secret string) {
-	if len(secret) < minStrongSecret {
+	if len(secret) < minStrongSecret && !MayBeUnresolved(secret) { // a reference has its own warning
 		e.Note("%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
 	}
 }
@@ -188,7 +200,7 @@ func NoteShort(e *cli.Env, client, secret string) {
 // The secret is not trimmed, because an application may already use it as it is.
 func NoteSpace(e *cli.Env, source, secret string) {
 	if strings.Trim(secret, " \t") != secret {
-		e.Note("warning: %s: the secret starts or ends with a space or tab, which counts as part of it", source)
+		cli.WarnOfSlip(e, "%s: the secret starts or ends with a space or tab, which counts as part of it", source)
 	}
 }
 

@@ -39,6 +39,9 @@ func replaceToDepth(value json.RawMessage, depth int, replacement func(path stri
 		if !isText || path == "" {
 			return nil, fmt.Errorf("%s must be a file path", secretFileMember)
 		}
+		if IsMisplacedSecret(path) {
+			return nil, cli.Usagef("%s must be a file path, not the secret itself", secretFileMember)
+		}
 		return replacement(path)
 	}
 	for i := range members {
@@ -132,5 +135,8 @@ func readSettingSecret(e *cli.Env, path string) (string, error) {
 		return "", cli.Usagef("%s is empty; it must contain a secret", path)
 	}
 	NoteSpace(e, "file "+path, secret)
+	if MayBeUnresolved(secret) { // not an error, because a server may resolve its own settings
+		WarnUnresolved(e, "file "+path)
+	}
 	return secret, nil
 }

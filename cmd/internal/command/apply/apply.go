@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,7 +54,9 @@ func NewApply(env *cli.Env) *cobra.Command {
 			"A change that lifts a lockout, or gives back access that was removed by hand, prints a warning.\n" +
 			"In a pipeline, pass --guard-access, which makes the command exit with 8 instead.\n\n" +
 			"Manifests never contain secrets. Either refer to a client's secret (client_secret: {file: PATH}\n" +
-			"or {env: NAME}), or pass --secrets-out DIR to generate one for each new client that needs it.\n\n" +
+			"or {env: NAME}), or pass --secrets-out DIR for the new clients that need one. Apply uses the\n" +
+			"secret in DIR if there is one, and otherwise generates it. Use a separate directory for each\n" +
+			"cluster.\n\n" +
 			"If an object is modified between computing the diff and applying it, the command exits with 5\n" +
 			"and changes nothing.",
 		Example: "  cpctl apply -f tenants/\n  cpctl apply -f tenants/ --prune --yes --wait\n  cpctl apply --plan plan.json",
@@ -65,7 +66,7 @@ func NewApply(env *cli.Env) *cobra.Command {
 	a := &applyFlags{manifestFlags: newManifestFlags(env, cmd)}
 	fs := cmd.Flags()
 	fs.StringVar(&a.planFile, "plan", "", "apply exactly the plan that diff --out saved in `FILE`")
-	fs.StringVar(&a.secretsOut, "secrets-out", "", "generate missing client secrets and write each to its own file in `DIR`")
+	fs.StringVar(&a.secretsOut, "secrets-out", "", "generate missing client secrets in `DIR`, or reuse those that it already has; use a separate directory for each cluster")
 	fs.StringVar(&a.requestID, "request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
 	fs.BoolVar(&a.dryRun, "dry-run", false, "show the diff without changing anything")
 	a.wait = writing.AddWait(cmd)
@@ -101,6 +102,10 @@ func NewApply(env *cli.Env) *cobra.Command {
 			if err := wanted.checkCluster(ctx, env, c); err != nil {
 				return err
 			}
+			if err := a.refuseUnresolved(ctx, c, wanted); err != nil {
+				return err
+			}
+			wanted.warnUnresolved(env)
 			return a.run(ctx, c, wanted, slow)
 		})
 	}
@@ -140,12 +145,7 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.options = p.Options
-	a.guardAccess = a.guardAccess || p.GuardAccess
-	if p.MaxDeletes != nil && !cmd.Flags().Changed("max-deletes") {
-		a.maxDeletes = *p.MaxDeletes
-	}
-	a.secretsOut = cmp.Or(a.secretsOut, p.SecretsOut)
+	a.usePlanFlags(cmd, p)
 	all := p.manifests()
 	a.checkTenantFlag(all)
 	return all, nil
@@ -193,7 +193,7 @@ func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, 
 		if err := a.confirmDeletes(ctx, preview); err != nil {
 			return err
 		}
-		if err := wanted.generateSecrets(a.secretsOut, preview.Objects); err != nil || !slow {
+		if err := wanted.generateSecrets(a.env, a.secretsOut, preview.Objects); err != nil || !slow {
 			return err
 		}
 		return a.hashSecrets(ctx, c, wanted, preview.Objects)

@@ -8,6 +8,9 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -86,9 +89,30 @@ func loadPlan(e *cli.Env, path string) (*planFile, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(p); err != nil || p.Kind != "plan" || p.Fingerprint == "" {
-		return nil, cli.Usagef("%s is not a plan file, or was written by an incompatible version", path).WithHint("to create a plan: cpctl diff -f PATH --out %s", store.ShellWord(path))
+		return nil, cli.Usagef("%s is not a plan file, or was written by an incompatible version", path).
+			WithHint("if it is a manifest, preview it with: cpctl diff -f %s\nto create a plan: cpctl diff -f PATH --out NEW_FILE", store.ShellWord(path))
 	}
 	return p, nil
+}
+
+// usePlanFlags sets the flags that a plan has recorded, and warns about the typed flags that this changes.
+func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) {
+	typed := map[string]string{}
+	cmd.Flags().Visit(func(flag *pflag.Flag) { typed[flag.Name] = flag.Value.String() })
+
+	f.options = p.Options
+	f.guardAccess = f.guardAccess || p.GuardAccess
+	if p.MaxDeletes != nil && !cmd.Flags().Changed("max-deletes") {
+		f.maxDeletes = *p.MaxDeletes
+	}
+	f.secretsOut = cmp.Or(f.secretsOut, p.SecretsOut)
+
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		if saved := flag.Value.String(); saved != typed[flag.Name] {
+			cli.WarnOfSlip(f.env, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
+				flag.Name, store.ShellWord(typed[flag.Name]), flag.Name, store.ShellWord(saved))
+		}
+	})
 }
 
 // manifests returns the manifests in the plan, without their source locations.

@@ -63,8 +63,8 @@ func (m *manifests) announceSecrets(wanted []plan.Wanted) {
 
 // generateSecrets generates a secret for each client that needs one and has no secret source in its
 // manifest. All secrets are synced to disk before any of them is sent. An existing secret file,
-// such as one left by an interrupted run, is reused.
-func (m *manifests) generateSecrets(dir string, objects []plan.Object) error {
+// such as one left by an interrupted run, is reused with a warning.
+func (m *manifests) generateSecrets(e *cli.Env, dir string, objects []plan.Object) error {
 	need := map[string]bool{}
 	first := ""
 	for i := range objects {
@@ -81,31 +81,49 @@ func (m *manifests) generateSecrets(dir string, objects []plan.Object) error {
 			WithHint("refer to each secret in its manifest (client_secret: {file: PATH}),\nor generate new ones with --secrets-out DIR")
 	}
 
+	var reused []string
 	for i := range m.wanted {
 		w := &m.wanted[i]
 		if !need[w.Ref().String()] {
 			continue
 		}
-		secret, err := loadOrCreateSecret(filepath.Join(dir, w.Tenant, store.EscapeName(w.Name)+".secret"))
+		path := filepath.Join(dir, w.Tenant, store.EscapeName(w.Name)+".secret")
+		secret, err := loadSecret(e, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			secret, err = createSecret(path)
+		} else {
+			reused = append(reused, path)
+		}
 		if err != nil {
 			return err
 		}
 		w.Secret = &secret
 	}
+	if len(reused) > 0 {
+		cli.WarnAlways(e, "reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
+			output.Plural(len(reused), "existing secret"), reused[0])
+	}
 	return nil
 }
 
-// loadOrCreateSecret returns the secret in a file. If the file does not exist, it generates a
-// secret and saves it there.
-func loadOrCreateSecret(path string) (string, error) {
+// loadSecret returns the secret in a file, for a client that has none. A missing file is [fs.ErrNotExist].
+func loadSecret(e *cli.Env, path string) (string, error) {
 	b, err := os.ReadFile(path)
-	if err == nil {
-		return manifest.OneSecret(string(b), "the file "+path)
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", err
+	case err != nil:
 		return "", cli.Usagef("%s", cli.FileReason(path, err))
+	case manifest.IsUnresolved(string(b)):
+		return "", manifest.UnresolvedError(path)
+	case manifest.MayBeUnresolved(string(b)):
+		manifest.WarnUnresolved(e, path)
 	}
+	return manifest.OneSecret(string(b), "the file "+path)
+}
 
+// createSecret generates a secret and saves it at path.
+func createSecret(path string) (string, error) {
 	raw := make([]byte, 32)
 	rand.Read(raw) // crypto/rand never fails
 	secret := pki.SecretPrefix + base64.RawURLEncoding.EncodeToString(raw)

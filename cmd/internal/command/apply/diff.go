@@ -108,6 +108,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	var missing error
 	if !reader {
 		missing = wanted.readSecrets(m.env)
+		wanted.warnUnresolved(m.env)
 	}
 
 	result, err := m.compare(ctx, c, wanted)

@@ -65,7 +65,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 				return err
 			}
 			defer out.discard()
-			ans, err := writing.Send(ctx, env, c, req)
+			ans, err := sendWithSecret(ctx, env, c, req)
 			if err != nil {
 				return reading.Suggest(ctx, c, ref, err)
 			}

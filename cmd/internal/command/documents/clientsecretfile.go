@@ -58,7 +58,7 @@ func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, re
 			return nil, err
 		}
 		manifest.NoteSpace(e, cli.InputName(s.in), secret)
-		manifest.NoteShort(e, "client/"+req.Tenant+"/"+req.Name, secret)
+		manifest.NoteShort(e, clientName(req), secret)
 		req.Secret = &secret
 		return nil, nil
 	case s.out == "-":

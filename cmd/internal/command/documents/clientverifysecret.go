@@ -148,5 +148,8 @@ func readSecretText(e *cli.Env, path string) (string, error) {
 		return string(b), err
 	}
 	b, err := e.ReadText(path, manifest.MaxSecretFile)
+	if err != nil && manifest.IsMisplacedSecret(path) {
+		return "", cli.Usagef("expected a file name, not the secret itself").WithHint("pass - to read the secret from stdin")
+	}
 	return string(b), err
 }

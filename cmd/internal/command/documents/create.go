@@ -70,6 +70,9 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			if err := in.Rehearse(ctx, c, all); err != nil {
 				return err
 			}
+			if err := refuseUnresolved(ctx, c, all); err != nil {
+				return err
+			}
 			var newTenants []string
 			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
 				err := createObject(ctx, env, c, n, s, secret)
@@ -125,7 +128,7 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 		return err
 	}
 	defer out.discard()
-	ans, err := writing.Send(ctx, e, c, req)
+	ans, err := sendWithSecret(ctx, e, c, req)
 	if err != nil {
 		return s.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
 	}

@@ -98,6 +98,9 @@ func NewExport(env *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if len(wanted) > 0 && !slices.ContainsFunc(all, func(o reading.Object) bool { return o.HasLabels(wanted) }) {
+			cli.WarnOfSlip(env, "-l matches only labels, and no object has these")
+		}
 		if tree != nil {
 			return exportTree(env, tree, all, exportChoice{slugs, wanted, prune, force})
 		}

@@ -147,7 +147,7 @@ func DerivesAudience(t *reader.Tenant, c *reader.Client) bool {
 
 // MissingAZPWarning is for a tenant that has clients with [RoleAudiencesSetting], but lacks [AZPSetting].
 const MissingAZPWarning = "access tokens get audiences from roles but have no azp, so an API that checks azp only " +
-	"if it is present accepts other clients' tokens; once all providers and CI's cpctl are version 1.1.0 or later, " +
+	"if it is present accepts other clients' tokens; once all providers and CI jobs run version 1.1.0 or later, " +
 	"add " + AZPSetting + ": true to the tenant's settings"
 
 // RoleAudience returns the other clients at which a token of c has a role, if c has [RoleAudiencesSetting].

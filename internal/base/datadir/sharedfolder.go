@@ -17,7 +17,7 @@ const Advice = "use a Linux file system or a named volume, not a shared folder"
 
 // ExplainSocket adds [Advice] to an error from creating a Unix socket, if the file system may be the cause.
 func ExplainSocket(err error) error {
-	return explain(err, "sockets", syscall.EPERM, syscall.EINVAL, syscall.EIO)
+	return explain(err, "sockets", syscall.EPERM, syscall.EIO) // EINVAL means that the path is too long
 }
 
 // ExplainLock is like [ExplainSocket], for an error from flock.

@@ -81,7 +81,7 @@ func refuseStream(conn net.Conn, why error) error {
 
 // refuseUser rejects a socket connection from an unauthorized user and sends the reason. Root in
 // another user namespace, such as a container's, appears here with a nonzero UID.
-func (s *Server) refuseUser(conn net.Conn, uid uint32) {
+func (s *Server) refuseUser(conn net.Conn, uid uint32, uidErr error) {
 	conn, protocol, err := wire.ReadPreamble(conn)
 	if err != nil {
 		return
@@ -91,5 +91,9 @@ func (s *Server) refuseUser(conn net.Conn, uid uint32) {
 		"the socket of node %q accepts only root and user %d, but the node sees you as user %d",
 		s.node.Name(), os.Geteuid(), uid).
 		WithHint("run the command as the node's user, or log in over the network: cpctl login --help\nroot in a container or another user namespace does not count as root")
+	if uidErr != nil {
+		why = store.Errorf(store.CodeDenied, "node %q cannot read your user ID from its socket: %v", s.node.Name(), uidErr).
+			WithHint("log in over the network: cpctl login --help")
+	}
 	s.refuseConn(conn, protocol, why)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/activity/usage"
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
@@ -127,10 +128,10 @@ func (s *Server) Serve(path string) error {
 
 	socket, err := listenLocal(path)
 	if err != nil {
-		return fmt.Errorf("listen on %s: %w", path, err)
+		return fmt.Errorf("listen on %s: %w", path, datadir.ExplainSocket(err))
 	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		return errors.Join(err, socket.Close())
+	if err := os.Chmod(path, 0o600); err != nil { // as in a shared folder; serveLocal does not depend on the mode
+		s.log.Info("cannot set the mode of the socket; it still accepts only root and this user", "error", err)
 	}
 
 	s.socket = socket
@@ -239,7 +240,7 @@ func (s *Server) serveLocal(conn net.Conn) {
 	isAdmin := uid == 0 || uid == uint32(os.Geteuid())
 	if err != nil || !isAdmin {
 		s.log.Warn("rejected a connection to the socket", "uid", uid, "error", err)
-		s.refuseUser(conn, uid)
+		s.refuseUser(conn, uid, err)
 		return
 	}
 

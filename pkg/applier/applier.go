@@ -233,7 +233,7 @@ func (ch *change) decodePayload(ref store.Ref, m *mutation.Mutation, old *store.
 // stampDocument returns d with its revisions set. It rejects a document that uses a retired
 // cluster key or a revoked credential. old is the current document, or nil if there is none.
 func (ch *change) stampDocument(d, old *store.Doc) (*store.Doc, error) {
-	if ch.unknownSealKey(d.Path, d.Bytes) != "" {
+	if keyID := ch.unknownSealKey(d.Path, d.Bytes); keyID != "" {
 		return nil, errStale // prepared before the cluster key was rotated
 	}
 	if err := ch.checkRevoked(old, d); err != nil {

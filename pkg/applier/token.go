@@ -101,8 +101,12 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 	if !ch.System(TokenPath(e.Token), &t) {
 		return UnknownToken(e.Token)
 	}
-	if again, err := Usable(&t, e.PublicKey, ch.Time); again || err != nil {
+	isRetry, err := Usable(&t, e.PublicKey, ch.Time)
+	if err != nil {
 		return err
+	}
+	if isRetry { // this key has already redeemed the token
+		return nil
 	}
 
 	c := e.Certificate

@@ -18,9 +18,8 @@ func (c *Client) checkRequested(current *Client, errs *fieldErrors) {
 	same := c.SubjectType == before.SubjectType &&
 		c.SectorIdentifierURI == before.SectorIdentifierURI &&
 		reflect.DeepEqual(c.RedirectURIs, before.RedirectURIs)
-	needsSector := c.SubjectType == "pairwise" && severalHosts(c.RedirectURIs)
-	lacksSector := needsSector && c.SectorIdentifierURI == ""
-	if !same && lacksSector {
+	lacksSector := c.SubjectType == "pairwise" && c.SectorIdentifierURI == ""
+	if !same && lacksSector && severalHosts(c.RedirectURIs) {
 		errs.add("sector_identifier_uri",
 			`is required when subject_type is "pairwise" and redirect_uris use more than one host`)
 	}

@@ -169,8 +169,8 @@ func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.Dismi
 	result := &cluster.Dismissed{Mirrors: append([]string{}, names...), Unknown: all.unreachable}
 	for i, err := range errs {
 		member := cluster.Unconfirmed{Name: cmp.Or(members[i].Name, members[i].ID)}
-		isMember := func(u cluster.Unconfirmed) bool { return u.Name == member.Name }
-		if err == nil || slices.ContainsFunc(result.Unknown, isMember) {
+		sameName := func(u cluster.Unconfirmed) bool { return u.Name == member.Name }
+		if err == nil || slices.ContainsFunc(result.Unknown, sameName) {
 			continue
 		}
 		member.Reason = silenceReason(err)

@@ -36,6 +36,9 @@ type Column struct {
 	Age     bool                // sort by age, newest first
 	Rewrite func(string) string // transforms the displayed value; may be nil
 
+	// Values, if set, lists all values that the column can show.
+	Values []string
+
 	// Format, if set, computes the cell from the whole document. Field is then used only for sorting.
 	Format func(doc json.RawMessage, when func(store.Time) string) string
 
@@ -76,7 +79,13 @@ func (l Layout) Find(name string) (Column, bool) {
 	}
 
 	if fieldType(reflect.TypeOf(l.Document), name) != nil {
-		return Column{Title: strings.ToUpper(name), Field: name, fallback: l.Fallbacks[name]}, true
+		field := Column{Title: strings.ToUpper(name), Field: name, fallback: l.Fallbacks[name]}
+		for _, c := range l.Columns {
+			if c.Field == name && c.Rewrite == nil {
+				field.Values = c.Values
+			}
+		}
+		return field, true
 	}
 
 	for _, c := range l.Columns {

@@ -117,7 +117,13 @@ type Condition struct {
 // because with != such a mistake would select every object.
 func (l Layout) Condition(column Column, term Term) (Condition, error) {
 	c := Condition{Term: term, Column: column}
+	if column.Values != nil && !slices.ContainsFunc(column.Values, term.pattern.matches) {
+		return c, fmt.Errorf("%s must be %s", term.Name, strings.Join(column.Values, " or "))
+	}
 	field := fieldType(reflect.TypeOf(l.Document), column.Field)
+	if column.Format != nil && term.pattern.isEmpty() { // an unknown last use would pass for "never used"
+		return c, fmt.Errorf("%s is never empty; match the text that its column shows", term.Name)
+	}
 	if field == nil { // a computed column
 		return c, nil
 	}

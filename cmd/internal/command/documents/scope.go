@@ -25,7 +25,7 @@ var scopes = &noun{
 		in.Text("description", "description", "human-readable description of what the scope allows")
 		in.List("claim", "claims", "`CLAIM` that the scope adds to tokens (repeatable)")
 		in.List("depends-on", "depends_on", "`SCOPE` that this scope requires (repeatable)")
-		in.Switch("default", "default", "grant this scope when a client requests none")
+		in.Switch("default", "default", "grant this scope when a client requests none, instead of all of the client's scopes")
 		in.Choice("consent", "consent", "whether users must consent", "required", "implicit", "never")
 		in.CompleteList("depends-on", kinds.Scope)
 	},
@@ -53,6 +53,6 @@ var scopeLayout = listing.Layout{Document: store.Scope{}, Example: "depends_on",
 	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},
 	listing.Column{Title: "SYSTEM", Field: "system", Shown: listing.Always, Minor: 3},
 	listing.Column{Title: "DEFAULT", Field: "default", Shown: listing.Always},
-	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always},
+	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always, Values: []string{"required", "implicit", "never"}},
 	listing.Column{Title: "CLAIMS>", Field: "claims", Shown: listing.Always, Count: true, Minor: 2},
 )}

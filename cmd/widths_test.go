@@ -123,7 +123,7 @@ func TestOutputFitsTheTerminalWidth(t *testing.T) {
 	}
 
 	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Difference: []store.FieldDifference{
+		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true, Difference: []store.FieldDifference{
 			{Path: "client_name", Old: []byte(`"The web shop"`), New: []byte(`"A name of many words that somebody has given to one of his clients"`)}}}, nil
 	}
 
@@ -176,13 +176,14 @@ func TestUpdateWarnsAboutItemsLostFromAReplacedList(t *testing.T) {
 		want       string
 	}{
 		{"a flag replaces the list", "--redirect-uri https://new", []json.RawMessage{[]byte(`"https://old"`)},
-			"replacing redirect_uris removes https://old; to append instead: --add redirect_uris=https://new\n"},
+			"replacing redirect_uris removes https://old; to append instead: --add redirect_uris=https://new\n" +
+				"to revert this update: cpctl undo 7\n"},
 		{"nothing is lost", "--redirect-uri https://new", nil, ""},
 		{"an element is removed on purpose", "--remove redirect_uris=https://old", []json.RawMessage{[]byte(`"https://old"`)}, ""},
 	} {
 		w := clitest.NewWorld()
 		w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Difference: []store.FieldDifference{
+			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true, Difference: []store.FieldDifference{
 				{Path: "redirect_uris", Added: []json.RawMessage{[]byte(`"https://new"`)}, Removed: tt.removed}}}, nil
 		}
 		if r := w.Run(append([]string{"client", "update", "web", "-t", "acme"}, strings.Fields(tt.args)...)...); r.Err != tt.want {

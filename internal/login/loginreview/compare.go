@@ -144,6 +144,7 @@ func (c *comparison) run() error {
 		c.compareResources()
 	}
 	c.compareClients()
+	c.compareDefaultScopes()
 	c.compareByHand()
 	c.compareRestrictions()
 	return c.compareKeys()

@@ -92,6 +92,7 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 // noteReplacedLists reports the elements that were dropped because a flag such as --redirect-uri
 // replaced a whole list. The user may have meant to append.
 func noteReplacedLists(e *cli.Env, in *input.Fields, ans *mutation.Answer) {
+	dropped := false
 	for _, f := range ans.Difference {
 		if len(f.Removed) == 0 || !in.ReplacesList(f.Path) {
 			continue
@@ -101,6 +102,10 @@ func noteReplacedLists(e *cli.Env, in *input.Fields, ans *mutation.Answer) {
 			added = difference.Elements(f.Added[:1])
 		}
 		e.Note("replacing %s removes %s; to append instead: --add %s", f.Path, difference.Elements(f.Removed), store.ShellWord(f.Path+"="+added))
+		dropped = true
+	}
+	if dropped && !ans.DryRun {
+		e.Note("to revert this update: cpctl undo %d", ans.Revision)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,7 +35,7 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyRotateFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.alg, "alg", "", "`ALG` of the new key (default: the tenant's key policy)")
+	fs.StringVar(&f.alg, "alg", "", "`ALG` of the generated key, which the following rotation activates (default: the tenant's key policy)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
 	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
 	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")
@@ -94,7 +95,30 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 	if ans.Outcome == mutation.Rotated && !ans.DryRun && !ans.Replayed { // the node names the key of a scheduled rotation
 		noteActiveKey(f.env, ans)
 	}
+	warnOfOtherAlg(f.env, req.Alg, ans)
 	return writing.ShowAnswer(f.env, ans)
+}
+
+// warnOfOtherAlg warns if a rotation with --alg activates a key for another algorithm.
+func warnOfOtherAlg(e *cli.Env, alg string, ans *mutation.Answer) {
+	var keyset store.Keyset
+	if alg == "" || json.Unmarshal(ans.Document, &keyset) != nil {
+		return
+	}
+	state := store.KeyActive
+	if keyset.Rotation != nil { // it is only scheduled
+		state = store.KeyNext
+	}
+	advice := ""
+	if keyset.Tenant != store.GlobalOwner {
+		advice = fmt.Sprintf("; to switch permanently: cpctl tenant update %s --set key_policy.alg=%s",
+			store.ShellWord(keyset.Tenant), store.ShellWord(alg))
+	}
+	for _, key := range keyset.Keys {
+		if key.State == state && key.Alg != alg {
+			cli.WarnOfSlip(e, "this rotation activates a key for %s, and --alg applies only to its successor%s", key.Alg, advice)
+		}
+	}
 }
 
 // noteActiveKey names the key that a rotation has activated, unless the output has the whole keyset.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"sync"
 	"testing"
@@ -88,5 +89,16 @@ func TestHintDoesNotWrapCommands(t *testing.T) {
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 	if len(lines) < 3 || !strings.HasSuffix(lines[len(lines)-1], command) {
 		t.Errorf("got\n%swant the sentence wrapped, and the command on one line", &b)
+	}
+}
+
+func TestJSONErrorKeepsAnImportantWarningInItsHint(t *testing.T) {
+	var stderr bytes.Buffer
+	e := (&Env{Err: &stderr}).Begin([]string{"-o", "json"})
+	WarnAlways(e, "reusing a secret")
+	e.End(t.Context(), store.ErrUnavailable)
+	var got struct{ Error store.Error }
+	if err := json.Unmarshal(stderr.Bytes(), &got); err != nil || got.Error.Hint != "warning: reusing a secret" {
+		t.Errorf("stderr = %q, want one JSON error whose hint is the warning", &stderr)
 	}
 }

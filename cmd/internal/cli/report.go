@@ -46,7 +46,10 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	}
 	p = e.withSelection(p)
 	if e.wantsJSON() {
-		e.lateSlips = nil // the command may go on, and end without another error
+		for _, warning := range e.lateWarnings {
+			p.Hint = strings.TrimPrefix(p.Hint+"\n"+RepeatSelection(e, warning), "\n")
+		}
+		e.lateSlips, e.lateWarnings = nil, nil // the command may go on, and end without another error
 		e.Err.Write(p.json())
 		return
 	}
@@ -209,7 +212,8 @@ func WarnOfSlip(e *Env, format string, args ...any) {
 	e.Note("%s", warning)
 }
 
-// WarnAlways is like [WarnOfSlip], but prints the warning even with --quiet.
+// WarnAlways is like [WarnOfSlip], but prints the warning even with --quiet. A JSON error has it in its hint,
+// because the command may have failed after its change took effect.
 func WarnAlways(e *Env, format string, args ...any) {
 	warning := "warning: " + fmt.Sprintf(format, args...)
 	if e.wantsJSON() {

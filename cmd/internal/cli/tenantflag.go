@@ -135,6 +135,13 @@ func WarnOfTenantFlag(e *Env, cmd *cobra.Command) {
 		e.warnOfReplacedTenants()
 	}
 	if prunes, _ := cmd.Flags().GetBool("prune-tenants"); prunes { // few commands have the flag
+		WarnOfPrunedTenants(e)
+	}
+}
+
+// WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
+func WarnOfPrunedTenants(e *Env) {
+	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
 		WarnOfSlip(e, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
 			"to delete only clients and scopes, use --prune")
 	}

@@ -192,7 +192,7 @@ const minStrongSecret = 16
 // already use them.
 func NoteShort(e *cli.Env, client, secret string) {
 	if len(secret) < minStrongSecret && !MayBeUnresolved(secret) { // a reference has its own warning
-		e.Note("%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
+		cli.WarnOfSlip(e, "%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
 	}
 }
 

@@ -16,8 +16,8 @@ type RepeatedRenewal struct {
 // each run with the same stored context. certs must be sorted as in [cluster.CertList].
 //
 // The cluster does not record which certificate requested a renewal. However, if a chain's newest certificate was
-// issued long before the previous renewal was due, an older one must have requested it. The result is only a guess,
-// because a renewal whose response was lost looks the same.
+// issued long before the previous renewal was due, an older one has probably requested it. The result is only a guess,
+// because a renewal whose response was lost looks the same, and so does the early renewal after a recovery.
 func RepeatedRenewals(certs []cluster.CertInfo) (repeated []RepeatedRenewal) {
 	renewed := map[string][]cluster.CertInfo{} // by chain, oldest first
 	for _, c := range certs {

@@ -100,6 +100,9 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) {
 	typed := map[string]string{}
 	cmd.Flags().Visit(func(flag *pflag.Flag) { typed[flag.Name] = flag.Value.String() })
 
+	if p.Options.PruneTenants && !f.options.PruneTenants { // the typed flag has its warning already
+		cli.WarnOfPrunedTenants(f.env)
+	}
 	f.options = p.Options
 	f.guardAccess = f.guardAccess || p.GuardAccess
 	if p.MaxDeletes != nil && !cmd.Flags().Changed("max-deletes") {

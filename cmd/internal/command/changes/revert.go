@@ -67,6 +67,10 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 			u.newest[c.Object] = later[c.Object][n-1].Revision
 		}
 	}
+	if len(u.wanted) == 0 && len(u.excluded) > 0 {
+		return store.Errorf(store.CodeRefused, "revision %d has no changes in tenant %q that can be reverted; nothing was changed", revision, u.tenant).
+			WithHint("%s", strings.Join(append(u.notes, u.excludedHint()), "\n"))
+	}
 	if len(u.wanted) == 0 {
 		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
 	}

@@ -162,7 +162,7 @@ func readReferencedSecret(e *cli.Env, s *input.Subject) error {
 		return nil
 	}
 	if s.Request.Op != mutation.OpClientCreate {
-		e.Note("%s: client_secret is ignored for an existing client; rotate the secret, and deploy the new one within 24 hours: cpctl client secret rotate", s.Document.Where())
+		e.Note("%s: client_secret is ignored for an existing client; to change the secret, rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", s.Document.Where())
 		return nil
 	}
 

@@ -13,7 +13,7 @@ import (
 
 // noteKeycloakRealm reports on a realm, given its imported clients, including the disabled ones.
 func (o *Object) noteKeycloakRealm(clients []*Object) {
-	const serviceTokens = "a service's have its client ID as `sub`, and lack the caller's address"
+	const serviceTokens = "a service's tokens have its client ID as `sub`, and lack the caller's address"
 	if o.options.KeycloakMode {
 		o.noteGeneral(loginrules.AZPSetting, Changed, rules.Decision, "this setting keeps `azp` in access tokens, "+
 			"but providers before 1.1.0 take those for ID tokens, and do not revoke them; apply it only after upgrading "+

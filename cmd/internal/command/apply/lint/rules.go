@@ -241,7 +241,7 @@ func oldSecrets(c *check) {
 			if !usesSecret(client) || s.State != store.SecretActive || s.CreatedAt == 0 || c.now.Sub(s.CreatedAt.Std()) <= longestSecretAge {
 				continue
 			}
-			reason := fmt.Sprintf("it is %d days old, and deploy the new secret within 24 hours", c.days(s.CreatedAt))
+			reason := fmt.Sprintf("it is %d days old. Then deploy the new secret within 24 hours", c.days(s.CreatedAt))
 			c.addCommand(clientRef(client), "Rotate secret "+s.ID, rotateSecret(client), reason)
 		}
 	}

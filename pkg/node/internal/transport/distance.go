@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 // Raft sends nothing from one follower to another, so an election would begin with TCP and TLS
 // handshakes. Between regions, they use up the election timeout, and then the new leader's lease.
 // Followers therefore ping the other voters, which keeps connections open and measures the delay.
+// The voter's transport responds, because Raft's main loop would add its wait for the disk.
 
 const (
 	pingInterval = 10 * time.Second
@@ -58,25 +60,16 @@ func warnOfDistance(log *slog.Logger, voter raft.Server, roundTrip time.Duration
 
 // pingTargets returns the other voters. It returns none on a non-voter, and none on the leader,
 // which needs its connections for replication.
-func (t *Transport) pingTargets() (others []raft.Server) {
-	r := t.serves.Load()
-	members := r.GetConfiguration()
-	if r.State() == raft.Leader || members.Error() != nil {
+func (t *Transport) pingTargets() []raft.Server {
+	voters := t.voters()
+	isSelf := func(s raft.Server) bool { return s.ID == t.config.Self }
+	if t.serves.Load().State() == raft.Leader || !slices.ContainsFunc(voters, isSelf) {
 		return nil
 	}
-	for _, s := range members.Configuration().Servers {
-		switch self, votes := s.ID == t.config.Self, s.Suffrage == raft.Voter; {
-		case self && !votes:
-			return nil
-		case !self && votes:
-			others = append(others, s)
-		}
-	}
-	return others
+	return slices.DeleteFunc(voters, isSelf)
 }
 
-// measure returns the shortest of several round trips, because one may include a handshake or a
-// wait for the voter's disk.
+// measure returns the shortest of several round trips, because one may include a handshake.
 func (t *Transport) measure(voter raft.Server) (time.Duration, error) {
 	shortest := t.config.CallTimeout
 	for i := 0; i < 3 && shortest >= nearby; i++ {
@@ -91,6 +84,9 @@ func (t *Transport) measure(voter raft.Server) (time.Duration, error) {
 
 // fillPool opens connections by sending concurrent pings. They occupy the whole pool for a round trip,
 // so it does nothing if an election has begun or is about to.
+//
+// The election needs only one connection, but the new leader needs several at once. Without them, a
+// cluster's first failover takes two more round trips, and the leader can lose its lease.
 func (t *Transport) fillPool(voter raft.Server, heartbeatTimeout time.Duration) {
 	if t.serves.Load().State() != raft.Follower || time.Since(t.LastContact()) > heartbeatTimeout*2/3 {
 		return
@@ -100,7 +96,18 @@ func (t *Transport) fillPool(voter raft.Server, heartbeatTimeout time.Duration) 
 	}
 }
 
-// ping sends a request of term 0, which a voter rejects as outdated without changing any state.
+// respondToPing responds to an RPC if it is a ping, and reports whether it did.
+func (t *Transport) respondToPing(call raft.RPC) bool {
+	request, ok := call.Command.(*raft.AppendEntriesRequest)
+	if !ok || request.Term != 0 {
+		return false
+	}
+	call.Respond(&raft.AppendEntriesResponse{RPCHeader: t.self}, nil)
+	return true
+}
+
+// ping sends a request of term 0. Versions up to 1.0.0 pass it to Raft, which rejects it as outdated
+// without changing any state.
 func (t *Transport) ping(voter raft.Server) error {
 	return retryOnDisconnect(func() error {
 		return t.NetworkTransport.AppendEntries(voter.ID, voter.Address, &raft.AppendEntriesRequest{RPCHeader: t.self}, new(raft.AppendEntriesResponse))

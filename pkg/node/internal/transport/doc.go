@@ -1,12 +1,72 @@
 // Package transport carries Raft RPCs between nodes. It extends Raft's network transport so that
-// a returning follower, a slow link, a stalled disk or a vanished leader does not block a cluster
-// that has a quorum.
+// a returning follower, a slow link, a slow or stalled disk or a vanished leader does not block a
+// cluster that has a quorum.
 //
 // The package neither interprets entries nor tracks members. [Config] says how to reach and
-// authenticate a node, and package port provides the connections.
+// authenticate a node, and package port provides the connections. Start reading at [Transport].
 //
 // timings.go sets Raft's timeouts. logger.go forwards Raft's log to the node's log: routine
 // messages are demoted to debug level, and failures to reach a peer are logged once a minute.
 //
-// Start reading at [Transport], which lists each difference from Raft's transport.
+// The lists below name every way in which cpctl interferes with Raft's messages. None of them grants
+// a vote or acknowledges an entry on Raft's behalf. Each "Check" is a behavior of hashicorp/raft
+// v1.7.3 to verify in the library's source when it is upgraded. Afterward, run the tests of this
+// package and of test/sim with CPCTL_TEST_LONG=1.
+//
+// # Added messages
+//
+//   - The transport responds to heartbeats that change no state, because Raft's own handler races
+//     with the main loop and can make logs diverge. Raft gets a copy, unless its queue is full
+//     (heartbeats.go). Check that [IsHeartbeat] matches Raft's test, and that such a heartbeat only
+//     records the leader and the time of contact.
+//   - A leader sends heartbeats to confirm a read, because VerifyLeader also counts stale responses
+//     (AskFollower in package leadership). Check that a voter in a later term rejects them.
+//   - A leader sends commit notices, so that followers need not wait for CommitTimeout (commits.go).
+//     Check that an empty request is matched against the log, advances the commit index and
+//     truncates nothing.
+//   - Followers ping the other voters, whose transports respond. That keeps connections open for a
+//     failover, and measures the distance (distance.go). Check that Raft never sends term 0, and
+//     that such a request reaches the consumer instead of the heartbeat handler.
+//   - Failed replication requests are repeated, and heartbeats probe a follower before a snapshot,
+//     because Raft would back off for up to ten seconds (redial.go). Check that each follower has
+//     its own replication goroutine, and another for heartbeats.
+//   - Vote and pre-vote requests are repeated after a disconnect, because pooled connections die
+//     when a peer restarts (transport.go). Check that a duplicate request gets the same vote.
+//
+// # Dropped messages
+//
+//   - A node that is low on disk space rejects entries, votes, pre-votes and transfers, and requests
+//     no pre-votes, because a failed write would stop the process (diskfull.go). Check which RPCs
+//     write to the log or the stable store.
+//   - A leader with a stalled disk sends neither heartbeats nor entries, so that the others hold an
+//     election (stalleddisk.go). Check that followers count nothing else as contact but snapshots
+//     and votes.
+//   - A silent snapshot transfer is disconnected, because it blocks the main loop (snapshotbody.go).
+//     Check that a failed read discards the partial snapshot.
+//   - The response to TimeoutNow is awaited only briefly and then discarded, because the leader
+//     accepts no writes meanwhile (transport.go). Check that Raft uses only the call's error.
+//   - After an election without a winner, a node sends no pre-vote requests during the next one,
+//     which it would disrupt. Raft sees denials (backoff.go). Check that a denied candidate tries
+//     again after its election timeout.
+//   - A candidate denies the pre-votes of rivals for its own term, which would split the vote
+//     (splitvote.go). Check that a denial with the request's term changes no state.
+//
+// # Altered messages
+//
+//   - A request's entries are truncated, so that it completes on a slow link (callsize.go). Check
+//     that Raft reads the request after the call to learn what was replicated.
+//   - An empty request is sent again with new entries, and its first response is dropped, so that a
+//     write takes one round trip (emptyrequest.go). Check the same as for truncation.
+//   - A candidate that yields to a rival turns granted pre-votes into denials (splitvote.go). Check
+//     that Raft passes one pointer to all requests of a pre-vote, and a new one to the next.
+//   - Granted pre-votes are delayed briefly after the election timeout was extended (backoff.go).
+//     Check that Raft starts the election's timer when the pre-vote passes.
+//
+// # Timers and settings
+//
+//   - A follower's timer is fired early for a faster failover (leadertimeout.go, and HoldAlone in
+//     package leadership), and a candidate's is extended for slow disks (backoff.go). Check that
+//     ReloadConfig wakes the main loop when the heartbeat timeout is shortened.
+//   - Pipelining is off, because it can block forever (transport.go). Check that MaxRPCsInFlight
+//     still disables it: a pipeline would bypass [Transport.AppendEntries].
 package transport

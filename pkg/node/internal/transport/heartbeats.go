@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,15 +29,34 @@ func (t *Transport) SetHeartbeatHandler(raftHandler func(raft.RPC)) {
 // Consumer returns the channel from which Raft's main loop receives RPCs.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.mainLoop }
 
-// forwardCalls forwards all RPCs except heartbeats to the main loop until the transport closes.
+// forwardCalls forwards all RPCs except heartbeats to the main loop until the transport closes. It
+// keeps receiving while the main loop is busy, so that pings do not wait for the disk.
 func (t *Transport) forwardCalls() {
+	var queue []raft.RPC // at most one RPC per connection
 	for {
+		var mainLoop chan<- raft.RPC
+		var next raft.RPC
+		if len(queue) > 0 {
+			mainLoop, next = t.mainLoop, queue[0]
+		}
+
 		select {
+		case mainLoop <- next:
+			queue = slices.Delete(queue, 0, 1)
 		case call := <-t.NetworkTransport.Consumer():
-			if !t.rejectIfFull(call) {
-				t.noteRival(call)
-				t.pass(t.watchSnapshot(call))
+			if t.respondToPing(call) || t.rejectIfFull(call) {
+				continue
 			}
+			switch request := call.Command.(type) {
+			case *raft.RequestPreVoteRequest:
+				if t.elections.denyRival(request) {
+					call.Respond(&raft.RequestPreVoteResponse{RPCHeader: t.self, Term: request.Term}, nil)
+					continue
+				}
+			case *raft.RequestVoteRequest:
+				t.elections.noteElection(request.Term)
+			}
+			queue = append(queue, t.watchSnapshot(call))
 		case <-t.alive.Done():
 			return
 		}

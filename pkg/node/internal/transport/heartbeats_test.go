@@ -102,6 +102,16 @@ func TestRoutineHeartbeatDoesNotWaitForTheDisk(t *testing.T) {
 		t.Error("the follower has not heard from its leader")
 	}
 
+	// Neither does a ping wait, even behind other requests.
+	for range 3 {
+		empty := heartbeatOf(leader, 7)
+		empty.PrevLogEntry, empty.PrevLogTerm = 1, 7
+		send(empty)
+		if err := calls.ping(follower.server()); err != nil {
+			t.Errorf("ping while an entry is stored: %v", err)
+		}
+	}
+
 	close(disk)
 	if err := <-stored; err != nil {
 		t.Errorf("the entry: %v", err)

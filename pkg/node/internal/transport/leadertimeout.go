@@ -58,8 +58,8 @@ func (s *silence) next(now time.Time, heartbeatTimeout time.Duration) time.Durat
 	return max(s.heard.Add(s.timeout).Sub(now), time.Millisecond)
 }
 
-// WatchSilence makes Raft notice a silent leader promptly. It runs until stop is closed. current
-// returns the transport in use.
+// WatchSilence makes Raft notice a silent leader promptly, and resets the election backoff under a
+// leader. It runs until stop is closed. current returns the transport in use.
 func WatchSilence(stop <-chan struct{}, heartbeatTimeout time.Duration, current func() *Transport, log *slog.Logger) {
 	s := silence{pickTimeout: func() time.Duration {
 		return heartbeatTimeout * time.Duration(minSilence+rand.IntN(maxSilence-minSilence)) / 100
@@ -74,7 +74,11 @@ func WatchSilence(stop <-chan struct{}, heartbeatTimeout time.Duration, current 
 		}
 
 		t := current()
-		timedOut := s.timedOut(t.serves.Load().State(), t.LastContact(), time.Now())
+		r := t.serves.Load()
+		if _, leader := r.LeaderWithID(); leader != "" {
+			t.elections.noteLeader()
+		}
+		timedOut := s.timedOut(r.State(), t.LastContact(), time.Now())
 		timer.Reset(s.next(time.Now(), heartbeatTimeout))
 		if !timedOut {
 			continue
@@ -85,15 +89,22 @@ func WatchSilence(stop <-chan struct{}, heartbeatTimeout time.Duration, current 
 	}
 }
 
-// LookForLeader makes a follower's heartbeat timer fire. Raft fires the timer whenever its
-// timeouts are shortened, so LookForLeader lengthens them and then restores them.
+// LookForLeader makes a follower's heartbeat timer fire.
 func (t *Transport) LookForLeader() error {
+	t.elections.mu.Lock()
+	defer t.elections.mu.Unlock()
 	r := t.serves.Load()
-	before := r.ReloadableConfig()
-	longer := before
+	return reloadAndWake(r, r.ReloadableConfig())
+}
+
+// reloadAndWake applies config and wakes Raft's main loop. A follower then checks for a silent leader,
+// and a candidate restarts its timer if the election timeout has changed. Raft wakes the loop only when
+// the heartbeat timeout is shortened, so reloadAndWake lengthens it first.
+func reloadAndWake(r *raft.Raft, config raft.ReloadableConfig) error {
+	longer := config
 	longer.HeartbeatTimeout++
 	longer.ElectionTimeout++
 
 	err := r.ReloadConfig(longer)
-	return errors.Join(err, r.ReloadConfig(before))
+	return errors.Join(err, r.ReloadConfig(config))
 }

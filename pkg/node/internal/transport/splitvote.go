@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"cmp"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,29 +11,42 @@ import (
 // itself, and nobody wins the term. Random timeouts make that rare on a local network, but between
 // regions a request is in transit for about as long as the timeouts differ.
 //
-// The candidate with the older log, or else the lower ID, therefore ignores the other's pre-vote.
-// This cannot affect safety, because a pre-vote only decides whether to start an election.
+// The candidate with the older log, or else the lower ID, therefore ignores the remaining pre-votes
+// of its campaign. Ignoring only the rival's would leave it a majority among five voters.
+//
+// On a slow disk, the vote requests leave long after the pre-vote has passed, and Raft would grant a
+// rival's pre-vote for the same term meanwhile. The candidate's transport denies it instead.
+//
+// Neither rule can affect safety, because a pre-vote only decides whether to start an election.
 
-// rival is a pre-vote request from another candidate.
-type rival struct {
-	*raft.RequestPreVoteRequest
-	received time.Time
-}
-
-// noteRival records an incoming call if it is a pre-vote request.
-func (t *Transport) noteRival(call raft.RPC) {
-	if request, ok := call.Command.(*raft.RequestPreVoteRequest); ok {
-		t.rival.Store(&rival{request, time.Now()})
-	}
-}
-
-// yields reports whether the request of a better candidate has arrived since this node sent its own.
-// A node yields only once per term, because the other candidate may be unable to win.
-func (t *Transport) yields(own *raft.RequestPreVoteRequest, sent time.Time) bool {
-	other := t.rival.Load()
-	if other == nil || other.Term != own.Term || other.received.Before(sent) {
+// denyRival handles an incoming pre-vote request, and reports whether to deny it. A node yields and
+// waits only once per term, because the other candidate may be unable to win.
+func (e *elections) denyRival(other *raft.RequestPreVoteRequest) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := e.current
+	if c == nil {
 		return false
 	}
-	rank := cmp.Or(cmp.Compare(own.LastLogTerm, other.LastLogTerm), cmp.Compare(own.LastLogIndex, other.LastLogIndex), bytes.Compare(own.ID, other.ID))
-	return rank < 0 && t.yielded.Swap(own.Term) != own.Term
+	own := c.request
+	competing := own.Term == other.Term && !c.skipped
+	if competing && c.passed() {
+		return true
+	}
+
+	rank := cmp.Or(cmp.Compare(own.LastLogTerm, other.LastLogTerm), cmp.Compare(own.LastLogIndex, other.LastLogIndex))
+	if competing {
+		rank = cmp.Or(rank, bytes.Compare(own.ID, other.ID))
+	}
+	if rank > 0 {
+		return false
+	}
+	if competing && e.yielded != own.Term {
+		c.outranked = true
+	}
+	if other.Term > max(e.awaited, e.lastTerm) {
+		e.awaited = other.Term
+		e.waitLocked()
+	}
+	return false
 }

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -11,7 +10,7 @@ func TestCandidateYieldsOnceToABetterRival(t *testing.T) {
 	request := func(id string, term, lastTerm, lastIndex uint64) *raft.RequestPreVoteRequest {
 		return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
 	}
-	own := request("b", 5, 3, 10)
+	own := func() *raft.RequestPreVoteRequest { return request("b", 5, 3, 10) }
 	for _, tt := range []struct {
 		name  string
 		rival *raft.RequestPreVoteRequest
@@ -24,17 +23,47 @@ func TestCandidateYieldsOnceToABetterRival(t *testing.T) {
 		{"a newer log", request("a", 5, 4, 9), true},
 		{"another election", request("c", 4, 3, 10), false},
 	} {
-		var transport Transport
-		sent := time.Now()
-		transport.noteRival(raft.RPC{Command: tt.rival})
-		if transport.yields(own, sent.Add(time.Hour)) {
+		var e elections
+		e.denyRival(tt.rival)
+		if !e.acceptPreVote(e.campaignFor(own(), 5)) {
 			t.Errorf("%s: yields although the requests did not cross", tt.name)
 		}
-		if got := transport.yields(own, sent); got != tt.want {
-			t.Errorf("%s: yields = %t, want %t", tt.name, got, tt.want)
+
+		crossed := own()
+		e.campaignFor(crossed, 5)
+		e.denyRival(tt.rival)
+		e.denyRival(request("a", 5, 1, 1)) // a third, worse candidate changes nothing
+		for voter := range 4 {
+			if yields := !e.acceptPreVote(e.campaignFor(crossed, 5)); yields != tt.want {
+				t.Errorf("%s: yields the pre-vote of voter %d = %t, want %t", tt.name, voter, yields, tt.want)
+			}
 		}
-		if transport.yields(own, sent) {
+
+		next := e.campaignFor(own(), 5)
+		e.denyRival(tt.rival)
+		if tt.want && !e.acceptPreVote(next) {
 			t.Errorf("%s: yields twice in one term", tt.name)
 		}
+	}
+}
+
+func TestCandidateDeniesRivalsOnlyDuringItsElection(t *testing.T) {
+	var e elections
+	c := e.campaignFor(preVote("b", 5), 3)
+	if e.denyRival(preVote("a", 5)) {
+		t.Error("a rival is denied before the pre-vote has passed")
+	}
+	e.acceptPreVote(c)
+	if !e.denyRival(preVote("c", 5)) {
+		t.Error("a rival for the same term is not denied")
+	}
+	if e.denyRival(preVote("c", 6)) {
+		t.Error("a rival for the next term is denied")
+	}
+
+	// A voter that missed term 5 may be the only one that can win.
+	e.campaignFor(preVote("b", 6), 3)
+	if e.denyRival(preVote("c", 5)) {
+		t.Error("a rival is denied after the election")
 	}
 }

@@ -33,20 +33,8 @@ const (
 	callsInFlight = 1
 )
 
-// Transport carries Raft RPCs between nodes. It differs from raft.NetworkTransport as follows:
-//
-//   - A heartbeat bypasses Raft's main loop only if it changes no state (heartbeats.go).
-//   - Replication requests are retried until the follower responds (redial.go), and their size
-//     adapts to the speed of the link (callsize.go).
-//   - Followers are notified of commits without waiting for Raft's timeout (commits.go).
-//   - New entries do not wait for the response to an empty request (emptyrequest.go).
-//   - Followers keep connections to distant voters open (distance.go).
-//   - Of two simultaneous candidates, one yields (splitvote.go).
-//   - A stalled snapshot transfer does not block Raft's main loop (snapshotbody.go).
-//   - Entries are rejected when the node is low on disk space (diskfull.go).
-//   - A leader with a stalled disk lets the other nodes hold an election (stalleddisk.go).
-//   - A leadership transfer waits only briefly for the target's response.
-//   - Vote requests are retried if the connection was closed.
+// Transport carries Raft RPCs between nodes. The package comment lists how it differs from
+// raft.NetworkTransport.
 type Transport struct {
 	*raft.NetworkTransport
 	config Config
@@ -60,9 +48,7 @@ type Transport struct {
 	sizes     callSizes
 	commits   commitNotices
 	next      atomic.Pointer[nextEntries]
-
-	rival   atomic.Pointer[rival] // latest pre-vote request of another node, or nil
-	yielded atomic.Uint64         // latest term in which this node yielded to a rival
+	elections elections
 
 	standsBack atomic.Pointer[time.Time] // end of the last StandBack period, or nil
 	successor  atomic.Pointer[successor] // last leader seen with a later term, or nil
@@ -103,7 +89,7 @@ type Config struct {
 	// not seen yet; see [Transport.Successor]. It must not block.
 	Deposed func()
 
-	// ElectionTimeout is how long followers wait for a leader. It is also the timeout of
+	// ElectionTimeout is Raft's election timeout before any backoff. It is also the timeout of
 	// [Transport.TimeoutNow], which uses CallTimeout if ElectionTimeout is zero.
 	ElectionTimeout time.Duration
 
@@ -123,6 +109,8 @@ func New(config Config) *Transport {
 	t := &Transport{config: config, mainLoop: make(chan raft.RPC, 1)}
 	t.alive, t.end = context.WithCancel(context.Background())
 	t.commits.released = t.notifyCommit
+	t.elections.configured = config.ElectionTimeout
+	t.elections.setTimeout = t.setElectionTimeout
 	t.next.Store(&nextEntries{stored: make(chan struct{})})
 	t.layer = newStreamLayer(t.alive, config)
 	t.self = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(config.Self), Addr: []byte(config.Address)}
@@ -153,6 +141,24 @@ func (t *Transport) LastContact() time.Time {
 	return last
 }
 
+// voters returns the voters of Raft's latest configuration, or none before Serve is called.
+func (t *Transport) voters() (voters []raft.Server) {
+	r := t.serves.Load()
+	if r == nil {
+		return nil
+	}
+	members := r.GetConfiguration()
+	if members.Error() != nil {
+		return nil
+	}
+	for _, s := range members.Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, s)
+		}
+	}
+	return voters
+}
+
 // BeginTransfer stops the retries to unresponsive followers, because a leadership transfer waits
 // for the retrying goroutines.
 func (t *Transport) BeginTransfer() { t.transfers.Add(1) }
@@ -177,7 +183,12 @@ func (t *Transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *ra
 
 // RequestVote asks a voter for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryOnDisconnect(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
+	t.elections.noteElection(args.Term)
+	err := retryOnDisconnect(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
+	if err != nil || !resp.Granted {
+		t.elections.noteLostVote(args.Term)
+	}
+	return err
 }
 
 // RequestPreVote asks a voter whether it would give its vote.
@@ -185,10 +196,15 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args
 	if !t.hasRoom(nil) {
 		return errNoRoom
 	}
-	sent := time.Now()
+	campaign := t.elections.campaignFor(args, len(t.voters()))
+	if campaign.skipped {
+		*resp = raft.RequestPreVoteResponse{Term: args.Term}
+		return nil
+	}
 	err := retryOnDisconnect(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
-	if err == nil && resp.Granted && t.yields(args, sent) {
-		resp.Granted = false
+	if err == nil && resp.Granted {
+		resp.Granted = t.elections.acceptPreVote(campaign)
+		t.elections.awaitReload()
 	}
 	return err
 }

@@ -131,7 +131,7 @@ func (n *Node) startRaft() error {
 	}
 
 	stores := new(fence)
-	log := stores.Log(n.logs)
+	log := timedLog{stores.Log(n.logs), &syncTimer{dir: n.cfg.Dir, electionTimeout: n.cfg.ElectionTimeout, log: n.cfg.Log}}
 	logger := transport.NewLogger(n.cfg.Log)
 	calls := n.newTransport(logger)
 	machine := calls.Machine(stores.Machine(n.fsm))

@@ -1,7 +1,11 @@
-// Package testhook holds limits that are constant in the program, but that tests in other
+// Package testhook holds values that are constant in the program, but that tests in other
 // packages may change before they start a node.
 package testhook
 
 // MinTrailingLogs is the minimum number of log entries that a node keeps after a snapshot.
 // The simulation lowers it, so that a follower needs a snapshot after missing a few writes.
 var MinTrailingLogs uint64 = 1024
+
+// BeforeSyncs, if not nil, is called before the node in dir writes a term, a vote or a small batch of
+// log entries. No lock is held, so the simulation can sleep for the duration of the write's syncs.
+var BeforeSyncs func(dir string, syncs int)

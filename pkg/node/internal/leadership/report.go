@@ -56,6 +56,7 @@ func (r Reporter) Run(ctx context.Context) {
 	defer tick.Stop()
 
 	var news leaderTracker
+	ledTerm := r.Term() // latest term with a known leader, or the term at startup
 	for {
 		select {
 		case <-tick.C:
@@ -70,7 +71,13 @@ func (r Reporter) Run(ctx context.Context) {
 		}
 
 		changed, leaderless := news.look(leader.ID, time.Now())
-		if leaderless {
+		switch term := r.Term(); {
+		case known:
+			ledTerm = term
+		case leaderless && term > ledTerm+1: // a new term needs the pre-votes of a majority
+			r.Log.Warn("there is no leader: several elections had no winner", "for", leaderlessWarning,
+				"hint", "check each voter's log for a slow disk or a long round trip")
+		case leaderless:
 			r.Log.Warn("there is no leader: writes are unavailable until a majority of the voters can reach each other", "for", leaderlessWarning)
 		}
 		if changed && leader.ID != r.Self {

@@ -20,7 +20,8 @@
 // -run Mirrors, and the rounds without mirrors with -run Faults. TestSimulatedWaitAll cuts mirrors
 // off for hours, and checks that --wait-all never succeeds while one of them lacks the change.
 //
-// -run Regions selects the tests of three voters that are up to 230 ms apart.
+// -run Regions selects the tests of three voters that are up to 230 ms apart, and -run SlowDisk
+// selects those of slow disks.
 //
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //
@@ -37,8 +38,9 @@
 //
 // # Limits
 //
-// Disk writes take no simulated time, so a node is killed only between writes, and no write
-// is ever lost. Crashes inside a write and power failures are covered by test/support/crash and
+// A slow disk delays only terms, votes and small appends to the Raft log, and does so before the
+// write. The writes themselves take no simulated time, so a node is killed only between them, and
+// none is ever lost. Crashes inside a write and power failures are covered by test/support/crash and
 // test/faults. A paused node sends and receives nothing, but its timers keep running.
 // Only the disks of mirrors get full, and rounds with mirrors have no restores, membership
 // changes or clock offsets.

@@ -34,8 +34,13 @@ func equidistant(roundTrip time.Duration) mixture.Regions {
 
 // runRegions runs a round with three nodes. They have the default settings, except for a nonzero timeout.
 func runRegions(t *testing.T, timeout time.Duration, run func(*testing.T, *mixture.Mixture)) {
-	runRound(t, &totals{rarePaths: map[string]int{}}, func(m *mixture.Mixture, sim *simulator) { run(sim.t, m) }, func(s *settings) {
-		*s = settings{nodes: 3, timeout: timeout, latency: 100 * time.Microsecond, callers: s.callers, maxPause: s.maxPause}
+	runVoters(t, 3, timeout, func(t *testing.T, m *mixture.Mixture, _ *disks) { run(t, m) })
+}
+
+// runVoters is like runRegions, with any number of nodes and with control of their disks.
+func runVoters(t *testing.T, voters int, timeout time.Duration, run func(*testing.T, *mixture.Mixture, *disks)) {
+	runRound(t, &totals{rarePaths: map[string]int{}}, func(m *mixture.Mixture, sim *simulator) { run(sim.t, m, &sim.disks) }, func(s *settings) {
+		*s = settings{nodes: voters, timeout: timeout, latency: 100 * time.Microsecond, callers: s.callers, maxPause: s.maxPause}
 	})
 }
 

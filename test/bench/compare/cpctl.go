@@ -138,6 +138,18 @@ func (c *cpctl) leadFromMiddle(ctx context.Context) error {
 	return err
 }
 
+func (c *cpctl) restart(wrapper []string) error {
+	c.End()
+	c.Wrapper = wrapper
+	_, err := nodes.Callers(len(c.Nodes), nodes.Numbers(0, len(c.Nodes)), func(_, i int) error { return c.Start(c.Nodes[i]) })
+	return err
+}
+
+func (c *cpctl) leader(ctx context.Context) (int, error) {
+	leader, _, err := c.Leader(ctx)
+	return slices.Index(c.Nodes, leader), err
+}
+
 func (c *cpctl) name() string { return c.called }
 
 func (c *cpctl) end() { c.End() }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +25,7 @@ type etcd struct {
 	version   string
 	base      string // where the certificate is
 	processes []*nodes.Process
+	commands  [][]string // of each node
 	endpoints []string
 	clear     []string // the same without TLS
 	tls       *tls.Config
@@ -72,12 +74,22 @@ func (e *etcd) begin(base, binary string, l *links) error {
 	file := func(name string) string { return filepath.Join(base, name) }
 	for i, at := range e.endpoints {
 		name, peer, _ := strings.Cut(peers[i], "=")
-		p, _, err := nodes.Launch(name, file(name+".log"), nil, binary, "--name", name, "--data-dir", file(name),
-			"--listen-client-urls", at+","+e.clear[i], "--advertise-client-urls", at, "--listen-peer-urls", listen[i], "--initial-advertise-peer-urls", peer,
+		e.commands = append(e.commands, []string{binary, "--name", name, "--data-dir", file(name),
+			"--listen-client-urls", at + "," + e.clear[i], "--advertise-client-urls", at, "--listen-peer-urls", listen[i], "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", "new", "--quota-backend-bytes", "8589934592",
 			"--cert-file", file("cert.pem"), "--key-file", file("key.pem"), "--trusted-ca-file", file("ca.pem"), "--client-cert-auth",
 			"--peer-cert-file", file("cert.pem"), "--peer-key-file", file("key.pem"), "--peer-trusted-ca-file", file("ca.pem"), "--peer-client-cert-auth",
-			"--log-level", "warn")
+			"--log-level", "warn"})
+	}
+	return e.restart(nil)
+}
+
+func (e *etcd) restart(wrapper []string) error {
+	e.end()
+	e.processes = nil
+	for i, command := range e.commands {
+		name := fmt.Sprint("e", i+1)
+		p, _, err := nodes.Launch(name, filepath.Join(e.base, name+".log"), nil, slices.Concat(wrapper, command)...)
 		if err != nil {
 			return err
 		}
@@ -91,7 +103,7 @@ func (e *etcd) begin(base, binary string, l *links) error {
 	}
 	defer one.close()
 	for {
-		try, enough := context.WithTimeout(ctx, time.Second)
+		try, enough := context.WithTimeout(ctx, 3*time.Second)
 		err := one.write(try, 0)
 		enough()
 		if err == nil {

@@ -5,7 +5,7 @@
 // more kinds of work: the commands cpctl and etcdctl as whole processes, at least
 // 20 runs of each, and writes of cpctl alone, with its files published and by a
 // build that publishes none. It also compares mirror streams with etcd watchers,
-// and both systems across three regions.
+// and both systems across three regions and after the loss of a leader.
 //
 //	go -C test/bench/compare run .
 //
@@ -37,11 +37,11 @@ func main() {
 	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
 	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions, the loss of a leader with fast and slow disks")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
-	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader's region is lost")
+	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader or its region is lost")
 	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
@@ -72,7 +72,7 @@ type plan struct {
 	kinds  []string
 
 	streams, changes, processes int // for the kind "mirrors"
-	losses                      int // for the kind "regions"
+	losses                      int // for the kinds "regions" and "failover"
 
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
@@ -82,12 +82,12 @@ type plan struct {
 func (p plan) longTurn() time.Duration { return 5 * p.turn }
 
 // kinds is all that can be measured.
-var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors", "regions"}
+var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors", "regions", "failover"}
 
 // calls are those that callers of both systems make.
 func (p plan) calls() []string {
 	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool {
-		return slices.Contains([]string{"idle", "cli", "files", "mirrors", "regions"}, kind)
+		return slices.Contains([]string{"idle", "cli", "files", "mirrors", "regions", "failover"}, kind)
 	})
 }
 
@@ -155,6 +155,11 @@ func run(p plan, dir, profiles string) error {
 	}
 	if slices.Contains(p.kinds, "regions") {
 		if err := p.regions(r, base); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(p.kinds, "failover") {
+		if err := p.failover(r, base); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/cpctl/cpctl/test/bench/nodes"
@@ -65,22 +64,16 @@ func (p plan) regions(r *report, base string) error {
 		return err
 	}
 
-	cells := func(times []time.Duration) string {
-		return nodes.MS(nodes.Median(times)) + "\t" + nodes.MS(slices.Max(times))
-	}
-	row := func(name string, us, them []time.Duration) {
-		fmt.Fprintf(r.w, "%s\t%s\t%s\t%.2f\t\n", name, cells(us), cells(them), float64(nodes.Median(us))/float64(nodes.Median(them)))
-	}
-	fmt.Fprintln(r.w, "three regions\tcpctl median\tlongest\tetcd median\tlongest\tratio\t")
+	r.timesHeader("three regions")
 	for i, name := range regionNames {
-		row("write, "+name, us.writes[i], them.writes[i])
+		r.timesRow("write, "+name, us.writes[i], them.writes[i])
 	}
 	for i, name := range regionNames {
-		row("read, "+name, us.reads[i], them.reads[i])
+		r.timesRow("read, "+name, us.reads[i], them.reads[i])
 	}
-	row("pause after the leader's region is lost", us.pauses, them.pauses)
+	r.timesRow("pause after the leader's region is lost", us.pauses, them.pauses)
 	for i, name := range regionNames {
-		fmt.Fprintf(r.w, "revocation at a gate, %s\t%s\t\n", name, cells(revocations[i]))
+		fmt.Fprintf(r.w, "revocation at a gate, %s\t%s\t\n", name, timeCells(revocations[i]))
 	}
 	fmt.Fprintf(r.w, "write at the leader, in round trips\t%.2f\t\n", float64(nodes.Median(us.writes[0]))/float64(roundTrips[0][1]))
 	return r.w.Flush()

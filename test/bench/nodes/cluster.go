@@ -26,6 +26,9 @@ type Cluster struct {
 	Files  string   // parent of the nodes' --files-dir; "" publishes in the data directories
 	Nodes  []*Node
 
+	// Wrapper is an optional command that runs each node, such as strace.
+	Wrapper []string
+
 	joined int // number of nodes ever added, so that no name is reused
 }
 
@@ -143,7 +146,7 @@ func (c *Cluster) Part(ctx context.Context, n *Node) error {
 
 // Start starts a node and waits until it serves its socket.
 func (c *Cluster) Start(n *Node) error {
-	p, out, err := Launch(n.Name, filepath.Join(c.Logs, n.Name+".log"), []string{"CPCTL_PROFILE=" + n.profiles}, append([]string{c.Binary}, n.args...)...)
+	p, out, err := Launch(n.Name, filepath.Join(c.Logs, n.Name+".log"), []string{"CPCTL_PROFILE=" + n.profiles}, slices.Concat(c.Wrapper, []string{c.Binary}, n.args)...)
 	if err != nil {
 		return err
 	}

@@ -22,9 +22,11 @@ func TestLeaderWithAHungDiskIsReplaced(t *testing.T) {
 	name := c.others()[0].Name()
 	c.restarted(name)
 	c.logged = nil
-	if _, err := c.transfer(cluster.TransferRequest{Name: name}); err != nil {
-		t.Fatal(err)
-	}
+	// After a slow restart, the leader refuses the transfer until it has reached the node again.
+	c.until("transfer to "+name, func() error {
+		_, err := c.transfer(cluster.TransferRequest{Name: name})
+		return err
+	})
 	hung := c.node(name)
 
 	disk.hangs.Store(true)

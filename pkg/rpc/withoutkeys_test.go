@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,7 +22,7 @@ type oldServer struct {
 
 func newOldServer(t *testing.T) *oldServer {
 	t.Helper()
-	e := &oldServer{path: filepath.Join(t.TempDir(), "s"), asked: make(chan string, 9), taken: make(chan string, 9)}
+	e := &oldServer{path: socketPath(t), asked: make(chan string, 9), taken: make(chan string, 9)}
 	l, err := net.Listen("unix", e.path)
 	if err != nil {
 		t.Fatal(err)

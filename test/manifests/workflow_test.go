@@ -177,7 +177,11 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 		t.Errorf("ci.yml, %v: want the matrix %s", err, want)
 	}
 
-	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz, releases, peers, years]"} {
+	for want, name := range map[string]string{
+		`- run: sudo env "PATH=$PATH" bash .ci/run root`: "ci.yml",
+		"bash .ci/run user": "ci.yml",
+		"step: [mistakes, fuzz, releases, peers, years]": "scheduled.yml",
+	} {
 		if text, err := os.ReadFile("../../.github/workflows/" + name); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s, %v: want %s", name, err, want)
 		}

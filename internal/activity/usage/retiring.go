@@ -35,7 +35,7 @@ func (r Rotation) StillUsed(secretID string, lastUse, now store.Time) bool {
 }
 
 // CountStillUsed returns the number of secrets in img for which [Rotation.StillUsed] is true.
-func (t *Table) CountStillUsed(img *store.Image, now store.Time) (count int) {
+func CountStillUsed(t *Table, img *store.Image, now store.Time) (count int) {
 	t.mu.Lock()
 	uses := t.uses()
 	t.mu.Unlock()

@@ -80,7 +80,7 @@ func (s *Server) KeepUsage(path string, write func(*usage.Table) (int, error)) (
 
 			delay = usage.Interval
 			cursors = s.fetchUsage(ctx, cursors)
-			s.retiringInUse.Store(int64(s.uses.CountStillUsed(s.node.Image(), s.now())))
+			s.retiringInUse.Store(int64(usage.CountStillUsed(&s.uses, s.node.Image(), s.now())))
 			if time.Since(pruned) >= usagePruneInterval {
 				s.uses.Prune(s.node.Image(), s.now())
 				pruned = time.Now()

@@ -292,3 +292,12 @@ func TestDecodeEntryRejectsARaiseToAnUnsupportedLevel(t *testing.T) {
 	}
 	wantUnreadable(t, "next level", raise(Level+1), "raises the cluster level")
 }
+
+func TestUnknownStepIsUnreadable(t *testing.T) {
+	for kind, step := range map[Kind]any{SysCA: Succession{Step: "later"}, SysRekey: Rekey{Step: "later"}} {
+		_, err := DecodeEntry(encode([]Command{command("", Mutation{Kind: kind, Payload: payload(t, step)})}))
+		if !errors.Is(err, ErrUnreadable) || !strings.Contains(err.Error(), `step "later"`) {
+			t.Errorf("%s: DecodeEntry = %v, want ErrUnreadable for the step", kind, err)
+		}
+	}
+}

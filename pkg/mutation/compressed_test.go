@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -44,9 +45,18 @@ func TestDamagedCompressedEntryIsUnreadable(t *testing.T) {
 	whole := CompressedEntry(encoded(alike(64)))
 	nested := append([]byte{compressedVersion}, s2.Encode(nil, whole)...)
 	large := append([]byte{compressedVersion}, s2.Encode(nil, make([]byte, MaxEntry+1))...)
-	for what, entry := range map[string][]byte{"cut short": whole[:len(whole)-1], "nothing": whole[:1], "compressed twice": nested, "too large": large} {
-		if commands, err := DecodeEntry(entry); !errors.Is(err, ErrUnreadable) {
-			t.Errorf("%s: %d commands, %v, want ErrUnreadable", what, len(commands), err)
+	for _, c := range []struct {
+		name   string
+		entry  []byte
+		reason string
+	}{
+		{"cut short", whole[:len(whole)-1], "decompress: s2: corrupt"},
+		{"nothing", whole[:1], "decompress: s2: corrupt"},
+		{"compressed twice", nested, "format"},
+		{"too large", large, "decompress: size"},
+	} {
+		if _, err := DecodeEntry(c.entry); !errors.Is(err, ErrUnreadable) || !strings.Contains(err.Error(), c.reason) {
+			t.Errorf("%s: DecodeEntry = %v, want ErrUnreadable with %q", c.name, err, c.reason)
 		}
 	}
 }

@@ -91,3 +91,12 @@ func TestKeycloakDerivedAudienceWithoutAZPWarnsOnce(t *testing.T) {
 		x.equal("the number of warnings "+step.name, strings.Count(logged.String(), "cpctl/azp"), step.want)
 	}
 }
+
+func TestKeycloakModeKeepsRolesOutOfIDTokens(t *testing.T) {
+	x := newKeycloakFixture(t)
+	for mode, want := range map[string]bool{"false": true, "true": false} {
+		x.setKeycloakSettings(mode, "false")
+		_, got := claims(t, x.tokens("shop", "scope", "openid odd").get("id_token"))["resource_access"]
+		x.equal("with cpctl/keycloak "+mode+", the ID token has roles", got, want)
+	}
+}

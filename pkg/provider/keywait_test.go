@@ -32,3 +32,12 @@ func TestTokenRequestWaitsForTheKeyAfterARevocation(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceGetsNoTokenWithoutAKeyFile(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"job": confidential(nil)})
+	if err := os.Remove(filepath.Join(testNode.KeyDir(), x.slug+".jwk")); err != nil {
+		t.Fatal(err)
+	}
+	defer x.export()
+	x.equal("the error", x.machineToken("job").get("error"), "temporarily_unavailable")
+}

@@ -128,10 +128,11 @@ func (t *Table) Add(r Record, line []byte) {
 func (t *Table) closePage() {
 	if p := t.last; p != nil {
 		//lint:ignore SA1019 log entries need S2 anyway
+		compressed := bytes.Clone(s2.Encode(nil, p.lines))
 		treesOf(t).pages.Set(p.first, &page{
 			first:  p.first,
 			marks:  p.marks,
-			lines:  bytes.Clone(s2.Encode(nil, p.lines)),
+			lines:  compressed,
 			closed: true,
 		})
 	}

@@ -60,7 +60,7 @@ func TestShellExamples(t *testing.T) {
 		},
 		{
 			name: "import",
-			setup: `echo '{"realm": "acme", "clients": [{"clientId": "shop", "publicClient": true, "redirectUris": ["https://shop.example/cb"]}]}' >realm.json
+			setup: `echo 'staticClients: [{id: shop, public: true, redirectURIs: ["https://shop.example/cb"]}]' >dex.yaml
 				cat >old.pem <<END
 -----BEGIN PUBLIC KEY-----
 MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEx2cJljnGEdQ8/XjedoRfNmet9X0n

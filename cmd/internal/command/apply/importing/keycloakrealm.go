@@ -185,7 +185,8 @@ func (s claimSources) add(owner string, mappers []mapper) {
 
 func (s claimSources) owners(claim string) string { return strings.Join(sortedKeys(s[claim]), " ") }
 
-// sourcesDiffer reports whether any two owners in the groups fill a claim from different sources.
+// sourcesDiffer reports whether two scopes or clients fill one claim from different sources. Each argument
+// has the sources of that claim, by the name of the scope or client.
 func sourcesDiffer(groups ...map[string]sourceSet) bool {
 	var all []sourceSet
 	for _, byOwner := range groups {

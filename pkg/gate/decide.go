@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/login/loginrules"
@@ -23,7 +24,10 @@ type step struct {
 
 // lostScope is a scope that a token has, but would no longer be granted. A lost role has the same effect, but
 // no name, because a [Token] lists no roles.
-type lostScope struct{ name, reason string }
+type lostScope struct {
+	name, reason string
+	role         int // the index of a lost role among the token's roles
+}
 
 // decide compares a token with the current files, and returns what remains of it. It reads no clock.
 func (g *Gate) decide(files *recorder, token *signedToken, mayDropScopes bool) (*Token, error) {
@@ -78,7 +82,11 @@ func withoutScopes(token Token, lost []lostScope, dependsOn func(string) []strin
 		token.Email = ""
 	}
 	token.Scope = strings.Join(slices.DeleteFunc(scopes, isLost), " ")
-	token.lostRole = slices.ContainsFunc(lost, func(l lostScope) bool { return l.name == "" })
+	for _, l := range lost {
+		if l.name == "" {
+			token.lostRoles += " " + strconv.Itoa(l.role)
+		}
+	}
 	return &token
 }
 
@@ -110,7 +118,8 @@ func decideChain(files *recorder, t *reader.Tenant, token *signedToken, resource
 			return nil, fmt.Errorf("%w%s", err, where)
 		}
 		for _, l := range lostHere {
-			lost = append(lost, lostScope{l.name, l.reason + where})
+			l.reason += where
+			lost = append(lost, l)
 		}
 	}
 	return lost, nil
@@ -161,7 +170,7 @@ func decideStep(files *recorder, t *reader.Tenant, token *signedToken, s step) (
 	}
 	for _, scope := range scopes {
 		if !slices.Contains(allowed, scope) {
-			lost = append(lost, lostScope{scope, "the client may no longer have the scope " + scope})
+			lost = append(lost, lostScope{name: scope, reason: "the client may no longer have the scope " + scope})
 		}
 	}
 	return lost, nil
@@ -198,14 +207,14 @@ func decideService(c *reader.Client, token *signedToken) (lost []lostScope, err 
 	if err != nil {
 		return nil, invalid("the client's setting %s is invalid; see cpctl lint", loginrules.KeycloakSetting)
 	}
-	for _, role := range token.roles {
+	for i, role := range token.roles {
 		if !service.Has(role) {
-			lost = append(lost, lostScope{reason: "the service no longer has the role " + role.Name})
+			lost = append(lost, lostScope{role: i, reason: "the service no longer has the role " + role.Name})
 		}
 	}
 	for scope := range strings.FieldsSeq(token.Scope) {
 		if service.Withholds(scope) {
-			lost = append(lost, lostScope{scope, "the scope " + scope + " is withheld from the service"})
+			lost = append(lost, lostScope{name: scope, reason: "the scope " + scope + " is withheld from the service"})
 		}
 	}
 	return lost, nil
@@ -236,7 +245,7 @@ func decidePerson(files *recorder, t *reader.Tenant, c *reader.Client, token *si
 		return nil, invalid("%v", err)
 	}
 	for _, refusal := range dropped {
-		lost = append(lost, lostScope{refusal.Target, refusal.Reason})
+		lost = append(lost, lostScope{name: refusal.Target, reason: refusal.Reason})
 	}
 	return lost, nil
 }

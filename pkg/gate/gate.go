@@ -88,8 +88,9 @@ type Token struct {
 
 	Expiry time.Time
 
-	// lostRole is set if the token is admitted although its service has lost one of its roles.
-	lostRole bool
+	// lostRoles lists the indexes of the token's roles that its service no longer has, separated by spaces.
+	// With a slice, callers could not compare Tokens.
+	lostRoles string
 }
 
 // A Gate protects one API. It is safe for concurrent use.

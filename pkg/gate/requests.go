@@ -78,7 +78,7 @@ func (g *Gate) recheck(r *request) (*verdict, error) {
 			return v, invalid("it has lost the scope %s", scope)
 		}
 	}
-	if v.granted.lostRole && !r.granted.lostRole {
+	if missing(strings.Fields(v.granted.lostRoles), strings.Fields(r.granted.lostRoles)) != "" {
 		return v, invalid("its service has lost a role")
 	}
 	r.verdict = v

@@ -35,17 +35,36 @@ func TestServiceSettingsApplyToEarlierTokens(t *testing.T) {
 }
 
 func TestServiceStreamEndsWhenItLosesARole(t *testing.T) {
-	w := newWorld(t)
-	w.moreClaims = adminRoles
-	w.app.Settings = loginrules.Settings{loginrules.KeycloakSetting: []byte(`{"realm_roles": ["admin"], "client_roles": {"api": ["call"]}}`)}
-	w.publish()
-	g, token := w.gate(Options{Scopes: []string{"read"}, DropLostScopes: true}), w.token("app", "read")
-	earlier := w.openStream(g, token)
-	w.app.Settings = nil
-	w.publish()
-	reopened := w.openStream(g, token)
-	if w.must(g.Sweep(t.Context())); earlier.Err() == nil || reopened.Err() != nil {
-		t.Errorf("the streams have the errors %v and %v", earlier.Err(), reopened.Err())
+	const admin, call = `"realm_roles": ["admin"]`, `"client_roles": {"api": ["call"]}`
+	for _, c := range []struct {
+		name, before, after string
+		wantAborted         bool
+	}{
+		{"loses its first role", admin + "," + call, call, true},
+		{"loses a second role", call, "", true},
+		{"regains one role and loses another", call, admin, true},
+		{"regains a role", "", call, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.moreClaims = adminRoles
+			setRoles := func(roles string) {
+				w.app.Settings = loginrules.Settings{loginrules.KeycloakSetting: []byte("{" + roles + "}")}
+				w.publish()
+			}
+			setRoles(c.before)
+			g, token := w.gate(Options{Scopes: []string{"read"}, DropLostScopes: true}), w.token("app", "read")
+			earlier := w.openStream(g, token)
+			setRoles(c.after)
+			reopened := w.openStream(g, token)
+			w.must(g.Sweep(t.Context()))
+			if aborted := earlier.Err() != nil; aborted != c.wantAborted {
+				t.Errorf("the earlier stream was aborted = %t, want %t", aborted, c.wantAborted)
+			}
+			if err := reopened.Err(); err != nil {
+				t.Errorf("the reopened stream has the error %v, want nil", err)
+			}
+		})
 	}
 }
 

@@ -24,7 +24,7 @@ func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, e
 		return nil, err
 	}
 
-	patch, err := store.Amend(doc.Bytes, r.patch(), r.Request.Set, r.Request.Add, r.Request.Remove)
+	patch, err := r.mergePatch(c.Ref, doc.Bytes)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, e
 // createScope builds the command for scope.create. existing is the stored scope with the same name,
 // or nil.
 func (r *PendingRequest) createScope(c *Completion, existing *store.Doc, m mutation.Mutation, now store.Time) (*Completion, error) {
-	patch, err := store.Amend(nil, r.patch(), r.Request.Set, r.Request.Add, r.Request.Remove)
+	patch, err := r.mergePatch(c.Ref, nil)
 	if err != nil {
 		return nil, err
 	}

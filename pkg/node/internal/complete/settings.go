@@ -1,15 +1,25 @@
 package complete
 
 import (
+	"errors"
+
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// amend returns the request's changes as a merge patch for the document base, with secret settings
-// encrypted. doc is the stored document, or nil. The elements in fields are set before those that
-// the request itself sets.
-func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, base []byte, fields ...store.Element) ([]byte, error) {
+// mergePatch returns the request's changes as a merge patch for the document base. The elements in
+// fields are set before those that the request itself sets.
+func (r *PendingRequest) mergePatch(ref store.Ref, base []byte, fields ...store.Element) ([]byte, error) {
 	patch, err := store.Amend(base, r.patch(), append(fields, r.Request.Set...), r.Request.Add, r.Request.Remove)
+	if invalid, ok := errors.AsType[*store.Error](err); ok { // Amend does not know the object's name
+		return nil, store.Invalid(ref.String(), invalid.Fields)
+	}
+	return patch, err
+}
+
+// amend is like mergePatch, but also encrypts secret settings. doc is the stored document, or nil.
+func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, base []byte, fields ...store.Element) ([]byte, error) {
+	patch, err := r.mergePatch(ref, base, fields...)
 	if err != nil || len(store.SecretTexts(patch)) == 0 {
 		return patch, err
 	}

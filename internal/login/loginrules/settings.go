@@ -16,11 +16,15 @@ import (
 
 // TenantSettingMistakes describes the settings of a tenant that do not have their intended effect.
 func TenantSettingMistakes(settings Settings) []string {
-	return slices.Concat(
+	mistakes := slices.Concat(
 		unknownSettings(settings, KeycloakSetting, AZPSetting),
 		switchMistakes(settings, KeycloakSetting),
 		switchMistakes(settings, AZPSetting),
 	)
+	if IsOn(settings, AZPSetting) && !IsOn(settings, KeycloakSetting) {
+		mistakes = append(mistakes, fmt.Sprintf("settings.%s is ignored, because %s is not true", AZPSetting, KeycloakSetting))
+	}
+	return mistakes
 }
 
 // ClientSettingMistakes is like [TenantSettingMistakes] for a client. hasScope reports whether the tenant has a scope.

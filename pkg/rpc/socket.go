@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -86,6 +87,10 @@ func (c *Client) unreachableHint() string {
 		path, local := strings.CutPrefix(s, "unix:")
 		if !local {
 			continue
+		}
+		if len(path) > platform.MaxSocketPath {
+			return fmt.Sprintf("a socket path can have at most %d bytes, but this one has %d; use a relative path or a symbolic link",
+				platform.MaxSocketPath, len(path))
 		}
 		if other := c.opts.OtherNode; other != "" {
 			return fmt.Sprintf("no node is running in %s, but the node in %s belongs to the user %s: %s",

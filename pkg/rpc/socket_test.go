@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -172,4 +173,16 @@ func TestHintPointsToTheSystemWideNodeSocket(t *testing.T) {
 			t.Errorf("got %v, hint %q", err, e.Hint)
 		}
 	})
+}
+
+func TestUnreachableHintNamesASocketPathThatIsTooLong(t *testing.T) {
+	for length, want := range map[int]string{
+		platform.MaxSocketPath:     "is the node running?",
+		platform.MaxSocketPath + 1: "a socket path can have at most",
+	} {
+		client := NewClient(Options{Servers: []string{"unix:" + strings.Repeat("x", length)}})
+		if got := client.unreachableHint(); !strings.HasPrefix(got, want) {
+			t.Errorf("the hint for a path of %d bytes is %q, want %q", length, got, want)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -320,7 +321,7 @@ func clientLimits() map[string]Limits {
 		"backchannel_logout_uri":                   {Length: maxURI, Form: formServer},
 		"backchannel_client_notification_endpoint": {Length: maxURI, Form: formPage},
 		"request_uris":                             {Items: maxMetadataItems, Form: formRequestURI},
-		"default_max_age":                          {Most: maxAge},
+		"default_max_age":                          {Most: min(maxAge, math.MaxInt32)}, // integers are decoded with 32 bits
 
 		"default_acr_values":          {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
 		"authorization_details_types": {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},

@@ -160,7 +160,7 @@ func (n *Node) startRaft() error {
 	self := raft.ServerID(n.self.NodeID)
 	ask := func(s raft.Server, term uint64) error { return leadership.AskFollower(calls, self, s, term) }
 	n.running.Store(&running{raft: r, transport: calls, electors: leadership.Voters{Ask: ask}, fence: stores, stopped: make(chan struct{})})
-	return leadership.HoldAlone(r, self)
+	return leadership.HoldAlone(r, self, calls.LookForLeader)
 }
 
 // newTransport returns a Raft transport that uses this node's port.

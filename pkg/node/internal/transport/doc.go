@@ -64,9 +64,9 @@
 //
 // # Timers and settings
 //
-//   - A follower's timer is fired early for a faster failover (leadertimeout.go, and HoldAlone in
-//     package leadership), and a candidate's is extended for slow disks (backoff.go). Check that
-//     ReloadConfig wakes the main loop when the heartbeat timeout is shortened.
+//   - A follower's timer is fired early for a faster failover (leadertimeout.go), and a candidate's
+//     is extended for slow disks (backoff.go). Check that ReloadConfig wakes the main loop when the
+//     heartbeat timeout is shortened.
 //   - Pipelining is off, because it can block forever (transport.go). Check that MaxRPCsInFlight
 //     still disables it: a pipeline would bypass [Transport.AppendEntries].
 package transport

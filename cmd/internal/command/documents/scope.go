@@ -11,6 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+var consentValues = []string{"required", "implicit", "never"}
+
 var scopes = &noun{
 	kind: kinds.Scope, plural: "scopes", arg: "NAME", member: "name",
 	sample: "orders:read -t acme",
@@ -26,7 +28,7 @@ var scopes = &noun{
 		in.List("claim", "claims", "`CLAIM` that the scope adds to tokens (repeatable)")
 		in.List("depends-on", "depends_on", "`SCOPE` that this scope requires (repeatable)")
 		in.Switch("default", "default", "grant this scope when a client requests none, instead of all of the client's scopes")
-		in.Choice("consent", "consent", "whether users must consent", "required", "implicit", "never")
+		in.Choice("consent", "consent", "whether users must consent", consentValues...)
 		in.CompleteList("depends-on", kinds.Scope)
 	},
 	layout:      scopeLayout,
@@ -53,6 +55,6 @@ var scopeLayout = listing.Layout{Document: store.Scope{}, Example: "depends_on",
 	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},
 	listing.Column{Title: "SYSTEM", Field: "system", Shown: listing.Always, Minor: 3},
 	listing.Column{Title: "DEFAULT", Field: "default", Shown: listing.Always},
-	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always, Values: []string{"required", "implicit", "never"}},
+	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always, Values: consentValues},
 	listing.Column{Title: "CLAIMS>", Field: "claims", Shown: listing.Always, Count: true, Minor: 2},
 )}

@@ -140,16 +140,18 @@ func TestLostTokenIsNamed(t *testing.T) {
 // still be in flight. So the request is marked as a retry.
 func TestSuppliedRequestIDIsMarkedAsARetry(t *testing.T) {
 	t.Parallel()
-	for id, again := range map[string]bool{"": false, "ci-1742": true, "01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b": true} {
-		f := &fake{leads: true}
-		c, _ := serveFake(t, f)
-		if _, err := c.Write(soon(t), &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		for id, again := range map[string]bool{"": false, "ci-1742": true, "01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b": true} {
+			f := &fake{leads: true}
+			c, _ := serveFake(t, f)
+			if _, err := c.Write(soon(t), &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
+				t.Fatal(err)
+			}
+			if got := f.seen(); len(got) != 1 || got[0].Again != again {
+				t.Errorf("id %q: sent %+v, want again %v", id, got, again)
+			}
 		}
-		if got := f.seen(); len(got) != 1 || got[0].Again != again {
-			t.Errorf("id %q: sent %+v, want again %v", id, got, again)
-		}
-	}
+	})
 }
 
 // If every attempt is rejected, so is the call. The client does not start an attempt

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
@@ -102,27 +102,29 @@ func TestWriteReportsUnpublishedFiles(t *testing.T) {
 
 func TestWriteRetriesWithTheSameRequest(t *testing.T) {
 	t.Parallel()
-	answers := []error{store.ErrUnavailable, store.Errorf(store.CodeUnknown, "lost"), store.ErrUnavailable, nil}
-	f := &fake{}
-	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		if err := answers[len(f.seen())-1]; err != nil {
-			return nil, err
+	simnet.Run(t, func(t *testing.T) {
+		answers := []error{store.ErrUnavailable, store.Errorf(store.CodeUnknown, "lost"), store.ErrUnavailable, nil}
+		f := &fake{}
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			if err := answers[len(f.seen())-1]; err != nil {
+				return nil, err
+			}
+			return &mutation.Answer{Name: "tenant/acme"}, nil
 		}
-		return &mutation.Answer{Name: "tenant/acme"}, nil
-	}
-	c, _ := serveFake(t, f)
-	if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
-		t.Fatal(err)
-	}
-	all := f.seen()
-	for i, r := range all {
-		if r.ID != all[0].ID || !bytes.Equal(r.Seed, all[0].Seed) || len(r.Seed) != 32 || i > 0 && r.AgeUS <= all[i-1].AgeUS {
-			t.Errorf("attempt %d: id %s, seed %x, age %d us; the first had id %s", i, r.ID, r.Seed, r.AgeUS, all[0].ID)
+		c, _ := serveFake(t, f)
+		if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if len(all) != 4 {
-		t.Errorf("%d attempts, want 4", len(all))
-	}
+		all := f.seen()
+		for i, r := range all {
+			if r.ID != all[0].ID || !bytes.Equal(r.Seed, all[0].Seed) || len(r.Seed) != 32 || i > 0 && r.AgeUS <= all[i-1].AgeUS {
+				t.Errorf("attempt %d: id %s, seed %x, age %d us; the first had id %s", i, r.ID, r.Seed, r.AgeUS, all[0].ID)
+			}
+		}
+		if len(all) != 4 {
+			t.Errorf("%d attempts, want 4", len(all))
+		}
+	})
 }
 
 func TestUnknownOutcomeSurvivesLaterFailures(t *testing.T) {
@@ -147,41 +149,43 @@ func TestUnknownOutcomeSurvivesLaterFailures(t *testing.T) {
 // the first attempt.
 func TestRejectedRetryLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
-	for _, refusal := range []*store.Error{
-		store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0"),
-		store.Errorf(store.CodeIntegrity, "the state is damaged"),
-		store.Errorf(store.CodeInternal, "the node is broken"),
-	} {
-		f := &fake{}
-		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-			if len(f.seen()) == 1 {
-				return nil, store.ErrUnknown
+	simnet.Run(t, func(t *testing.T) {
+		for _, refusal := range []*store.Error{
+			store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0"),
+			store.Errorf(store.CodeIntegrity, "the state is damaged"),
+			store.Errorf(store.CodeInternal, "the node is broken"),
+		} {
+			f := &fake{}
+			f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+				if len(f.seen()) == 1 {
+					return nil, store.ErrUnknown
+				}
+				return nil, refusal
 			}
-			return nil, refusal
-		}
-		c, path := serveFake(t, f)
-		req := someWrite()
-		_, err := c.Write(soon(t), req)
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || e.Hint != refusal.Message || len(f.seen()) != 2 {
-			t.Errorf("after %d attempts: %v (%+v), want an unknown outcome, because %s", len(f.seen()), err, e, refusal)
-		}
+			c, path := serveFake(t, f)
+			req := someWrite()
+			_, err := c.Write(soon(t), req)
+			var e *store.Error
+			if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || e.Hint != refusal.Message || len(f.seen()) != 2 {
+				t.Errorf("after %d attempts: %v (%+v), want an unknown outcome, because %s", len(f.seen()), err, e, refusal)
+			}
 
-		// The client then tries another node, which may know the outcome.
-		g := &fake{}
-		g.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-			if len(g.seen()) == 1 {
-				return nil, store.ErrUnknown
+			// The client then tries another node, which may know the outcome.
+			g := &fake{}
+			g.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+				if len(g.seen()) == 1 {
+					return nil, store.ErrUnknown
+				}
+				return &mutation.Answer{}, nil
 			}
-			return &mutation.Answer{}, nil
+			_, knows := serveFake(t, g)
+			both := NewClient(Options{Servers: []string{"unix:" + knows, "unix:" + path}})
+			defer both.Close()
+			if _, err := both.Write(soon(t), someWrite()); err != nil || len(f.seen()) != 3 || len(g.seen()) != 2 {
+				t.Errorf("with another node: %v, asked %d and %d times", err, len(f.seen()), len(g.seen()))
+			}
 		}
-		_, knows := serveFake(t, g)
-		both := NewClient(Options{Servers: []string{"unix:" + knows, "unix:" + path}})
-		defer both.Close()
-		if _, err := both.Write(soon(t), someWrite()); err != nil || len(f.seen()) != 3 || len(g.seen()) != 2 {
-			t.Errorf("with another node: %v, asked %d and %d times", err, len(f.seen()), len(g.seen()))
-		}
-	}
+	})
 }
 
 func TestRequestAgeIsDerivedFromItsUUID(t *testing.T) {
@@ -267,11 +271,8 @@ func TestTimeoutErrorNamesWhatItWaitedFor(t *testing.T) {
 func startProxy(t *testing.T, to string, cut func(n int) bool) string {
 	t.Helper()
 	path := to + "p"
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
+	l := listen(t, "unix", path)
+	dialer := network.For(t.TempDir())
 	var mu sync.Mutex
 	answers := 0
 	go func() {
@@ -280,7 +281,7 @@ func startProxy(t *testing.T, to string, cut func(n int) bool) string {
 			if err != nil {
 				return
 			}
-			out, err := net.Dial("unix", to)
+			out, err := dialer.DialContext(t.Context(), "unix", to)
 			if err != nil {
 				in.Close()
 				continue
@@ -313,19 +314,22 @@ func startProxy(t *testing.T, to string, cut func(n int) bool) string {
 	return path
 }
 
+// In real time, a slow write would make the client send a ping, whose response the proxy would count too.
 func TestWriteIsRetriedAfterALostResponse(t *testing.T) {
 	t.Parallel()
-	f := &fake{}
-	_, path := serveFake(t, f)
-	c := NewClient(Options{Servers: []string{"unix:" + startProxy(t, path, func(n int) bool { return n <= 2 })}})
-	defer c.Close()
-	if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
-		t.Fatal(err)
-	}
-	all := f.seen()
-	if len(all) != 3 || all[0].ID != all[2].ID || !bytes.Equal(all[0].Seed, all[2].Seed) {
-		t.Errorf("%d attempts, ids %q and %q", len(all), all[0].ID, all[len(all)-1].ID)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{}
+		_, path := serveFake(t, f)
+		c := NewClient(Options{Servers: []string{"unix:" + startProxy(t, path, func(n int) bool { return n <= 2 })}})
+		defer c.Close()
+		if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
+			t.Fatal(err)
+		}
+		all := f.seen()
+		if len(all) != 3 || all[0].ID != all[2].ID || !bytes.Equal(all[0].Seed, all[2].Seed) {
+			t.Errorf("%d attempts, ids %q and %q", len(all), all[0].ID, all[len(all)-1].ID)
+		}
+	})
 }
 
 func TestReads(t *testing.T) {

@@ -5,7 +5,9 @@ package provider
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net/http"
@@ -208,11 +210,22 @@ func (s *steadySite) startCaller(subject string, renew tokenFunc) {
 	})
 }
 
+// callTool reports an aborted call as status 502. The load balancer can do so only if the response has not begun.
 func (s *steadySite) callTool(client *http.Client) page {
 	r, err := http.NewRequest(http.MethodPost, s.resource, strings.NewReader(`{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "token"}}`))
 	must(s.t, err)
 	r.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
-	return newUser(s.t, nil).read(client.Do(r))
+	var body []byte
+	response, err := client.Do(r)
+	if err == nil {
+		defer response.Body.Close()
+		body, err = io.ReadAll(response.Body)
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return page{s.t, http.StatusBadGateway, s.resource, err.Error()}
+	}
+	must(s.t, err)
+	return page{s.t, response.StatusCode, s.resource, string(body)}
 }
 
 // startService starts a service that learns of a new secret only after it has used the previous one once more.

@@ -75,6 +75,7 @@ func (s *site) deploy() {
 	s.start("audit", "cpctl audit --follow --since 24h -o json --config auditor.yaml")
 	s.start("mirror", "cpctl mirror --server HOST:7701 --token-file mirror.token --data-dir mirror --keys-dir keys")
 	s.start("gate", "cpctl gate --server HOST:7701 --token-file gate.token --data-dir gate -t acme --resource https://ledger.acme.example --listen HOST:8081 --to "+api.URL)
+	s.awaitOutput("mirror", "ready: ") // the provider needs its files
 	s.start("provider", "cpctl-provider --listen HOST:8080 --data-dir mirror --keys-dir keys --state-dir provider --register-node HOST:7790")
 	s.checkRevocation()
 	s.awaitOutput("audit", s.register())

@@ -35,7 +35,7 @@ func Named() bool { return flag.Lookup("test.run").Value.String() != "" }
 func Test(t testing.TB) {
 	t.Helper()
 	if !Run() {
-		t.Skipf("it takes long, and runs with %s=1 or if it is named", Variable)
+		t.Skipf("long test: set %s=1 or select it with -run", Variable)
 	}
 }
 

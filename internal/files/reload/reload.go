@@ -65,6 +65,11 @@ func (r *Value[T]) load() (changed bool, err error) {
 		if contents[i], err = ReadText(path); err != nil {
 			return false, err
 		}
+		// A file that is saved in place is empty for a moment, and parse may accept an empty file.
+		isReload := r.contents != nil
+		if isReload && len(contents[i]) == 0 && justModified(path) {
+			return false, nil
+		}
 	}
 	if slices.EqualFunc(contents, r.contents, bytes.Equal) {
 		return false, nil
@@ -75,6 +80,12 @@ func (r *Value[T]) load() (changed bool, err error) {
 	}
 	r.value, r.contents = value, contents
 	return true, nil
+}
+
+// justModified reports whether a file was modified within the last interval.
+func justModified(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && time.Since(info.ModTime()).Abs() < interval
 }
 
 // ReadText returns the content of a text file as UTF-8, whatever editor saved it. It rejects a file that exceeds [MaxSize].

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -29,4 +30,36 @@ func TestSizeLimitAppliesAtStartupAndOnAReload(t *testing.T) {
 	if got := value.Get(); got != MaxSize {
 		t.Errorf("after a reload, the value is %d", got)
 	}
+}
+
+// A file that is saved in place is empty for a moment. One that stays empty takes effect.
+func TestValueIgnoresABrieflyEmptyFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "file")
+		save := func(content string) {
+			if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Chtimes(path, time.Now(), time.Now()); err != nil { // the clock is simulated
+				t.Fatal(err)
+			}
+		}
+		save("")
+		value, err := New(func(contents [][]byte) (string, error) { return "<" + string(contents[0]) + ">", nil }, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		check := func(when, want string) {
+			if got := value.Get(); got != want {
+				t.Errorf("%s: Get() = %q, want %q", when, got, want)
+			}
+			time.Sleep(interval)
+		}
+		check("empty at the start", "<>")
+		save("a")
+		check("just saved", "<a>")
+		save("")
+		check("just truncated", "<a>")
+		check("still empty", "<>")
+	})
 }

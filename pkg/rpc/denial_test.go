@@ -129,11 +129,13 @@ func TestClientReconnectsAfterADisconnectNotice(t *testing.T) {
 	ana := member(t, ca, access.Operator, "ana", 1, time.Now())
 	bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked")}
 	p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	c := clientOf(t, &ana, p.address)
-	for first, do := range everyCallKind(c) {
-		wantDenied(t, first, do(soon(t)), "certificate 00ff was revoked")
-		_, err := c.Write(soon(t), someWrite())
-		wantDenied(t, "write after "+first, err, "certificate 00ff was revoked")
+	for range 10 {
+		c := clientOf(t, &ana, p.address)
+		for first, do := range everyCallKind(c) {
+			wantDenied(t, first, do(soon(t)), "certificate 00ff was revoked")
+			_, err := c.Write(soon(t), someWrite())
+			wantDenied(t, "write after "+first, err, "certificate 00ff was revoked")
+		}
 	}
 }
 

@@ -49,7 +49,9 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 			if err := cli.AcceptPrintedNames(cmd, names); err != nil {
 				return err
 			}
-			cli.WarnOfTenantFlag(env, cmd)
+			if err := cli.WarnOfTenantFlag(env, cmd); err != nil {
+				return err
+			}
 			return cli.CheckEmptyFlags(env, cmd)
 		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},

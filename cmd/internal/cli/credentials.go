@@ -31,6 +31,9 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 		return o, err
 	}
 	e.warnOfSelectors(o.Servers)
+	if e.stopped != nil { // no request may follow a stop, even if a caller has dropped its error
+		return o, e.stopped
+	}
 	if !slices.ContainsFunc(o.Servers, IsRemote) {
 		o.OtherNode = e.systemNode()
 		o.SuggestLogin = e.lacksContextAndNode()

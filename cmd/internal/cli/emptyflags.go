@@ -27,18 +27,26 @@ func CheckEmptyFlags(e *Env, cmd *cobra.Command) error {
 		if !IsEmptyFlag(cmd, name) || removesDefault {
 			continue
 		}
-		earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
-		switch {
-		case name == "tenant" && len(earlier) > 0:
-			WarnOfSlip(e, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
-		case isAmong(cmd, refusedIfEmpty[name]):
-			return Usagef("--%s is empty; nothing was changed", name).
-				WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
-		default:
-			WarnOfSlip(e, "--%s is empty; check for an unset variable", name)
+		if err := e.checkEmptyFlag(cmd, name); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// checkEmptyFlag refuses or warns about one flag that is empty.
+func (e *Env) checkEmptyFlag(cmd *cobra.Command, name string) error {
+	earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
+	switch {
+	case name == "tenant" && len(earlier) > 0:
+		return Warn(e, Stop, UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
+	case isAmong(cmd, refusedIfEmpty[name]):
+		return Usagef("--%s is empty; nothing was changed", name).
+			WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
+	case name == "tenant" && commandName(cmd) == "undo":
+		return Warn(e, Stop, EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
+	}
+	return Warn(e, Stop, UnlessQuiet, "--%s is empty; check for an unset variable", name)
 }
 
 // IsEmptyFlag reports whether a flag is on the command line with an empty value.

@@ -35,6 +35,8 @@ type GlobalFlags struct {
 	Cert      string
 	Key       string
 
+	stopOnWarning bool // see [Warn]
+
 	set    *pflag.FlagSet  // all global flags
 	filled map[string]bool // flags whose value comes from the environment
 
@@ -94,7 +96,8 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.BoolVar(&g.NoHeaders, "no-headers", false, "print tables without the header row")
 	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`; the default restarts on progress; 0 means no limit")
 	fs.StringVar(&g.color, "color", "auto", "`WHEN` to use color: "+strings.Join(Colors, ", "))
-	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes to stderr")
+	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes and most warnings")
+	fs.BoolVar(&g.stopOnWarning, stopFlag, false, "change nothing and exit with 8 after a warning about the command line or input")
 	fs.BoolVarP(&g.verbose, "verbose", "v", false, "print debug logs to stderr")
 	fs.BoolVar(&g.NoInput, "no-input", false, "disable interactive prompts")
 }
@@ -113,7 +116,7 @@ func (f tenantFlag) Set(name string) error {
 }
 
 // EnvironmentFlags lists the global flags that can also be set through environment variables.
-var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", "context", "config", "ca", "cert", "key"}
+var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", stopFlag, "context", "config", "ca", "cert", "key"}
 
 // EnvVariable returns the environment variable for a flag.
 func EnvVariable(flag string) string {
@@ -146,7 +149,12 @@ func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g, fs := &e.Flags, cmd.Flags()
 	e.command = cmd
-	if err := e.FillFlags(fs, EnvironmentFlags...); err != nil {
+	names := EnvironmentFlags
+	if isAmong(cmd, serverCommands) {
+		g.stopOnWarning = false
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == stopFlag })
+	}
+	if err := e.FillFlags(fs, names...); err != nil {
 		return err
 	}
 

@@ -46,10 +46,11 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	}
 	p = e.withSelection(p)
 	if e.wantsJSON() {
-		for _, warning := range e.lateWarnings {
-			p.Hint = strings.TrimPrefix(p.Hint+"\n"+RepeatSelection(e, warning), "\n")
+		for _, warning := range e.held.take() {
+			if warning.inHint {
+				p.Hint = strings.TrimPrefix(p.Hint+"\n"+RepeatSelection(e, warning.text), "\n")
+			}
 		}
-		e.lateSlips, e.lateWarnings = nil, nil // the command may go on, and end without another error
 		e.Err.Write(p.json())
 		return
 	}
@@ -187,40 +188,18 @@ func shorten(message string) string {
 	return strings.ToValidUTF8(message[:head], "") + " ... " + strings.ToValidUTF8(message[len(message)-tail:], "")
 }
 
-// Note prints additional information on stderr. --quiet hides it.
+// Note prints additional information on stderr. --quiet hides it. For a warning, use [Warn].
 func (e *Env) Note(format string, args ...any) {
 	if !e.Flags.quiet {
-		Warn(e, fmt.Sprintf(format, args...))
+		PrintStderr(e, fmt.Sprintf(format, args...))
 	}
 }
 
-// Warn is like [Env.Note], but prints the line even with --quiet.
-func Warn(e *Env, line string) {
+// PrintStderr prints a line even with --quiet. It is for a part of the result that stdout has no room for.
+func PrintStderr(e *Env, line string) {
 	var b strings.Builder
 	writeLine(&b, e.errWidth(), 0, output.OneLine(RepeatSelection(e, line)))
 	io.WriteString(e.Err, e.styleOf(e.ErrTerminal).Message(b.String()))
-}
-
-// WarnOfSlip prints a warning about the command line. With JSON output, the warning is deferred and printed
-// only on success, because programs parse stderr for the error.
-func WarnOfSlip(e *Env, format string, args ...any) {
-	warning := "warning: " + fmt.Sprintf(format, args...)
-	if e.wantsJSON() {
-		e.lateSlips = append(e.lateSlips, warning)
-		return
-	}
-	e.Note("%s", warning)
-}
-
-// WarnAlways is like [WarnOfSlip], but prints the warning even with --quiet. A JSON error has it in its hint,
-// because the command may have failed after its change took effect.
-func WarnAlways(e *Env, format string, args ...any) {
-	warning := "warning: " + fmt.Sprintf(format, args...)
-	if e.wantsJSON() {
-		e.lateWarnings = append(e.lateWarnings, warning)
-		return
-	}
-	Warn(e, warning)
 }
 
 // NoteLines is like [Env.Note] for several lines, whose indentation it preserves.

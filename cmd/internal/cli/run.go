@@ -11,6 +11,7 @@ func (e *Env) Begin(args []string) *Env {
 	run := *e
 	run.Out = &stdoutWriter{w: e.Out}
 	run.Args = append([]string{}, args...) // never nil, or cobra would use os.Args
+	run.held = new(heldWarnings)
 	return &run
 }
 
@@ -23,12 +24,7 @@ func (e *Env) End(ctx context.Context, err error) int {
 		defer e.Note("%s", e.lastNote)
 	}
 	if silent {
-		for _, warning := range e.lateSlips {
-			e.Note("%s", warning)
-		}
-		for _, warning := range e.lateWarnings {
-			Warn(e, warning)
-		}
+		e.printHeldWarnings()
 	}
 	if err == nil {
 		return 0

@@ -119,6 +119,7 @@ func contextClusterID(c *config.Context) (id string) {
 }
 
 // warnOfSelectors names the cluster in use, once, if a flag that selects it is empty or contradicts --context.
+// [Env.ClientOptions] returns the error if that stops the command.
 func (e *Env) warnOfSelectors(servers []string) {
 	target, err := e.targetCluster()
 	if err != nil || e.selectorsChecked {
@@ -128,7 +129,7 @@ func (e *Env) warnOfSelectors(servers []string) {
 
 	for _, flag := range []string{"context", "server", "data-dir", "config"} {
 		if s := e.GivenFlag(flag); s.Source == FromFlag && s.Value == "" {
-			WarnOfSlip(e, "--%s is empty, so this command uses %s", flag, target.text(0))
+			Warn(e, Stop, UnlessQuiet, "--%s is empty, so this command uses %s", flag, target.text(0))
 		}
 	}
 
@@ -138,7 +139,7 @@ func (e *Env) warnOfSelectors(servers []string) {
 	}
 	compare := func(flag, id string) {
 		if e.GivenFlag(flag).Source == FromFlag && id != "" && id != contextClusterID(c) {
-			WarnOfSlip(e, "--context and --%s select different clusters; this command uses %s", flag, target.text(0))
+			Warn(e, Stop, UnlessQuiet, "--context and --%s select different clusters; this command uses %s", flag, target.text(0))
 		}
 	}
 	compare("server", socketClusterID(servers[0]))

@@ -118,33 +118,35 @@ var TenantRules = []TenantRule{
 }
 
 // WarnOfTenantFlag warns if a -t on the command line does less than it seems to.
-func WarnOfTenantFlag(e *Env, cmd *cobra.Command) {
+func WarnOfTenantFlag(e *Env, cmd *cobra.Command) (err error) {
 	name, slug := commandName(cmd), e.Flags.Tenant
 	if !e.Flags.TenantGiven || slug == "" { // CheckEmptyFlags handles an empty flag
-		return
+		return nil
 	}
 	i := slices.IndexFunc(TenantRules, func(r TenantRule) bool { return slices.Contains(r.Commands, name) })
 	if i < 0 { // a group, which only prints its help
-		return
+		return nil
 	}
 
 	switch rule := TenantRules[i]; {
 	case rule.Effect == TenantIgnored:
-		WarnOfSlip(e, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
+		err = Warn(e, Stop, UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
 	case rule.Effect != TenantUnrelated && !readsEveryTenantFlag(cmd):
-		e.warnOfReplacedTenants()
+		err = e.warnOfReplacedTenants()
 	}
-	if prunes, _ := cmd.Flags().GetBool("prune-tenants"); prunes { // few commands have the flag
-		WarnOfPrunedTenants(e)
+	if prunes, _ := cmd.Flags().GetBool("prune-tenants"); prunes && err == nil { // few commands have the flag
+		return WarnOfPrunedTenants(e)
 	}
+	return err
 }
 
 // WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
-func WarnOfPrunedTenants(e *Env) {
+func WarnOfPrunedTenants(e *Env) error {
 	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
-		WarnOfSlip(e, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
+		return Warn(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
 			"to delete only clients and scopes, use --prune")
 	}
+	return nil
 }
 
 // readsEveryTenantFlag reports whether a command uses or rejects a repeated -t, instead of taking the last one.
@@ -159,7 +161,7 @@ func readsEveryTenantFlag(cmd *cobra.Command) bool {
 }
 
 // warnOfReplacedTenants names the tenants that the last -t has replaced, if any.
-func (e *Env) warnOfReplacedTenants() {
+func (e *Env) warnOfReplacedTenants() error {
 	var replaced []string
 	for _, slug := range e.Flags.Tenants {
 		if slug != "" && slug != e.Flags.Tenant && !slices.Contains(replaced, slug) {
@@ -167,6 +169,7 @@ func (e *Env) warnOfReplacedTenants() {
 		}
 	}
 	if len(replaced) > 0 {
-		WarnOfSlip(e, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
+		return Warn(e, Stop, UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
 	}
+	return nil
 }

@@ -38,5 +38,5 @@ func UnresolvedError(source string) *store.Error {
 
 // WarnUnresolved warns about a secret that [MayBeUnresolved], even with --quiet.
 func WarnUnresolved(e *cli.Env, source string) {
-	cli.WarnAlways(e, "%s: the secret looks like an unresolved reference; %s", source, resolveAdvice)
+	cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: the secret looks like an unresolved reference; %s", source, resolveAdvice)
 }

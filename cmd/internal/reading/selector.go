@@ -49,7 +49,9 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 			return cli.Usagef("--field-selector: %v", err)
 		}
 		if condition.MatchesEmptyByAccident() {
-			cli.WarnOfSlip(e, "* also matches a missing value; to require a value, write %s", store.ShellWord(term.Name+"!="))
+			if err := cli.Warn(e, cli.Stop, cli.UnlessQuiet, "* also matches a missing value; to require a value, write %s", store.ShellWord(term.Name+"!=")); err != nil {
+				return err
+			}
 		}
 		a.conditions = append(a.conditions, condition)
 	}

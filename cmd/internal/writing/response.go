@@ -210,6 +210,6 @@ func RestoreTenantCommand(saved cluster.Saved, slug string) string {
 // NoteSideEffects prints the side effects of an apply or a restore to standard error.
 func NoteSideEffects(e *cli.Env, s cluster.SideEffects, dryRun bool) {
 	for _, line := range difference.SideEffects(s, dryRun) {
-		e.Note("%s", line)
+		showLeaderLine(e, line)
 	}
 }

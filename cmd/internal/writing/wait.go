@@ -290,14 +290,14 @@ func (w *Wait) printWarnings(e *cli.Env) {
 		if len(slugs) > 1 {
 			noun = "tenants"
 		}
-		cli.Warn(e, fmt.Sprintf("warning: no mirror of %s %s has confirmed the change; only providers that read a node's files are known to have it",
-			noun, listSome(slugs, len(slugs))))
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "no mirror of %s %s has confirmed the change; only providers that read a node's files are known to have it",
+			noun, listSome(slugs, len(slugs)))
 	}
 	if w.all && !w.answer.MirrorsRemembered {
-		cli.Warn(e, "warning: a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
 	}
 	if w.all && w.answer.Stopped.Absent > 0 {
-		cli.Warn(e, stoppedWarning(&w.answer.Stopped))
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s", stoppedWarning(&w.answer.Stopped))
 	}
 }
 
@@ -314,7 +314,7 @@ func stoppedWarning(stopped *cluster.Tally) string {
 	if len(names) > 0 {
 		which += " (" + listSome(names, stopped.Absent) + ")"
 	}
-	return "warning: --wait-all no longer waits for " + which + ", whose files may still be in use without the change; " +
+	return "--wait-all no longer waits for " + which + ", whose files may still be in use without the change; " +
 		"see: cpctl cluster mirrors --stopped; " +
 		"if one is expected back, start it with --permanent; if it is gone for good, an admin can run: cpctl cluster dismiss NAME"
 }
@@ -352,7 +352,7 @@ func (w *Wait) printSummary(e *cli.Env) {
 		case i == 0:
 			e.Note("%s", line)
 		default: // the exit code does not reveal what is unconfirmed
-			cli.Warn(e, line)
+			cli.PrintStderr(e, line)
 		}
 	}
 }

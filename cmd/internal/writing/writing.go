@@ -84,10 +84,24 @@ func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request)
 	if err != nil {
 		return nil, AddRetryHint(e, err, req.ID)
 	}
-	for note := range strings.Lines(strings.ReplaceAll(ans.Note, "; warning: ", "\nwarning: ")) { // one line per warning
-		e.Note("%s", strings.TrimSuffix(note, "\n"))
-	}
+	ShowNote(e, ans.Note)
 	return ans, nil
+}
+
+// ShowNote prints a note from the leader, with each of its warnings on a line of its own.
+func ShowNote(e *cli.Env, note string) {
+	for line := range strings.Lines(strings.ReplaceAll(note, "; warning: ", "\nwarning: ")) {
+		showLeaderLine(e, strings.TrimSuffix(line, "\n"))
+	}
+}
+
+// showLeaderLine prints one note or warning from the leader.
+func showLeaderLine(e *cli.Env, line string) {
+	if warning, ok := strings.CutPrefix(line, "warning: "); ok {
+		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s", warning)
+		return
+	}
+	e.Note("%s", line)
 }
 
 // AddRetryHint adds a hint to err if the outcome of the request is unknown. The hint repeats the

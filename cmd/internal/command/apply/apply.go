@@ -145,10 +145,11 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.usePlanFlags(cmd, p)
+	if err := a.usePlanFlags(cmd, p); err != nil {
+		return nil, err
+	}
 	all := p.manifests()
-	a.checkTenantFlag(all)
-	return all, nil
+	return all, a.checkTenantFlag(all)
 }
 
 // runDryRun shows what would change, as diff does. err is the error from reading the manifests.

@@ -96,12 +96,12 @@ func loadPlan(e *cli.Env, path string) (*planFile, error) {
 }
 
 // usePlanFlags sets the flags that a plan has recorded, and warns about the typed flags that this changes.
-func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) {
+func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) (err error) {
 	typed := map[string]string{}
 	cmd.Flags().Visit(func(flag *pflag.Flag) { typed[flag.Name] = flag.Value.String() })
 
 	if p.Options.PruneTenants && !f.options.PruneTenants { // the typed flag has its warning already
-		cli.WarnOfPrunedTenants(f.env)
+		err = cli.WarnOfPrunedTenants(f.env)
 	}
 	f.options = p.Options
 	f.guardAccess = f.guardAccess || p.GuardAccess
@@ -111,11 +111,12 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) {
 	f.secretsOut = cmp.Or(f.secretsOut, p.SecretsOut)
 
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
-		if saved := flag.Value.String(); saved != typed[flag.Name] {
-			cli.WarnOfSlip(f.env, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
+		if saved := flag.Value.String(); saved != typed[flag.Name] && err == nil {
+			err = cli.Warn(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
 				flag.Name, store.ShellWord(typed[flag.Name]), flag.Name, store.ShellWord(saved))
 		}
 	})
+	return err
 }
 
 // manifests returns the manifests in the plan, without their source locations.

@@ -100,7 +100,7 @@ func (m *manifests) generateSecrets(e *cli.Env, dir string, objects []plan.Objec
 		w.Secret = &secret
 	}
 	if len(reused) > 0 {
-		cli.WarnAlways(e, "reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
 			output.Plural(len(reused), "existing secret"), reused[0])
 	}
 	return nil

@@ -150,6 +150,9 @@ func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *m
 
 // showPreview prints the diff, if there is one, and returns the error that an apply would fail with.
 func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) error {
+	if cli.Stopped(m.env) {
+		return refusal
+	}
 	if refusal != nil && result != nil && !result.Changes() {
 		result = nil // print only the error
 	}

@@ -99,7 +99,9 @@ func NewExport(env *cli.Env) *cobra.Command {
 			return err
 		}
 		if len(wanted) > 0 && !slices.ContainsFunc(all, func(o reading.Object) bool { return o.HasLabels(wanted) }) {
-			cli.WarnOfSlip(env, "-l matches only labels, and no object has these")
+			if err := cli.Warn(env, cli.Stop, cli.UnlessQuiet, "-l matches only labels, and no object has these"); err != nil {
+				return err
+			}
 		}
 		if tree != nil {
 			return exportTree(env, tree, all, exportChoice{slugs, wanted, prune, force})

@@ -34,7 +34,7 @@ type manifestFlags struct {
 	strict      bool           // drift counts as a difference
 	offline     bool           // no apply will follow, so secrets are not needed
 
-	warnings []string // about placeholders and -t; printed by warn
+	warnings []string // about placeholders; printed by warn
 }
 
 func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
@@ -107,16 +107,15 @@ func (m *manifestFlags) read() (*manifests, error) {
 		return nil, manifest.Join(err, m.missingSecrets(all), manifest.CheckOffline(all.wanted, all.documents))
 	}
 	m.warnings = all.placeholderWarnings()
-	m.checkTenantFlag(all)
-	return all, nil
+	return all, m.checkTenantFlag(all)
 }
 
-// checkTenantFlag adds a warning if manifests name other tenants than -t. That is no error, because a
+// checkTenantFlag warns if manifests name other tenants than -t. That is no error, because a
 // wrapper may pass -t as a default.
-func (m *manifestFlags) checkTenantFlag(all *manifests) {
+func (m *manifestFlags) checkTenantFlag(all *manifests) error {
 	selected := m.env.Flags.Tenant
 	if m.offline || !m.env.Flags.TenantGiven || selected == "" {
-		return
+		return nil
 	}
 	others := map[string]bool{}
 	for i := range all.wanted {
@@ -124,13 +123,14 @@ func (m *manifestFlags) checkTenantFlag(all *manifests) {
 	}
 	delete(others, selected)
 	if len(others) == 0 {
-		return
+		return nil
 	}
 	named := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(others))))
 	if len(others) > 1 {
 		named += fmt.Sprintf(" and %d more", len(others)-1)
 	}
-	m.warnings = append(m.warnings, fmt.Sprintf("the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant", named, store.ShellWord(selected)))
+	return cli.Warn(m.env, cli.Stop, cli.UnlessQuiet, "the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant",
+		named, store.ShellWord(selected))
 }
 
 // ReadWithoutSecrets reads manifests as "cpctl apply -f FILES --values VALUES" does, but none of the secrets
@@ -182,7 +182,7 @@ func (m *manifestFlags) warn(err error) {
 		return
 	}
 	for _, warning := range m.warnings {
-		m.env.Note("warning: %s", warning)
+		cli.Warn(m.env, cli.NoStop, cli.UnlessQuiet, "%s", warning)
 	}
 	m.warnings = nil
 }

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -33,8 +32,8 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 	}
 	rank := rankClusters(files)
 	if len(rank) > 1 {
-		cli.Warn(e, fmt.Sprintf("warning: %s has archives of several clusters (%s); to choose one, pass its file",
-			dir, strings.Join(slices.Sorted(maps.Keys(rank)), ", ")))
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s has archives of several clusters (%s); to choose one, pass its file",
+			dir, strings.Join(slices.Sorted(maps.Keys(rank)), ", "))
 	}
 
 	newestFirst := func(a, b candidate) int {
@@ -46,7 +45,7 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 
 	if len(misnamed) > 0 {
 		if newest := slices.MinFunc(misnamed, newestFirst); chosen < 0 || newestFirst(newest, files[chosen]) < 0 {
-			cli.Warn(e, fmt.Sprintf("warning: skipping the newest archive, %s, because its name does not end in .tgz; to copy it, pass its file", newest.path))
+			cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "skipping the newest archive, %s, because its name does not end in .tgz; to copy it, pass its file", newest.path)
 		}
 	}
 	if chosen < 0 {
@@ -88,7 +87,7 @@ func listCandidates(e *cli.Env, dir string) (files, misnamed []candidate, err er
 func verifyOrWarn(e *cli.Env, path string) bool {
 	_, err := snapshot.Verify(path)
 	if err != nil {
-		cli.Warn(e, fmt.Sprintf("warning: skipping %s: %v", path, err))
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "skipping %s: %v", path, err)
 	}
 	return err == nil
 }

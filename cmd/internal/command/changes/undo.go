@@ -142,7 +142,7 @@ func (u *undo) show(a *cluster.Applied) error {
 		u.env.Note("%s", note)
 	}
 	if len(u.excluded) > 0 {
-		cli.WarnAlways(u.env, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())
+		cli.Warn(u.env, cli.NoStop, cli.EvenIfQuiet, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())
 	}
 	return err
 }

@@ -126,7 +126,7 @@ func (o *secretOut) deliver(ctx context.Context, e *cli.Env, c cli.Cluster, ans 
 			e.Note("%s: no secret was generated", ans.Name)
 		}
 	case o.hidesSecret(e):
-		warnLines(e, "warning: "+ans.Name+": the secret was not shown; to replace it:\n"+o.replacementOfNew(ans))
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: the secret was not shown; to replace it:\n%s", ans.Name, o.replacementOfNew(ans))
 	case o.file != nil:
 		return o.save(e, ans)
 	default:

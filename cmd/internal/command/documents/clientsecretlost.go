@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/changes"
@@ -52,7 +51,7 @@ func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, 
 	case !o.flags.cmd.Flags().Changed("request-id") && !o.hidesSecret(e): // no other process has sent this request
 		return lost("the response that had it was lost")
 	}
-	warnLines(e, "warning: "+ans.Name+": a repeated request cannot show its secret again; if it never arrived, replace it:\n"+commands)
+	cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: a repeated request cannot show its secret again; if it never arrived, replace it:\n%s", ans.Name, commands)
 	return nil
 }
 
@@ -147,11 +146,4 @@ func (o *secretOut) unwritten(ans *mutation.Answer, err error) error {
 	}
 	return store.Errorf(store.CodeInternal, "%s %s, but its secret could not be written and is lost: %v", ans.Name, ans.Outcome, err).
 		WithHint("to replace it:\n%s", o.replacementOfNew(ans))
-}
-
-// warnLines prints a warning of several lines, even with --quiet.
-func warnLines(e *cli.Env, text string) {
-	for line := range strings.SplitSeq(text, "\n") {
-		cli.Warn(e, line)
-	}
 }

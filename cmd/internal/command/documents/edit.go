@@ -194,9 +194,7 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 
 // confirm shows the diff and sends the request if the user confirms.
 func (x *editing) confirm(ctx context.Context, req *mutation.Request, preview *mutation.Answer) error {
-	if preview.Note != "" {
-		x.env.Note("%s", preview.Note)
-	}
+	writing.ShowNote(x.env, preview.Note)
 	if preview.Outcome == mutation.Unchanged {
 		preview.DryRun = false
 		return writing.ShowAnswer(x.env, preview)
@@ -212,8 +210,8 @@ func (x *editing) confirm(ctx context.Context, req *mutation.Request, preview *m
 	if err != nil {
 		return err
 	}
-	if ans.Note != "" && ans.Note != preview.Note {
-		x.env.Note("%s", ans.Note)
+	if ans.Note != preview.Note {
+		writing.ShowNote(x.env, ans.Note)
 	}
 	ans.Difference = nil // already shown
 	return writing.ShowAnswer(x.env, ans)

@@ -102,7 +102,7 @@ func settingsInUse(e *cli.Env, c *config.Context) ([]cli.Setting, error) {
 		out = append(out, setting)
 	}
 
-	for _, flag := range []string{"output", "timeout", "color", "no-input", "data-dir"} {
+	for _, flag := range []string{"output", "timeout", "color", "no-input", "data-dir", "stop-on-warning"} {
 		setting := e.GivenFlag(flag)
 		if flag == "data-dir" && setting.Source == cli.FromDefault {
 			setting.Value, _ = e.DataDir() // empty if there is no default location

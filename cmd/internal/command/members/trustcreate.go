@@ -196,7 +196,7 @@ func warnIfUnowned(e *cli.Env, t *mutation.Trust) {
 	known := ownerClaims[t.Issuer]
 	identifies := func(c mutation.Claim) bool { return slices.Contains(known, strings.ReplaceAll(c.Name, "/", ".")) }
 	if known != nil && !slices.ContainsFunc(t.Claims, identifies) {
-		e.Note("warning: anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
+		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
 			"unless you are sure that one does, run \"cpctl trust delete %s\", and create the trust with a claim such as %s",
 			t.Issuer, store.ShellWord(t.Name), known[0])
 	}

@@ -100,3 +100,16 @@ func TestKeycloakModeKeepsRolesOutOfIDTokens(t *testing.T) {
 		x.equal("with cpctl/keycloak "+mode+", the ID token has roles", got, want)
 	}
 }
+
+func TestKeycloakVoluntaryACRNeverDisplacesACRValues(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"shop": {"default_acr_values": []string{"bronze"}}})
+	requested := func(acr, acrValues string) []any {
+		x.tokens("shop", "claims", `{"id_token":{"acr":`+acr+`}}`, "acr_values", acrValues) // a login has no acr here
+		return []any{x.lastLogin.ACRValues, x.lastLogin.ACREssential}
+	}
+	x.equal("outside the mode", requested(`{"value":"gold"}`, ""), "[[bronze] false]")
+	x.setKeycloakSettings("true", "false")
+	x.equal("a voluntary level", requested(`{"essential":false,"values":["gold"]}`, ""), "[[gold] false]")
+	x.equal("with acr_values", requested(`{"value":"silver"}`, "gold"), "[[gold] false]")
+	x.equal("no level", requested(`{"value":""}`, ""), "[[bronze] false]")
+}

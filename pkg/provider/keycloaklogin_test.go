@@ -21,7 +21,11 @@ func TestEssentialACR(t *testing.T) {
 		`null`:                                             nil,
 		`{`:                                                nil,
 	} {
-		if got := essentialACR(`{"userinfo":7,"id_token":{"email":null,"acr":` + acr + `}}`); !slices.Equal(got, want) {
+		got, essential := requestedACR(`{"userinfo":7,"id_token":{"email":null,"acr":` + acr + `}}`)
+		if !essential {
+			got = nil
+		}
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", acr, got, want)
 		}
 	}
@@ -33,14 +37,15 @@ func FuzzEssentialACR(f *testing.F) {
 	f.Add("gold", "Gold", `[1e999]`)
 	f.Add("", "", `null`)
 	f.Fuzz(func(t *testing.T, required, actual, other string) {
-		essentialACR(other)
+		requestedACR(other)
 		encoded, err := json.Marshal(map[string]any{"id_token": map[string]any{
 			"acr": map[string]any{"essential": true, "value": required}, "email": json.RawMessage(other),
 		}})
 		if err != nil || !utf8.ValidString(required) {
 			t.Skip()
 		}
-		request := authRequest{ACRValues: essentialACR(string(encoded)), ACREssential: true}
+		var request authRequest
+		request.ACRValues, request.ACREssential = requestedACR(string(encoded))
 		if got, want := request.allowsACR(actual), actual != "" && actual == required; got != want {
 			t.Errorf("%s allows %q: got %t, want %t", encoded, actual, got, want)
 		}

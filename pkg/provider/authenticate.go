@@ -75,11 +75,25 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 func (c client) accepts(method oauth.AuthMethod) bool {
 	usesSecret := func(m oauth.AuthMethod) bool { return m == oauth.AuthMethodBasic || m == oauth.AuthMethodPost }
 	registered := oauth.AuthMethod(c.TokenEndpointAuthMethod)
-	if method == registered {
+	if method == registered || slices.Contains(c.documentMethods, string(method)) {
 		return true
 	}
 	bothUseSecret := usesSecret(registered) && usesSecret(method)
 	return bothUseSecret && slices.Contains(c.tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed, string(method))
+}
+
+// signedAsDocument reports whether a client with a metadata document authenticated the request with an assertion.
+// Such a client may also accept requests without one, now or after its document has changed.
+func (c client) signedAsDocument() bool {
+	return c.isDocument() && c.method == oauth.AuthMethodPrivateKeyJWT
+}
+
+// checkAuthentication refuses a request without an assertion if g was obtained with one.
+func (g *grant) checkAuthentication(c client) error {
+	if g.NeedsAssertion && !c.signedAsDocument() {
+		return oauth.InvalidGrant.Describe("the grant was obtained with a client_assertion, so this request needs one too")
+	}
+	return nil
 }
 
 // credentials are what a request presents to authenticate a client. They have not been verified.
@@ -146,7 +160,7 @@ const (
 )
 
 func parseAssertion(text string) (a *assertion, ok bool) {
-	jws, err := jose.ParseSignedCompact(text, algorithms)
+	jws, err := jose.ParseSignedCompact(text, assertionAlgorithms)
 	if err != nil {
 		return nil, false
 	}
@@ -296,7 +310,7 @@ func (p *Provider) verifyAssertion(ctx context.Context, c client, a *assertion) 
 		return invalidAssertion("is not valid yet")
 	case until.After(now.Add(maxAssertionAge + clockSkew)):
 		return invalidAssertion("must expire within an hour")
-	case c.TokenEndpointAuthSigningAlg != "" && header.Algorithm != c.TokenEndpointAuthSigningAlg:
+	case c.TokenEndpointAuthSigningAlg != "" && !sameAlgorithm(header.Algorithm, c.TokenEndpointAuthSigningAlg):
 		return invalidAssertion("must be signed with the client's token_endpoint_auth_signing_alg")
 	}
 

@@ -22,6 +22,9 @@ type client struct {
 	// scopes are those that a person may grant the client. See [client.asService].
 	scopes []string
 
+	// documentMethods are the authentication methods of a client with a metadata document, which may have several.
+	documentMethods []string
+
 	// Only authenticate sets these: how the request presented its credentials, and the secret that matched, if any.
 	method oauth.AuthMethod
 	secret *reader.Secret

@@ -2,6 +2,7 @@ package provider
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"slices"
 
@@ -19,6 +20,29 @@ const (
 
 // maxKeysTried limits the signature checks that one request can cause.
 const maxKeysTried = 20
+
+// algEd25519 is the name that RFC 9864 gives to EdDSA with the curve Ed25519. go-jose does not know it.
+const algEd25519 jose.SignatureAlgorithm = "Ed25519"
+
+// assertionAlgorithms are the signature algorithms of client assertions.
+var assertionAlgorithms = append(slices.Clone(algorithms), algEd25519)
+
+// sameAlgorithm reports whether two names mean the same algorithm. Ed25519 is the only supported curve of EdDSA.
+func sameAlgorithm(a, b string) bool {
+	isEdDSA := func(name string) bool { return name == string(jose.EdDSA) || name == string(algEd25519) }
+	return a == b || (isEdDSA(a) && isEdDSA(b))
+}
+
+// ed25519Verifier is a [jose.OpaqueVerifier] for signatures with algEd25519.
+type ed25519Verifier struct{ key any }
+
+func (v ed25519Verifier) VerifyPayload(payload, signature []byte, _ jose.SignatureAlgorithm) error {
+	key, ok := v.key.(ed25519.PublicKey)
+	if !ok || !ed25519.Verify(key, payload, signature) {
+		return jose.ErrCryptoFailure
+	}
+	return nil
+}
 
 // clientKeys returns a client's public signing keys. A key set at a jwks_uri is fetched again early
 // if it lacks the given kid, because the client may have rotated its keys.
@@ -56,12 +80,16 @@ func parseKeys(_ string, text []byte) ([]jose.JSONWebKey, error) {
 // verifySignature returns the payload of jws if one of the keys signed it. If the header has a kid,
 // only keys with that kid are tried.
 func verifySignature(jws *jose.JSONWebSignature, keys []jose.JSONWebKey) (payload []byte, ok bool) {
-	kid, tried := jws.Signatures[0].Header.KeyID, 0
+	header, tried := jws.Signatures[0].Header, 0
 	for _, key := range keys {
-		if kid != "" && key.KeyID != kid {
+		if header.KeyID != "" && key.KeyID != header.KeyID {
 			continue
 		}
-		if payload, err := jws.Verify(key.Key); err == nil {
+		verifier := key.Key
+		if header.Algorithm == string(algEd25519) {
+			verifier = ed25519Verifier{key.Key}
+		}
+		if payload, err := jws.Verify(verifier); err == nil {
 			return payload, true
 		}
 		if tried++; tried == maxKeysTried {

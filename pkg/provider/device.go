@@ -64,6 +64,7 @@ func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*deviceR
 		return nil, err
 	}
 
+	g.NeedsAssertion = c.signedAsDocument()
 	request.UserCode = newUserCode()
 	g.Until = time.Now().Add(deviceTime)
 	unique, err := p.replace(ctx, kindUserCode, normalizeUserCode(request.UserCode), nil, g)

@@ -55,15 +55,42 @@ func (p *Provider) documentClient(ctx context.Context, id string) (client, error
 		return client{}, because(errNoDocument, "cannot use the client's metadata document: %v", err)
 	}
 
-	doc := *cached // all tenants share the cached document
+	doc := *cached.Client // all tenants share the cached document
 	doc.Tenant, doc.Scopes = t.Slug, t.RegistrationScopes
 	doc.GrantTypes = intersect(doc.GrantTypes, t.OAuthPolicy.GrantTypesAllowed)
-	if !slices.Contains(t.OAuthPolicy.TokenEndpointAuthMethodsAllowed, doc.TokenEndpointAuthMethod) {
+	methods := cached.authMethods(t.OAuthPolicy.TokenEndpointAuthMethodsAllowed)
+	if len(methods) == 0 {
 		p.warned.once(ctx, client{Client: &doc, tenant: t}, "token_endpoint_auth_method",
 			"rejecting a client that violates the tenant's oauth_policy")
 		return client{}, oauth.InvalidClient.Describe("the client's token_endpoint_auth_method is not allowed")
 	}
-	return client{Client: &doc, tenant: t}, nil
+	doc.TokenEndpointAuthMethod = methods[0]
+	return client{Client: &doc, tenant: t, documentMethods: methods}, nil
+}
+
+// document is a parsed Client ID Metadata Document.
+type document struct {
+	*reader.Client // has no tenant
+
+	// listedMethods are those of token_endpoint_auth_methods_supported that are also in supportedDocumentMethods.
+	listedMethods []string
+}
+
+// supportedDocumentMethods are the authentication methods that need no shared secret. The method none comes
+// first, because a client that may omit its assertion must be treated as a public client.
+var supportedDocumentMethods = []string{string(oauth.AuthMethodNone), string(oauth.AuthMethodPrivateKeyJWT)}
+
+// authMethods returns the methods with which the client may authenticate at a tenant that allows the given ones.
+// A usable token_endpoint_auth_method takes precedence over the list.
+func (d *document) authMethods(allowed []string) []string {
+	single := intersect([]string{d.TokenEndpointAuthMethod}, intersect(supportedDocumentMethods, allowed))
+	listed := intersect(d.listedMethods, allowed)
+	hasKeys := d.JWKSURI != "" || (len(d.JWKS) > 0 && string(d.JWKS) != "null")
+	cannotSign := d.TokenEndpointAuthMethod == string(oauth.AuthMethodPrivateKeyJWT) && !hasKeys
+	if len(single) == 0 || (cannotSign && len(listed) > 0) {
+		return listed
+	}
+	return single
 }
 
 // trustsDocument reports whether id is a valid document URL on a host that the tenant trusts.
@@ -115,19 +142,18 @@ var documentFields = []string{
 	"id_token_signed_response_alg", "default_max_age", "default_acr_values", "require_auth_time",
 }
 
-// parseDocument converts the document that was fetched from address to a client without a tenant.
-func parseDocument(address string, text []byte) (*reader.Client, error) {
+// parseDocument parses the document that was fetched from address.
+func parseDocument(address string, text []byte) (*document, error) {
 	c, err := decodeDocument(text)
 	if err != nil {
 		return nil, err
 	}
-	c.TokenEndpointAuthMethod = cmp.Or(c.TokenEndpointAuthMethod, string(oauth.AuthMethodNone))
-	isPublic := c.TokenEndpointAuthMethod == string(oauth.AuthMethodNone)
 	switch {
 	case c.ClientID != address:
 		return nil, errors.New("client_id is not the document's URL")
-	case !isPublic && c.TokenEndpointAuthMethod != string(oauth.AuthMethodPrivateKeyJWT):
-		return nil, errors.New("token_endpoint_auth_method must be none or private_key_jwt")
+	case len(c.authMethods(supportedDocumentMethods)) == 0:
+		return nil, errors.New("token_endpoint_auth_method must be none or private_key_jwt, " +
+			"or token_endpoint_auth_methods_supported must be a list with one of them")
 	case c.JWKSURI != "" && !isHTTPS(c.JWKSURI):
 		return nil, errors.New("jwks_uri must be an https URL")
 	case c.DefaultMaxAge != nil && *c.DefaultMaxAge < 0:
@@ -164,8 +190,8 @@ func parseDocument(address string, text []byte) (*reader.Client, error) {
 	return c, nil
 }
 
-// decodeDocument returns a client with a document's documentFields and requirements.
-func decodeDocument(text []byte) (*reader.Client, error) {
+// decodeDocument decodes a document's documentFields, requirements and authentication methods.
+func decodeDocument(text []byte) (*document, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
 		return nil, fmt.Errorf("the document is not a JSON object: %w", err)
@@ -197,7 +223,15 @@ func decodeDocument(text []byte) (*reader.Client, error) {
 			return nil, fmt.Errorf("invalid %s: %w", name, err)
 		}
 	}
-	return c, nil
+
+	var listed []string
+	switch list := all["token_endpoint_auth_methods_supported"]; {
+	case list == nil, string(list) == "null":
+		c.TokenEndpointAuthMethod = cmp.Or(c.TokenEndpointAuthMethod, string(oauth.AuthMethodNone))
+	case json.Unmarshal(list, &listed) != nil:
+		listed = nil // a malformed list allows nothing, but token_endpoint_auth_method may still be usable
+	}
+	return &document{Client: c, listedMethods: intersect(supportedDocumentMethods, listed)}, nil
 }
 
 // isUnsafeRedirect reports whether a document's redirect URI must be ignored.

@@ -30,6 +30,9 @@ type grant struct {
 	// SecretRef identifies the secret that obtained a service's token or an exchanged one.
 	SecretRef string `json:"secret_ref,omitempty"`
 
+	// NeedsAssertion means that a client with a metadata document obtained the grant with an assertion.
+	NeedsAssertion bool `json:"needs_assertion,omitempty"`
+
 	// Requested is the scope parameter of the login, which can have more than Scopes.
 	Requested string `json:"requested,omitempty"`
 

@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// algorithms are the signature algorithms of tenants' keys and of client assertions.
+// algorithms are the signature algorithms of tenants' keys.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512,
 	jose.PS256, jose.PS384, jose.PS512,

@@ -84,11 +84,11 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 		"code_challenge_methods_supported":      []string{oauth.CodeChallengeMethodS256},
 
 		"token_endpoint_auth_methods_supported":                    methods,
-		"token_endpoint_auth_signing_alg_values_supported":         algorithms,
+		"token_endpoint_auth_signing_alg_values_supported":         assertionAlgorithms,
 		"revocation_endpoint_auth_methods_supported":               methods,
-		"revocation_endpoint_auth_signing_alg_values_supported":    algorithms,
+		"revocation_endpoint_auth_signing_alg_values_supported":    assertionAlgorithms,
 		"introspection_endpoint_auth_methods_supported":            intersect(methods, confidential),
-		"introspection_endpoint_auth_signing_alg_values_supported": algorithms,
+		"introspection_endpoint_auth_signing_alg_values_supported": assertionAlgorithms,
 
 		"authorization_response_iss_parameter_supported": true,
 		"request_parameter_supported":                    false,

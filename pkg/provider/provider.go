@@ -190,7 +190,7 @@ type Provider struct {
 	keyGuard      *guard                      // dials for trustedKeys, with RestrictKeyURLs
 	trustedKeys   *fetcher[[]jose.JSONWebKey] // for a jwks_uri that an operator configured
 	untrustedKeys *fetcher[[]jose.JSONWebKey] // for the jwks_uri of a self-registered client
-	documents     *fetcher[*reader.Client]    // Client ID Metadata Documents
+	documents     *fetcher[*document]         // Client ID Metadata Documents
 
 	slow     *slowSecrets
 	awaiting chan struct{} // limits the requests in awaitClient

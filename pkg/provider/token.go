@@ -236,10 +236,10 @@ func (p *Provider) derive(input string) string {
 
 // issueFirstTokens creates the tokens for a grant that a user has just approved.
 func (p *Provider) issueFirstTokens(ctx context.Context, c client, g grant, familyID string, form url.Values) (*tokenResponse, error) {
-	if err := g.checkAudience(c, form); err != nil {
+	if err := cmp.Or(g.checkAuthentication(c), g.checkAudience(c, form)); err != nil {
 		return nil, err
 	}
-	g.Family = hash(familyID)
+	g.Family, g.NeedsAssertion = hash(familyID), c.signedAsDocument()
 	u, err := p.account(ctx, c, &g, true)
 	if err != nil {
 		return nil, err
@@ -280,6 +280,10 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	}
 	wasOffline := slices.Contains(g.Scopes, oauth.ScopeOfflineAccess)
 	if err := p.validate(ctx, c, g); err != nil {
+		return nil, err
+	}
+	// This precedes the detection of reuse, so that a stolen token alone cannot revoke the client's tokens.
+	if err := g.checkAuthentication(c); err != nil {
 		return nil, err
 	}
 	next := c.refreshToken(familyID, rand.Text())
@@ -329,6 +333,7 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 
 	g.Until = u.limit(g.Until)
 	if !c.isPublic() {
+		g.NeedsAssertion = c.signedAsDocument() // versions before 1.2.0 do not record it
 		response.RefreshToken = token
 		return response, p.put(ctx, kindRefresh, familyID, g)
 	}

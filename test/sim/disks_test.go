@@ -3,12 +3,15 @@
 package sim
 
 import (
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/mixture"
@@ -66,51 +69,100 @@ func TestSimulatedSlowDisks(t *testing.T) {
 
 const diskWarning = "this node's disk is slow"
 
-func TestSlowDisksElectALeader(t *testing.T) {
-	crash := func(_ *mixture.Mixture, n *live.Node) { n.Off() }
-	stop := func(_ *mixture.Mixture, n *live.Node) { n.Stop() }
-	isolate := func(m *mixture.Mixture, n *live.Node) { m.Isolate(n) }
+// pauseAfter loses the leader, and returns how long writes pause and how many elections are held.
+func pauseAfter(t *testing.T, m *mixture.Mixture, lose func(*live.Node)) (time.Duration, uint64) {
+	t.Helper()
+	leader, survivor := m.Leader(), m.Followers()[0]
+	timeWrite(t, survivor)
+	timeWrite(t, survivor)
+	time.Sleep(time.Second + rand.N(time.Second)) // all followers store the writes
+
+	term, began := m.StatusAt(survivor).Term, time.Now()
+	lose(leader)
+	timeWrite(t, survivor)
+	return time.Since(began), m.StatusAt(survivor).Term - term
+}
+
+func TestSlowDisksElectALeaderInOneTerm(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
 		voters int
 		sync   time.Duration
-		lose   func(*mixture.Mixture, *live.Node)
 	}{
-		{"crash", 3, 150 * time.Millisecond, crash},
-		{"partition", 3, 250 * time.Millisecond, isolate},
-		{"clean stop", 3, 250 * time.Millisecond, stop},
-		{"five voters", 5, 250 * time.Millisecond, crash},
+		{3, 250 * time.Millisecond},
+		{3, 600 * time.Millisecond},
+		{5, 250 * time.Millisecond},
 	} {
 		runVoters(t, tt.voters, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
-			leader, survivor := m.Leader(), m.Followers()[0]
 			defer d.slow(tt.sync, m.Nodes...)()
-			timeWrite(t, survivor)
+			const losses = 9
+			var pauses []time.Duration
+			var terms uint64
+			for range losses {
+				var reconnect func()
+				pause, n := pauseAfter(t, m, func(leader *live.Node) { reconnect = m.Isolate(leader) })
+				pauses, terms = append(pauses, pause), terms+n
+				reconnect()
+				time.Sleep(2*time.Second + 8*tt.sync) // the old leader catches up
+			}
 
-			began := time.Now()
-			tt.lose(m, leader)
-			timeWrite(t, survivor)
-			pause := time.Since(began)
-			t.Logf("%s: writes paused for %s", tt.name, pause)
-			if pause > 30*time.Second {
-				t.Errorf("%s: the pause is longer than 30s", tt.name)
+			// Noticing the loss and retrying take up to 1.1 s, the election 12 syncs, and the write 5.
+			slices.Sort(pauses)
+			if limit := 1100*time.Millisecond + 17*tt.sync; pauses[losses/2] > limit || terms > losses+2 {
+				t.Errorf("%d voters, %s per sync: pauses of %v in %d terms, want a median below %s", tt.voters, tt.sync, pauses, terms, limit)
 			}
 		})
 	}
 }
 
-func TestSlowDisksLeaveNoBackoffAfterAPartition(t *testing.T) {
+func TestSlowDisksElectALeader(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		slow int // number of nodes with a slow disk, starting with the followers
+		lose func(*live.Node)
+	}{
+		{"crash", 3, func(n *live.Node) { n.Off() }},
+		{"clean stop", 3, func(n *live.Node) { n.Stop() }},
+		{"one slow voter", 1, func(n *live.Node) { n.Off() }},
+	} {
+		runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
+			defer d.slow(250*time.Millisecond, append(m.Followers(), m.Leader())[:tt.slow]...)()
+			if pause, _ := pauseAfter(t, m, tt.lose); pause > 20*time.Second {
+				t.Errorf("%s: writes paused for %s", tt.name, pause)
+			}
+		})
+	}
+}
+
+func TestSlowDisksLeaveNoLongTimeoutAfterAPartition(t *testing.T) {
 	runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
 		leader, survivor := m.Leader(), m.Followers()[0]
 		speedUp := d.slow(250*time.Millisecond, m.Nodes...)
+		timeWrite(t, survivor)
+		timeWrite(t, survivor)
 		leader.Off()
-		time.Sleep(5 * time.Second) // the second election has begun
 		reconnect := m.Isolate(survivor)
 		speedUp()
 		time.Sleep(30 * time.Second)
 
 		reconnect()
-		if pause := timeWrite(t, survivor); pause >= 4*time.Second {
-			t.Errorf("writes resumed %s after the partition, want less than the longest backoff", pause)
+		if pause := timeWrite(t, survivor); pause >= 3*time.Second {
+			t.Errorf("writes resumed %s after the partition, want less than the timeout for slow disks", pause)
+		}
+	})
+}
+
+// The leader's disk is fast, so its Raft gives up on the transfer while the voter writes its term.
+func TestSlowVoterTakesOverAfterTheTransferTimesOut(t *testing.T) {
+	runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
+		leader, target := m.Leader(), m.Followers()[0]
+		defer d.slow(400*time.Millisecond, m.Followers()...)()
+		timeWrite(t, leader)
+		timeWrite(t, leader)
+		time.Sleep(time.Second)
+
+		timeCall(t, leader, (*rpc.Client).Transfer, cluster.TransferRequest{Name: target.Name})
+		if got := m.Leader(); got != target {
+			t.Errorf("%s leads, want %s", got.Name, target.Name)
 		}
 	})
 }

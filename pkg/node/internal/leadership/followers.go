@@ -62,13 +62,13 @@ func (f *followers) took(id raft.ServerID, term uint64, began time.Time, index u
 	}
 }
 
-// declines records a failed leadership transfer to a follower.
-func (f *followers) declines(id raft.ServerID) {
+// setDeclined records when a leadership transfer to a follower failed. The zero time clears the record.
+func (f *followers) setDeclined(id raft.ServerID, at time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	if progress := f.byID[id]; progress != nil {
-		progress.declined = time.Now()
+		progress.declined = at
 	}
 }
 

@@ -3,6 +3,7 @@ package leadership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -59,10 +60,12 @@ func (h *Handover) Transfer(ctx context.Context, req cluster.TransferRequest, by
 
 	h.Log.Info("transferring leadership", "to", to.Name, "by", by.String())
 	term := h.Raft.Term()
-	if err := h.HandTo(to); err != nil {
+	err = h.HandTo(to)
+	if err != nil && !errors.Is(err, errUnconfirmed) {
 		return nil, propose.NotProposed("leadership was not transferred to node " + to.Name + ": " + err.Error())
 	}
 
+	// 3. Wait for the next leader, even if Raft has given up. A slow voter may still be writing its term.
 	return h.awaitLeader(ctx, to, term)
 }
 
@@ -79,7 +82,7 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 		}
 		if s.unfit != "" {
 			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it %s", s.Name, s.unfit).
-				WithHint("node %q remains the leader; see: cpctl cluster status", h.Node.Name())
+				WithHint("%s; see: cpctl cluster status", h.describeLeader())
 		}
 		return s.Member, nil
 	}
@@ -87,11 +90,21 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 	for _, m := range h.Node.Members() {
 		if m.Name == name || m.ID == name {
 			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it is a non-voter", m.Name).
-				WithHint("node %q remains the leader; see: cpctl cluster members", h.Node.Name())
+				WithHint("%s; see: cpctl cluster members", h.describeLeader())
 		}
 	}
 
 	return cluster.Member{}, store.Errorf(store.CodeNotFound, "node %q is not a member of this cluster", name).WithHint("see: cpctl cluster members")
+}
+
+// describeLeader says who leads after a refused transfer.
+func (h *Handover) describeLeader() string {
+	for _, m := range h.Node.Members() {
+		if progress, _ := h.followers.of(raft.ServerID(m.ID)); time.Since(progress.declined) < declinedFor {
+			return fmt.Sprintf("node %q was asked to lead, and may still take over", m.Name)
+		}
+	}
+	return fmt.Sprintf("node %q remains the leader", h.Node.Name())
 }
 
 // best returns the highest-ranked candidate for leader, or an error if it is unfit to lead.
@@ -109,6 +122,9 @@ func (h *Handover) best(all []successor) (cluster.Member, error) {
 	}
 	return cluster.Member{}, store.Errorf(store.CodeRefused, "no voter can take over leadership from node %q", h.Node.Name()).WithHint("%s", strings.Join(reasons, "\n"))
 }
+
+// errUnconfirmed means that Raft gave up on a transfer after it may have contacted the voter.
+var errUnconfirmed = errors.New("the voter may still take over")
 
 // HandTo transfers leadership to a voter. Within two election timeouts, it returns nil if this node
 // has stepped down, or else an error.
@@ -128,7 +144,8 @@ func (h *Handover) HandTo(m cluster.Member) error {
 
 	err := h.Raft.TransferLeadership(m)
 	if err != nil && !notAsked(err) {
-		h.followers.declines(raft.ServerID(m.ID))
+		h.followers.setDeclined(raft.ServerID(m.ID), time.Now())
+		return fmt.Errorf("%w; %w", err, errUnconfirmed)
 	}
 	return err
 }
@@ -158,15 +175,16 @@ func (h *Handover) awaitLeader(ctx context.Context, to cluster.Member, before ui
 			if leader.ID != to.ID {
 				return nil, propose.NotProposed("node " + records.Nodes(img)[leader.ID].Name + " was elected instead of node " + to.Name)
 			}
+			h.followers.setDeclined(raft.ServerID(to.ID), time.Time{}) // it may only have been slow
 			return &cluster.Transferred{From: h.Node.Name(), Leader: to.Name, Term: img.Term, Index: img.Index, Changed: true}, nil
 		}
 
 		select {
 		case <-tick.C:
 		case <-h.Stopping:
-			return nil, propose.NotProposed("this node is stopping; leadership was transferred to node " + to.Name)
+			return nil, propose.UnknownOutcome("node " + to.Name + " was asked to lead, and this node is stopping")
 		case <-ctx.Done():
-			return nil, propose.NotProposed("leadership was transferred to node " + to.Name + ", which has not taken over yet")
+			return nil, propose.UnknownOutcome("node " + to.Name + " was asked to lead, and has not taken over yet")
 		}
 	}
 }

@@ -72,9 +72,12 @@ func TestLeaderBacksOffAfterFailedTransfers(t *testing.T) {
 func TestTransferSkipsAVoterThatFailedToTakeOver(t *testing.T) {
 	h := newFakeHandover(func() string { return "" })
 	h.followers.called("n2-id", 1)
-	h.followers.declines("n2-id")
+	h.followers.setDeclined("n2-id", time.Now())
 	if _, err := h.Choose("n2"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "failed to take over leadership") {
 		t.Errorf("by name: %v", err)
+	}
+	if got := h.describeLeader(); strings.Contains(got, "remains") {
+		t.Errorf("describeLeader() = %q, although n2 may still take over", got)
 	}
 	if best, err := h.Choose(""); err != nil || best.Name != "n3" {
 		t.Errorf("the best one is %+v, %v; want n3", best, err)

@@ -64,7 +64,7 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 			err = m.Handover.HandTo(next)
 		}
 		if err != nil {
-			return nil, store.Errorf(store.CodeUnavailable, "the node remains the leader until leadership can be transferred: %v", err)
+			return nil, store.Errorf(store.CodeUnavailable, "the node cannot be removed until leadership is transferred: %v", err)
 		}
 		return nil, store.Errorf(store.CodeUnavailable, "leadership is being transferred; the next leader will finish the removal")
 	}

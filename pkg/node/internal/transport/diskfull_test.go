@@ -56,3 +56,26 @@ func TestNodeWithAFullDiskAcceptsOnlyHeartbeats(t *testing.T) {
 		t.Errorf("with room again it has entry %d: %v", full.raft.LastIndex(), err)
 	}
 }
+
+// A candidate whose disk fills up after its pre-vote may be needed to elect another voter.
+func TestFullCandidateDeniesNoRival(t *testing.T) {
+	t.Parallel()
+	ca := peers.NewCA(t)
+	rival, candidate := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
+	var hasRoom atomic.Bool
+	candidate.hasRoom = func([]*raft.Log) bool { return hasRoom.Load() }
+	candidate.start()
+	calls := rival.newTransport(hclog.NewNullLogger())
+	defer calls.Close()
+	e := &candidate.trans.elections
+	e.acceptPreVote(e.campaignFor(preVote("n2-id", 1), 3))
+
+	for _, full := range []bool{false, true} {
+		hasRoom.Store(!full)
+		var response raft.RequestPreVoteResponse
+		err := calls.RequestPreVote(candidate.server().ID, candidate.addr, &raft.RequestPreVoteRequest{RPCHeader: calls.self, Term: 1}, &response)
+		if err != nil || response.Granted != full {
+			t.Errorf("full = %t: granted = %t, %v; want %t", full, response.Granted, err, full)
+		}
+	}
+}

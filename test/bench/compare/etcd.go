@@ -34,6 +34,11 @@ type etcd struct {
 
 // foundEtcd starts a cluster. If l is not nil, the nodes reach each other through its relays.
 func foundEtcd(base, binary string, value []byte, l *links) (*etcd, error) {
+	return foundEtcdOf(3, base, binary, value, l)
+}
+
+// foundEtcdOf is like foundEtcd, with any number of voters.
+func foundEtcdOf(voters int, base, binary string, value []byte, l *links) (*etcd, error) {
 	if err := os.Mkdir(base, 0o700); err != nil {
 		return nil, err
 	}
@@ -46,16 +51,16 @@ func foundEtcd(base, binary string, value []byte, l *links) (*etcd, error) {
 	if e.tls, err = certificate(base); err != nil {
 		return nil, err
 	}
-	if err := e.begin(base, binary, l); err != nil {
+	if err := e.begin(voters, base, binary, l); err != nil {
 		e.end()
 		return nil, err
 	}
 	return e, nil
 }
 
-func (e *etcd) begin(base, binary string, l *links) error {
+func (e *etcd) begin(voters int, base, binary string, l *links) error {
 	var listen, peers []string
-	for i := range 3 {
+	for i := range voters {
 		ports, err := free(3)
 		if err != nil {
 			return err

@@ -8,13 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
 // syncDelays are added to each sync. The first must be zero.
-var syncDelays = []time.Duration{0, 150 * time.Millisecond, 250 * time.Millisecond}
+var syncDelays = []time.Duration{0, 150 * time.Millisecond, 250 * time.Millisecond, 600 * time.Millisecond}
 
 // restartable is a system whose nodes can run under another program.
 type restartable interface {
@@ -44,32 +45,75 @@ func (p plan) failover(r *report, base string) error {
 		return fmt.Errorf("cpctl: %w", err)
 	}
 	defer ours.end()
-	theirs, err := foundEtcd(filepath.Join(base, "fe"), binary, ours.stored, nil)
+	if err := ours.Found(p.voters - len(ours.Nodes)); err != nil {
+		return fmt.Errorf("cpctl: %w", err)
+	}
+	systems := []restartable{ours}
+	if p.other != "" {
+		for _, upgrade := range []string{"", ours.Binary} {
+			c, err := p.foundUpgraded(base, upgrade)
+			if err != nil {
+				return fmt.Errorf("%s: %w", p.other, err)
+			}
+			defer c.end()
+			systems = append(systems, c)
+		}
+	}
+	theirs, err := foundEtcdOf(p.voters, filepath.Join(base, "fe"), binary, ours.stored, nil)
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
 	defer theirs.end()
+	systems = append(systems, theirs)
 	if err := head(base, ours, theirs.version); err != nil {
 		return err
 	}
 
-	var them [][]time.Duration
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		them, err = p.measureFailovers(theirs, delays)
-		done <- err
-	}()
-	us, err := p.measureFailovers(ours, delays)
-	if err := errors.Join(err, <-done); err != nil {
+	pauses := make([][][]time.Duration, len(systems))
+	errs := make([]error, len(systems))
+	var running sync.WaitGroup
+	for i, s := range systems {
+		running.Go(func() { pauses[i], errs[i] = p.measureFailovers(s, delays) })
+	}
+	running.Wait()
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 
-	r.timesHeader("pause after the leader is lost")
-	for i, delay := range delays {
-		r.timesRow(fmt.Sprintf("%s added to each sync", delay), us[i], them[i])
+	fmt.Fprint(r.w, "pause after the leader is lost\t")
+	for _, s := range systems {
+		fmt.Fprintf(r.w, "%s median\tlongest\t", s.name())
 	}
+	for row, delay := range delays {
+		fmt.Fprintf(r.w, "\n%s added to each sync\t", delay)
+		for _, times := range pauses {
+			fmt.Fprintf(r.w, "%s\t", timeCells(times[row]))
+		}
+	}
+	fmt.Fprintln(r.w)
 	return r.w.Flush()
+}
+
+// foundUpgraded starts a cluster of the other build. If upgrade is not empty, every second node runs
+// that binary after the next restart.
+func (p plan) foundUpgraded(base, upgrade string) (*cpctl, error) {
+	name := "other"
+	if upgrade != "" {
+		name = "mixed"
+	}
+	c, err := foundOther(filepath.Join(base, name), p.other)
+	if err != nil {
+		return nil, err
+	}
+	c.called = name
+	if err := c.Found(p.voters - len(c.Nodes)); err != nil {
+		c.end()
+		return nil, err
+	}
+	for i := 0; i < len(c.Nodes); i += 2 {
+		c.Nodes[i].Binary = upgrade
+	}
+	return c, nil
 }
 
 // measureFailovers returns the pauses for each delay.
@@ -77,10 +121,8 @@ func (p plan) measureFailovers(s restartable, delays []time.Duration) ([][]time.
 	pauses := make([][]time.Duration, len(delays))
 	last := 0
 	for i, delay := range delays {
-		if delay > 0 {
-			if err := s.restart(delaySyncs(delay)); err != nil {
-				return nil, fmt.Errorf("restart %s: %w", s.name(), err)
-			}
+		if err := s.restart(delaySyncs(delay)); err != nil {
+			return nil, fmt.Errorf("restart %s: %w", s.name(), err)
 		}
 		for range p.losses {
 			time.Sleep(settled + 20*delay) // the previous leader catches up
@@ -88,14 +130,18 @@ func (p plan) measureFailovers(s restartable, delays []time.Duration) ([][]time.
 			if err != nil {
 				return nil, fmt.Errorf("%s with %s per sync: %w", s.name(), delay, err)
 			}
-			pauses[i] = append(pauses[i], pause)
+			pauses[i] = append(pauses[i], pause.Round(time.Millisecond))
 		}
+		fmt.Fprintf(os.Stderr, "%s with %s per sync: %v\n", s.name(), delay, pauses[i])
 	}
 	return pauses, nil
 }
 
-// delaySyncs returns a wrapper command that delays each sync. With -D, the server keeps the process ID.
+// delaySyncs returns a wrapper command that delays each sync, or nil. With -D, the server keeps its process ID.
 func delaySyncs(delay time.Duration) []string {
+	if delay == 0 {
+		return nil
+	}
 	return []string{"strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
 		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", delay.Microseconds())}
 }

@@ -42,10 +42,11 @@ func main() {
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
 	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader or its region is lost")
+	flag.IntVar(&p.voters, "voters", 3, "number of voters for -only failover")
 	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
-	flag.StringVar(&p.other, "against", "", "compare with another `BINARY` of cpctl in place of etcd")
+	flag.StringVar(&p.other, "against", "", "compare with another `BINARY` of cpctl in place of etcd; with -only failover, in addition to it")
 	profiles := flag.String("profiles", "", "instead, measure cpctl alone, and write profiles of its nodes to this `DIR`")
 	dir := flag.String("dir", "", "where to make the data directories (default the system's directory for temporary files)")
 	flag.Parse()
@@ -72,6 +73,7 @@ type plan struct {
 	kinds  []string
 
 	streams, changes, processes int // for the kind "mirrors"
+	voters                      int // for the kind "failover"
 	losses                      int // for the kinds "regions" and "failover"
 
 	etcd, etcdctl, other string // binaries
@@ -94,6 +96,9 @@ func (p plan) calls() []string {
 func (p *plan) read(clients, only string) error {
 	if p.changes < 1 || p.losses < 1 || p.pairs < 1 {
 		return errors.New("-changes, -losses and -pairs must be at least 1")
+	}
+	if p.voters < 3 {
+		return errors.New("-voters must be at least 3")
 	}
 	for word := range strings.SplitSeq(clients, ",") {
 		n, err := strconv.Atoi(word)
@@ -131,7 +136,7 @@ func run(p plan, dir, profiles string) error {
 		return p.profile(base, profiles)
 	}
 	r := newReport(p.other == "")
-	if p.other != "" {
+	if p.other != "" && !slices.Equal(p.kinds, []string{"failover"}) {
 		if err := p.againstOther(r, base); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -38,6 +39,7 @@ type Node struct {
 	Name, Dir string
 	Address   string // HOST:PORT for callers
 	Files     string // parent of the published data/ directory
+	Binary    string // replaces the cluster's binary at the next start, if set
 	args      []string
 	profiles  string // directory of the pprof sockets
 }
@@ -146,7 +148,7 @@ func (c *Cluster) Part(ctx context.Context, n *Node) error {
 
 // Start starts a node and waits until it serves its socket.
 func (c *Cluster) Start(n *Node) error {
-	p, out, err := Launch(n.Name, filepath.Join(c.Logs, n.Name+".log"), []string{"CPCTL_PROFILE=" + n.profiles}, slices.Concat(c.Wrapper, []string{c.Binary}, n.args)...)
+	p, out, err := Launch(n.Name, filepath.Join(c.Logs, n.Name+".log"), []string{"CPCTL_PROFILE=" + n.profiles}, slices.Concat(c.Wrapper, []string{cmp.Or(n.Binary, c.Binary)}, n.args)...)
 	if err != nil {
 		return err
 	}

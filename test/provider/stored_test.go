@@ -54,6 +54,7 @@ func record(t *testing.T, name string, redis *redistest.Server, keycloakMode boo
 	w := newWorld(t, 1)
 	if keycloakMode {
 		w.useKeycloakModeWithRoles()
+		w.cpctl("tenant", "update", "acme", "--set", "settings.cpctl/azp=true") // since 1.1.0
 	}
 	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch", "--add", "audience="+ledger)
 	w.cpctl("client", "update", "batch", "-t", "acme", "--add", "audience=batch", "--add", "audience="+ledger)

@@ -3,15 +3,19 @@
 package provider
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/load"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
@@ -230,6 +234,12 @@ func TestUpgradeFrom100InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "3f833729", 8, true)
 }
 
+func TestUpgradeFrom110UnderLoad(t *testing.T) { testUpgradeWithGates(t, "d909d66f", 8, false) }
+
+func TestUpgradeFrom110InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "d909d66f", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {
@@ -316,10 +326,43 @@ func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloak
 	}
 	d.confirm(applyGuarded(appCallback))
 	tr.awaitRounds()
+	if commit == earlier.Previous {
+		d.killAndDowngradeLeader(oldCpctl)
+		tr.awaitRounds()
+	}
 	if lacking := slices.Concat(
 		tr.lacking(5, "service granted", "login granted", "refresh granted", "cookie granted", "balancer granted", "stream granted"),
 		tr.lacking(2, "balancer refused for "+revokedSession, "stream refused for "+revokedSession),
 	); len(lacking) > 0 {
 		t.Errorf("too few checks of these kinds: %q", lacking)
 	}
+}
+
+// killAndDowngradeLeader kills the leader during writes, restarts it with an earlier version, and checks that every
+// acknowledged write is still there.
+func (d *deployment) killAndDowngradeLeader(oldCpctl []string) {
+	t := d.t
+	defer d.traffic.begin(0, anyChange)()
+	d.cpctl("tenant", "create", "work")
+	ledger := load.Open(t, d.Cluster)
+	writers := load.NewWriters(t, ledger)
+	writers.Go(load.Writer{
+		Name:   "writer",
+		Client: rpc.NewClient(rpc.Options{Servers: strings.Split(d.Servers(0), ",")}),
+		Next: func(n int) *mutation.Request {
+			patch := json.RawMessage(`{"redirect_uris":["https://a.example/cb"],"token_endpoint_auth_method":"none"}`)
+			return &mutation.Request{Op: mutation.OpClientCreate, Tenant: "work", Name: fmt.Sprint("c", n), Patch: patch}
+		},
+	})
+	writers.More(t, 20)
+
+	leader := d.Leader()
+	leader.Kill()
+	leader.Wrap = oldCpctl
+	leader.Start()
+	d.Must(leader.Server(), "cluster", "health", "--wait", "--can-lose", "1")
+	writers.More(t, 20)
+	writers.Stop()
+	ledger.Check(t, d.Cluster)
+	d.awaitMirrors()
 }

@@ -2,11 +2,12 @@ package mutation
 
 import (
 	"bytes"
-	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/klauspost/compress/flate" // the output of compress/flate depends on the Go release
 )
 
 // PackedLevel is the lowest cluster level that allows packed documents and compressed entries.

@@ -63,7 +63,7 @@ func (p *Provider) checkSecret(ctx context.Context, c client, candidates []strin
 	if decided {
 		return match, nil
 	}
-	guess := p.derive(fmt.Sprintf("guess %s %q", c.Raw, candidates))
+	guess := p.derive(fmt.Sprintf("guess %s %q", string(c.Raw), candidates))
 	// A guess counts before it is checked, so that concurrent ones cannot exceed the limit.
 	first, _ := p.slow.counted.First(caller+" "+guess, "")
 	if first {

@@ -29,7 +29,7 @@ func (g *given) add(path string, value json.RawMessage) error {
 	value = compact.Bytes()
 
 	if earlier, twice := g.values[path]; twice && !bytes.Equal(earlier, value) {
-		return cli.Usagef("%s is set to both %s and %s", path, earlier, value).
+		return cli.Usagef("%s is set to both %s and %s", path, string(earlier), string(value)).
 			WithHint("remove one of the flags")
 	}
 	if earlier, replaces := g.below[path]; replaces {

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 )
 
@@ -104,15 +104,12 @@ func jsonSyntaxError(text []byte) (int, string) {
 		return max(0, len(text)-1), "unexpected end of JSON input"
 	}
 
-	var syntax *json.SyntaxError
-	if !errors.As(err, &syntax) { // nested too deeply for encoding/json
+	message, offset, ok := jsontree.SyntaxError(text, err)
+	if !ok {
 		return 0, "invalid JSON"
 	}
-	return max(0, min(int(syntax.Offset)-1, len(text))), quotedCharacter().ReplaceAllString(syntax.Error(), "invalid character")
+	return offset, message
 }
-
-// quotedCharacter matches the start of a syntax error whose character is not JSON's own, and so may belong to a secret.
-var quotedCharacter = lazy.Regexp(`^invalid character '[^\\{}\[\],:"]'`)
 
 // lists holds the kinds of `list` output that can be used as manifests.
 var lists = []string{"tenant_list", "client_list", "scope_list"}

@@ -2,7 +2,6 @@ package jsontree
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -72,9 +71,8 @@ func describeParseError(b []byte) string {
 func syntaxError(b []byte) string {
 	var whole json.RawMessage
 	err := json.Unmarshal(b, &whole)
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
-		return fmt.Sprintf("%v at byte %d", syntax, syntax.Offset)
+	if message, offset, ok := SyntaxError(b, err); ok {
+		return fmt.Sprintf("%s at byte %d", message, min(offset+1, len(b)))
 	}
 	return fmt.Sprint(err)
 }

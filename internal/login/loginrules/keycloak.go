@@ -74,13 +74,14 @@ func ParseService(settings Settings) (KeycloakService, error) {
 
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		switch wrongType.Field {
+		field, _, _ := strings.Cut(wrongType.Field, ".") // Go 1.27 appends list indexes and map keys
+		switch field {
 		case "":
 			reason = "it must be an object with realm_roles, client_roles or withheld_scopes"
 		case "client_roles":
 			reason = "client_roles must have a list of strings for each API"
 		default:
-			reason = wrongType.Field + " must be a list of strings"
+			reason = field + " must be a list of strings"
 		}
 	}
 	return KeycloakService{}, fmt.Errorf("settings.%s is invalid (%s)", KeycloakSetting, reason)

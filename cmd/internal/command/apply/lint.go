@@ -275,12 +275,21 @@ func (m *manifests) decodeError(name string, err error) error {
 	if found := m.placeholders[name]; found != nil {
 		hint = "to fill in " + found[0].Text + ", pass --values FILE"
 	}
-	var wrong *json.UnmarshalTypeError
-	if errors.As(err, &wrong) {
-		field := store.Field{Path: wrong.Field, Message: "has a value of the wrong type: " + wrong.Value}
-		return d.Locate(store.Invalid(d.Where(), []store.Field{field}).WithHint("%s", hint))
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return store.Errorf(store.CodeInvalid, "%s: %v", d.Where(), err).WithHint("%s", hint)
 	}
-	return store.Errorf(store.CodeInvalid, "%s: %v", d.Where(), err).WithHint("%s", hint)
+
+	// Whether the path has list indexes and map keys depends on the Go release, so use its longest part that has a position.
+	for path := wrong.Field; ; {
+		field := store.Field{Path: path, Message: "has a value of the wrong type: " + wrong.Value}
+		err := d.Locate(store.Invalid(d.Where(), []store.Field{field}).WithHint("%s", hint))
+		dot := strings.LastIndexByte(path, '.')
+		if _, located := errors.AsType[*cli.LocatedError](err); located || dot < 0 {
+			return err
+		}
+		path = path[:dot]
+	}
 }
 
 // addManifest overlays a manifest on a default document and adds the result to docs. It keeps

@@ -82,3 +82,17 @@ func TestStrictDiffFailsIfDriftWasNotChecked(t *testing.T) {
 		t.Errorf("with --strict: %+v", r)
 	}
 }
+
+func TestLintLocatesAValueOfTheWrongType(t *testing.T) {
+	const client, tenant = "kind: client\ntenant: acme\nclient_id: web\n", "kind: tenant\nslug: acme\nlogin:\n"
+	for _, manifest := range []string{
+		client + "scopes: [[openid]]\n",
+		client + "labels: {app.example/name: [web]}\n",
+		tenant + "  restrict: [{scope: [a]}]\n",
+	} {
+		r := clitest.NewWorld().Run("lint", "-f", clitest.SaveFile(t, "in.yaml", manifest))
+		if r.Code == 0 || !strings.Contains(r.Err, "in.yaml:4:") {
+			t.Errorf("%q: exit %d, stderr %q; want an error in line 4", manifest, r.Code, r.Err)
+		}
+	}
+}

@@ -159,7 +159,7 @@ func (o *options) openListener() (_ net.Listener, base string, _ error) {
 		return "http://" + strings.TrimSuffix(net.JoinHostPort(host, port), ":80")
 	}
 
-	_, err = store.CompleteTenant(nil, fmt.Appendf(nil, `{"slug": "a", "issuer": %s}`, output.Quoted(baseFor("8080")+"/a")))
+	_, err = store.CompleteTenant(nil, fmt.Appendf(nil, `{"slug": "a", "issuer": %s}`, string(output.Quoted(baseFor("8080")+"/a"))))
 	if invalid, ok := errors.AsType[*store.Error](err); ok && o.url != "" && len(invalid.Fields) > 0 {
 		return nil, "", cli.Usagef("--url %s", invalid.Fields[0].Message).WithHint("use a URL such as http://id.localhost:8080")
 	} else if err != nil {

@@ -27,7 +27,7 @@ func digestOf(req *mutation.Request, key pki.RequestKey) store.RequestDigest {
 
 	b, err := json.Marshal(&asked)
 	if err != nil { // invalid JSON is rejected later, but different patches still need different digests
-		b = fmt.Appendf(nil, "%s %s %s %s", req.Op, req.Tenant, req.Name, req.Patch)
+		b = fmt.Appendf(nil, "%s %s %s %s", req.Op, req.Tenant, req.Name, string(req.Patch))
 	}
 	return key.Write(b)
 }

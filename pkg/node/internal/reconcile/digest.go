@@ -15,7 +15,7 @@ import (
 
 // compacted returns the manifests without insignificant whitespace. Forwarding a request to the
 // leader removes that whitespace, and the request's digest must not depend on whether it was
-// forwarded.
+// forwarded. For the same reason, it escapes U+2028 and U+2029, as a sender built with Go 1.27 does.
 func compacted(wanted []plan.Wanted) []plan.Wanted {
 	wanted = slices.Clone(wanted)
 	var buf bytes.Buffer
@@ -24,6 +24,11 @@ func compacted(wanted []plan.Wanted) []plan.Wanted {
 		buf.Reset()
 		if json.Compact(&buf, w.Manifest) == nil && buf.Len() < len(w.Manifest) { // invalid JSON is left unchanged, and reported later by the plan
 			w.Manifest = bytes.Clone(buf.Bytes())
+		}
+		for raw, escaped := range map[string]string{"\u2028": `\u2028`, "\u2029": `\u2029`} {
+			if bytes.Contains(w.Manifest, []byte(raw)) {
+				w.Manifest = bytes.ReplaceAll(w.Manifest, []byte(raw), []byte(escaped))
+			}
 		}
 	}
 	return wanted

@@ -101,6 +101,13 @@ func TestTenantOperatorCannotApplyToARecreatedTenant(t *testing.T) {
 	}
 }
 
+func TestApplyDigestIgnoresTheEscapingOfLineSeparators(t *testing.T) {
+	raw, escaped := compacted(ordersScope("{\"description\":\"\u2028\u2029\"}")), compacted(ordersScope(`{"description":"\u2028\u2029"}`))
+	if string(raw[0].Manifest) != string(escaped[0].Manifest) {
+		t.Errorf("the digest covers %+q for one sender, and %+q for another", string(raw[0].Manifest), string(escaped[0].Manifest))
+	}
+}
+
 func TestApplyDigestIgnoresWhitespace(t *testing.T) {
 	const spaced, compact = `{ "claims": ["a", "b"] }`, `{"claims":["a","b"]}`
 	a, leader := newRacingApplier(t)

@@ -115,3 +115,17 @@ func TestClosedPipeIsDetectedBeforeWriting(t *testing.T) {
 		t.Errorf("a write gives %v, want a broken pipe", err)
 	}
 }
+
+// Linux reports a closed socket in the way that macOS reports a closed pipe.
+func TestClosedSocketIsDetectedBeforeWriting(t *testing.T) {
+	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(pair[0])
+	before := cli.ReaderGone(pair[0])
+	syscall.Close(pair[1])
+	if after := cli.ReaderGone(pair[0]); before || !after {
+		t.Errorf("ReaderGone = %t with a reader and %t without one, want false and true", before, after)
+	}
+}

@@ -67,11 +67,12 @@ func stopGracefully(c *exec.Cmd, ownGroup bool) {
 
 func ownedByRoot(info os.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Uid == 0 }
 
-// ReaderGone reports whether a descriptor is a pipe or socket without a reader.
+// ReaderGone reports whether a descriptor is a pipe or socket without a reader. Linux reports such a pipe as POLLERR.
+// It reports such a socket as POLLHUP, and so does macOS for both.
 func ReaderGone(fd int) bool {
 	state := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
 	_, err := unix.Poll(state, 0)
-	return err == nil && state[0].Revents&unix.POLLERR != 0
+	return err == nil && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
 
 // stdoutLostReason returns the reason why output to stdout would be lost, or "". If stdout was
@@ -147,9 +148,23 @@ func checkDescriptorPrivate(n int) error {
 	}
 
 	kind := st.Mode & unix.S_IFMT
-	if (kind == unix.S_IFREG || kind == unix.S_IFIFO) && st.Mode&0o077 != 0 {
+	hasPath := kind == unix.S_IFREG || (kind == unix.S_IFIFO && !isAnonymousPipe(&st))
+	if hasPath && st.Mode&0o077 != 0 {
 		return store.Errorf(store.CodeRefused, "descriptor %d is a file with mode %04o, which other users can access", n, st.Mode&0o777).
 			WithHint("create it with umask 077, or pass --out FILE")
 	}
 	return nil
+}
+
+// isAnonymousPipe reports whether a pipe has no path by which others could open it, so that its mode does not
+// matter. macOS gives every such pipe the mode 0660. They are all on one device, which no named pipe is on.
+func isAnonymousPipe(pipe *unix.Stat_t) bool {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return false
+	}
+	defer r.Close()
+	defer w.Close()
+	info, err := w.Stat()
+	return err == nil && info.Sys().(*syscall.Stat_t).Dev == pipe.Dev
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,11 @@ func TestKeyExportWritesToADescriptor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
+	if runtime.GOOS == "linux" {
+		if err := pw.Chmod(0o660); err != nil { // the mode of every anonymous pipe on macOS
+			t.Fatal(err)
+		}
+	}
 	fd := inherit(t, pw)
 	pw.Close()
 	clitest.NewWorld().Run("key", "export", "-t", "acme", "--fd", fd).Want(t, 0, "key/acme/k1 exported\n", "")
@@ -93,6 +99,9 @@ func TestKeyExportWritesToADescriptor(t *testing.T) {
 // the audit log has no export.
 func TestKeyExportRejectsUnsafeDestinations(t *testing.T) {
 	dir := t.TempDir()
+	if err := unix.Mkfifo(filepath.Join(dir, "fifo"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	open := func(name string, flags int, mode os.FileMode) string {
 		t.Helper()
 		f, err := os.OpenFile(filepath.Join(dir, name), flags|os.O_CREATE, mode)
@@ -146,6 +155,7 @@ func TestKeyExportRejectsUnsafeDestinations(t *testing.T) {
 		{"a closed one", []string{"--fd", "987"}, 2, "is not open"},
 		{"one of the program's own", []string{"--fd", strconv.Itoa(int(own.Fd()))}, 2, "is not open\n"},
 		{"one to read from", []string{"--fd", open("r", os.O_RDONLY, 0o600)}, 2, "not open for writing"},
+		{"a named pipe that others may open", []string{"--fd", open("fifo", os.O_RDWR, 0o660)}, 8, "mode 0660"},
 		{"a file that others may read", []string{"--fd", open("w", os.O_WRONLY, 0o640)}, 8, "mode 0640"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {

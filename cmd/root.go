@@ -27,13 +27,14 @@ func init() { cobra.EnableCommandSorting = false }
 func newRoot(env *cli.Env) *cobra.Command {
 	root := cli.Group(&cobra.Command{
 		Use:   "cpctl",
-		Short: "Replicate the configuration of a multi-tenant identity platform",
-		Long: `Replicate the tenants, OAuth clients, scopes and signing keys of an identity
-platform to your authorization servers, such as cpctl-provider.
+		Short: "Manage the configuration of a multi-tenant identity platform",
+		Long: `cpctl manages OAuth clients, scopes and signing keys for a platform with many
+tenants. Its token server, cpctl-provider, issues tokens for them.
 
 Commands connect to the cluster that you logged in to, or else to the node on this machine.`,
-		Example: `  cpctl node                 # in one terminal
-  cpctl tenant create acme   # in another
+		Example: `  cpctl node >node.log 2>&1 &
+  cpctl cluster health --wait
+  cpctl tenant create acme
   cpctl client create web -t acme --public --redirect-uri https://app.example/cb
   cpctl client list -t acme -o json | jq -r '.items[].client_id'`,
 		Version:       versionText(),

@@ -85,12 +85,17 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	configDir := t.TempDir()
 	w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(configDir, "config"), "CI_COMMIT_BRANCH=main")
 	w.pushCommit(t, "README.md")
+	// Git acts as if the checkout belonged to another user, as it does in an image that does not run as root.
+	if out, err := w.try(t, "git config remote.origin.uploadpack 'env -u GIT_TEST_ASSUME_DIFFERENT_OWNER git-upload-pack'"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	foreignCheckout := []string{"GIT_TEST_ASSUME_DIFFERENT_OWNER=1", "GIT_CONFIG_GLOBAL=" + filepath.Join(t.TempDir(), "gitconfig"), "CI_PROJECT_DIR=" + w.dir}
 
 	jwtFor := func(branch string) string {
 		return "JWT=" + gitlab.Sign(map[string]any{"aud": job.Tokens["JWT"].Aud, "project_id": "456789", "ref_type": "branch", "ref": branch, "ref_protected": "true"})
 	}
 	run := func(vars ...string) (string, error) {
-		runner := &checkout{dir: w.dir, env: slices.Concat(w.env, vars)}
+		runner := &checkout{dir: w.dir, env: slices.Concat(w.env, foreignCheckout, vars)}
 		return runner.try(t, "set -e\n"+strings.Join(job.Script, "\n"))
 	}
 	rejected := func(why string, vars ...string) {

@@ -148,12 +148,14 @@ func (d *demo) printNextSteps(killing bool) error {
 		d.typed + " cluster status",
 		"cat " + store.ShellWord(d.cluster.mirror.clientFile()),
 	}
+	intro := "Try it yourself in a second terminal, in the same directory:"
 	if !killing {
-		commands = append(commands, "kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")  # the leader")
+		intro = "Try it yourself in a second terminal, in the same directory. The last command kills the leader:"
+		commands = append(commands, "kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")")
 	}
 	return errors.Join(
 		d.printLines(""),
-		d.text("Try it yourself in a second terminal, in the same directory:"),
+		d.text(intro),
 		d.commands(commands...),
 		d.printLines("Press Ctrl-C to stop the nodes and remove their files."))
 }

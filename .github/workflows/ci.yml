@@ -9,8 +9,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, build, modules, race, test] # the steps of .ci/run
-    runs-on: ubuntu-latest
+        step: [lint, build, modules, race, test, suites, daemon] # with the jobs newest and user, these are "bash .ci/run full"
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -20,8 +20,19 @@ jobs:
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
-  root: # the job test is not root, so it skips these tests
-    runs-on: ubuntu-latest
+  newest: # new users have the newest Go
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: stable, check-latest: true}
+      - run: bash .ci/run newest
+        env:
+          CPCTL_TEST_TOOLCHAIN: local
+  root: # the other jobs are not root, so they skip these tests
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -35,7 +46,7 @@ jobs:
       fail-fast: false
       matrix:
         umask: ["002", "077"]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -56,3 +67,4 @@ jobs:
       - run: go vet ./...
       - run: go run . demo --once
       - run: go test ./pkg/mutation ./pkg/fsm ./pkg/applier ./pkg/snapshot ./pkg/rpc ./test/portable
+      - run: go test ./cmd ./cmd/internal/command/keys -run 'IsDetectedBeforeWriting|KeyExport'

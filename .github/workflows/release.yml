@@ -6,7 +6,7 @@ env:
   IMAGE: ghcr.io/cpctl/cpctl # the image that the manifests in packaging/ name
 jobs:
   release:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     permissions: {contents: write, packages: write, id-token: write, attestations: write}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -6,6 +6,8 @@ permissions: {contents: read}
 jobs:
   check:
     name: ${{ matrix.step }}
+    # Users push copies of this repository to build cpctl. A copy must not run these jobs every night at their cost.
+    if: github.repository == 'cpctl/cpctl' || github.event_name == 'workflow_dispatch'
     strategy:
       fail-fast: false
       matrix:

@@ -8,8 +8,9 @@
 //	keys       key
 //	apply      apply, diff, export, import, lint
 //	changes    history, undo, watch, request
-//	members    cluster, token, cert
-//	people     login, logout, context, whoami
+//	members    cluster, token, cert, trust
+//	login      login, logout, context, whoami
+//	session    session, tenant access
 //	archive    snapshot, restore
 //	recovery   recover
 //	audit      audit

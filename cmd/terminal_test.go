@@ -272,7 +272,7 @@ func TestCompletionOfRevisions(t *testing.T) {
 
 func TestCompletionOfEveryDocumentedAuditType(t *testing.T) {
 	offered := strings.Fields(clitest.NewWorld().Run("__complete", "audit", "--type", "").Out)
-	for _, name := range documentedNames(t, "../docs/reference/audit.md", "| Type | Event |") {
+	for _, name := range documentedNames(t, "../docs/formats.md", "| Type | Event |") {
 		if !slices.Contains(offered, name) {
 			t.Errorf("%s is missing from eventTypes in cmd/internal/command/audit", name)
 		}

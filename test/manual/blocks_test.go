@@ -63,7 +63,7 @@ func checkBlock(b block, testedGo string) error {
 		}
 		return nil
 	case "python":
-		if b.page == "docs/reference/python.md" || b.page == "docs/reference/gate.md" {
+		if b.page == "docs/reference/relying-parties.md" || b.page == "docs/reference/gate.md" {
 			return nil // the peer tests of test/provider run these
 		}
 	case "java":

@@ -34,7 +34,7 @@ const (
 )
 
 const (
-	pythonPage   = "reference/python.md"
+	pythonPage   = "reference/relying-parties.md"
 	publicOrigin = "https://chat.acme.example"
 )
 
@@ -129,7 +129,7 @@ func TestPeerPythonSDKCallsTheExample(t *testing.T) {
 	inVenv(t, currentVenv, "python", "../../examples/mcp-python/server.py", "--socket", socket, "--origin", publicOrigin)
 	resource := w.protect("unix:"+socket, "--pass-token") // such a gate has no leeway for expired tokens
 	logIn := func(venv string) *providertest.Process {
-		client := inVenv(t, venv, "python", "testdata/python/sdk_client.py", resource, "person", providertest.ManualBlocks(t, pythonPage, "Clients", "python")[0])
+		client := inVenv(t, venv, "python", "testdata/python/sdk_client.py", resource, "person", providertest.ManualBlocks(t, pythonPage, "MCP clients", "python")[0])
 		_, callback := w.approve(client)
 		fmt.Fprintln(client.Input, callback)
 		w.wantResult(client, "call", "corp|zoë")
@@ -187,7 +187,7 @@ func TestPeerFastMCPFollowsTheManual(t *testing.T) {
 	w.cpctl("client", "delete", registered, "-t", "acme", "--yes", "--wait-all")
 	logInAndCall(client)
 
-	create := strings.Replace(providertest.ManualBlocks(t, pythonPage, "Clients", "sh")[0], "https://mcp.acme.example/mcp", resource, 1)
+	create := strings.Replace(providertest.ManualBlocks(t, pythonPage, "MCP clients", "sh")[0], "https://mcp.acme.example/mcp", resource, 1)
 	w.cpctl(append(strings.Fields(create)[1:], "--wait-all")...)
 	if id := logInAndCall(inVenv(t, currentVenv, "python", "testdata/python/fastmcp_client.py", resource, "agent")); id != "agent" {
 		t.Errorf("fastmcp logged in as the client %s", id)

@@ -41,6 +41,10 @@ func ManualSection(t *testing.T, name, heading string) string {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
+	if !found { // it may be a subsection
+		_, section, found = strings.Cut(string(page), "\n### "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n### ")
+	}
 	if !found {
 		t.Fatalf("docs/%s has no section %q", name, heading)
 	}

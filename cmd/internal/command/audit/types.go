@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// eventTypes lists the types of audit records for completion. docs/reference/audit.md describes them.
+// eventTypes lists the types of audit records for completion. docs/formats.md describes them.
 var eventTypes = strings.Fields(`
 	apply undo restore recover snapshot.save
 	tenant.create tenant.update tenant.delete

@@ -54,14 +54,14 @@ func (c *Method[A, R]) eventType() string {
 }
 
 func TestAuditEventsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/reference/audit.md")
+	page, err := os.ReadFile("../../../../docs/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, call := range Calls {
 		c, ok := call.(interface{ eventType() string })
 		if ok && c.eventType() != "" && !strings.Contains(string(page), "`"+c.eventType()+"`") {
-			t.Errorf("docs/reference/audit.md does not list %s, the event of %s", c.eventType(), name)
+			t.Errorf("docs/formats.md does not list %s, the event of %s", c.eventType(), name)
 		}
 	}
 }

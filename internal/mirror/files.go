@@ -62,7 +62,7 @@ type files struct {
 }
 
 func publishConfig(cfg Config, dir string) publish.Config {
-	config := publish.Config{Dir: dir, Group: cfg.FilesGroup, Log: cfg.Log, BootID: cfg.BootID, Disk: cfg.Disk}
+	config := publish.Config{Dir: dir, Group: cfg.FilesGroup, Log: cfg.Log, BootID: cfg.BootID, Disk: cfg.Disk, Owned: true}
 	if config.Group == 0 {
 		config.Group = -1
 	}

@@ -85,7 +85,7 @@ func (n *Node) openState() error {
 
 	loaded := time.Now()
 	n.place, err = diskspace.ChooseFilesDir(diskspace.FilesOptions{DataDir: n.cfg.Dir, Wanted: n.cfg.FilesDir, Group: n.cfg.Group, Budget: n.disk, Space: n.cfg.space},
-		publish.Config{ClusterID: n.self.ClusterID, Log: n.cfg.Log, BootID: n.cfg.boot, Disk: n.cfg.disk}, img)
+		publish.Config{ClusterID: n.self.ClusterID, Log: n.cfg.Log, BootID: n.cfg.boot, Disk: n.cfg.disk, Owned: true}, img)
 	if err != nil {
 		return err
 	}
@@ -309,10 +309,10 @@ func noLog(err error, dir string) error {
 	return diskspace.Explain(ErrLog, err, dir)
 }
 
-// stopLog stops the process because the log cannot be written.
+// stopLog stops the node because the log cannot be written.
 func (n *Node) stopLog(err error) { n.fail(diskspace.Explain(ErrLog, err, n.dir.File("raft"))) }
 
-// stopMarker ends the process when raft/committed cannot be written.
+// stopMarker stops the node when raft/committed cannot be written.
 func (n *Node) stopMarker(err error) {
 	n.fail(diskspace.Explain(fsm.ErrMarker, err, n.dir.File("raft")))
 }

@@ -33,6 +33,7 @@
 //
 // If .applied belongs to another cluster, [Open] fails (exit code 11), because the directory belongs
 // to another node. If .applied is corrupt, all files are verified. Verification deletes unknown
-// entries in data/. Symbolic links are never followed. If there is not enough space for a second
-// tree, the files are updated individually instead.
+// entries in data/, so Open refuses a directory that has no .applied and holds another program's files.
+// Symbolic links are never followed. If there is not enough space for a second tree, the files are
+// updated individually instead.
 package publish

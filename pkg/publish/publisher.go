@@ -25,6 +25,10 @@ type Config struct {
 	BootID    string       // if empty, the ID in $CPCTL_BOOT_ID_FILE or else the kernel's is used
 	Disk      disk.FS      // if nil, the real disk is used
 	Spare     func() bool  // reports whether the files may use more disk space; nil means always
+
+	// Owned skips Open's check for files of another program. Set it only if the caller has its own proof
+	// that data/ and restore.tmp/ are the publisher's, as nodes and mirrors do.
+	Owned bool
 }
 
 // Values of [Status.Reason], which explain why files are not being written.
@@ -100,9 +104,18 @@ type Publisher struct {
 // can be swapped atomically with another directory, and removes leftovers from a crash. It does not
 // modify any published file. The error has CodeIntegrity if data/ belongs to another cluster. An
 // unwritable disk is not an error; the publisher keeps retrying instead.
+//
+// The publisher deletes everything in data/ and restore.tmp/ that is not part of the state. If there is
+// no data/.applied, and either directory holds a file that a publisher would not write, Open therefore
+// changes nothing and returns an error with CodeRefused.
 func Open(cfg Config) (_ *Publisher, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if !cfg.Owned {
+		if err := checkUnclaimed(cfg.Dir); err != nil {
+			return nil, err
+		}
 	}
 	cfg.Disk = disk.Or(cfg.Disk)
 	if cfg.BootID == "" {

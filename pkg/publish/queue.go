@@ -80,10 +80,14 @@ func (p *Publisher) wakeUp() {
 	}
 }
 
-// takeQueue returns the queue and empties it.
+// takeQueue returns the queue and empties it. Changes that follow a pending Readmit stay in the queue,
+// because the readmitted image would overwrite them.
 func (p *Publisher) takeQueue() batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.readmitted != nil {
+		return batch{}
+	}
 	b := p.queue
 	p.queue = batch{}
 	return b

@@ -203,3 +203,24 @@ func TestReadmitRetiresAMarkerThatWasNeverWithdrawn(t *testing.T) {
 		t.Errorf("the old marker is %+v, %v", a, err)
 	}
 }
+
+// The publishing goroutine may look at the queue after Readmit and before it has handled it.
+func TestReadmitKeepsALaterChange(t *testing.T) {
+	t.Parallel()
+	w := acme(t)
+	dir, first := stopped(t, w)
+	p := open(t, dir)
+	p.firstImage = first
+	for p.doNext() {
+	}
+
+	p.Withdraw("going back")
+	p.Readmit(first)
+	w.tenant("gamma", 1, "g")
+	img, changed := w.image()
+	p.Publish(img, changed)
+	p.publish(p.takeQueue())
+	for p.doNext() {
+	}
+	wantFiles(t, dir, img)
+}

@@ -3,7 +3,10 @@
 // [Apply] is the entry point, and the place to start reading. The other exported functions let a node
 // check a command before proposing it, and share the applier's paths and errors.
 //
-// Each mutation's function validates its input before it writes, so a rejected command changes no document.
+// Each mutation's function checks its input against the state before it writes, so a rejected command
+// changes no document. It trusts the leader to have validated the fields of each document, such as a
+// client's redirect URIs; package [github.com/cpctl/cpctl/pkg/node/leader] does that.
+//
 // The result depends only on the state and the command, which makes it the same on every node and
 // on every replay.
 //

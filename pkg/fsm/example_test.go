@@ -18,10 +18,17 @@ func Example() {
 	tenant, err := store.CompleteTenant(nil, []byte(`{"slug": "acme"}`))
 	check(err)
 	tenant.UID, tenant.UpdatedBy = "01890a5d-ac96-774b-bcce-b302099a8057", "operator/ana"
+	document := store.Encode(tenant)
 	command := mutation.AppendCommand(nil, &mutation.Command{
 		Op: "tenant.create", Actor: "operator/ana", Level: 1,
-		Mutations: []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: "acme", Payload: store.Encode(tenant)}},
+		Mutations: []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: "acme", Payload: document}},
 	})
+
+	// The state machine trusts the leader, so check a command before it enters the log. Package leader does
+	// all of this for you.
+	_, err = store.DecodeDoc(store.TenantPath("acme"), document)
+	check(err)
+	check(mutation.Readable(command))
 
 	leader := fsm.New(fsm.Config{})
 	outcome := leader.Apply(&raft.Log{Index: 1, Term: 1, Data: mutation.EncodeEntry([][]byte{command})}).(*fsm.Outcome)

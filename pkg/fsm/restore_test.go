@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -160,5 +161,39 @@ func TestReplicasAgreeAfterRestoreAndReplay(t *testing.T) {
 	}
 	if !bytes.Equal(persisted(t, restarted), persisted(t, steady)) {
 		t.Error("their archives differ")
+	}
+}
+
+// Only a state machine that cannot be ahead of Raft goes back to an older archive.
+func TestRestoreOfAnOlderArchive(t *testing.T) {
+	leader, _ := start(t, store.NewImage())
+	leader.Apply(tenantEntry(t, 1, "acme"))
+	older := archive(t, leader.Image())
+	for _, c := range []struct {
+		name      string
+		config    Config
+		prepare   func(*FSM) error
+		wantIndex uint64
+	}{
+		{name: "plain", wantIndex: 1},
+		{name: "Image", config: Config{Image: store.NewImage()}, wantIndex: 2},
+		{name: "Commit", config: Config{Commit: func(publish.Committed) error { return nil }}, wantIndex: 2},
+		{name: "Replay", prepare: func(f *FSM) error { return f.Replay(nil) }, wantIndex: 2},
+		{name: "Adopt", prepare: func(f *FSM) error { return f.Adopt(store.NewImage()) }, wantIndex: 2},
+		{name: "Restarted", prepare: func(f *FSM) error { f.Restarted(); return nil }, wantIndex: 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.config.ClusterID = func() string { return cluster }
+			f := New(c.config)
+			if c.prepare != nil {
+				if err := c.prepare(f); err != nil {
+					t.Fatal(err)
+				}
+			}
+			f.ApplyBatch([]*raft.Log{tenantEntry(t, 1, "acme"), tenantEntry(t, 2, "mistake")})
+			if err := restore(f, older); err != nil || f.Image().Index != c.wantIndex {
+				t.Errorf("Restore = %v at index %d, want nil at index %d", err, f.Image().Index, c.wantIndex)
+			}
+		})
 	}
 }

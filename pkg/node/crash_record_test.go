@@ -67,7 +67,7 @@ func bootState(cfg Config) (*Node, *founding.Record, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &Node{cfg: cfg, dir: dir, closing: make(chan struct{}), restart: make(chan string, 1)}
+	n := &Node{cfg: cfg, dir: dir, closing: make(chan struct{}), failed: make(chan struct{}), restart: make(chan string, 1)}
 	birth, err := n.become(context.Background())
 	if err == nil {
 		err = n.loadCredentials()

@@ -2,6 +2,9 @@
 // packages under internal/, tracks leadership and serves reads. It is independent of the wire
 // protocol: package rpc calls it through an interface.
 //
+// To run a member in your own program, use package [github.com/cpctl/cpctl/pkg/embedded]. To use
+// your own Raft instead of this package, see [github.com/cpctl/cpctl/pkg/node/leader].
+//
 // A write takes these steps:
 //
 //  1. [Node.Write] receives the request on the leader.

@@ -29,6 +29,13 @@ func (f *fence) Close() {
 	f.closed = true
 }
 
+// isClosed reports whether Close has been called.
+func (f *fence) isClosed() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.closed
+}
+
 // do runs change unless the fence is closed.
 func (f *fence) do(change func() error) error {
 	f.mu.RLock()

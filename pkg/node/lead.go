@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
+	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -64,7 +64,8 @@ func (n *Node) leading(ctx context.Context) (*leaderTerm, error) {
 }
 
 // ErrNotLeader is returned by a node that is not the leader. Nothing was proposed, so the caller
-// may retry on another node.
+// may retry on another node. [errors.Is] compares only the code of a [*store.Error], so every
+// "unavailable" error matches ErrNotLeader. Use [Node.Leads] to tell them apart.
 var ErrNotLeader = core.ErrNotLeader
 
 // errDiverged is returned by a leader that is about to step down because its state has diverged.
@@ -139,17 +140,10 @@ func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 }
 
 func (n *Node) epoch(birth *founding.Record) error {
-	payload, err := json.Marshal(mutation.Epoch{Node: n.self.NodeID, Term: n.raft().CurrentTerm()})
+	c, err := write.Epoch(n.Image(), n.self.NodeID, n.raft().CurrentTerm(), n.clock.ForCommand())
 	if err != nil {
 		return err
 	}
-
-	clock := n.clock.ForCommand()
-	c := &mutation.Command{Op: string(mutation.SysEpoch), Actor: core.System, Level: n.level(),
-		// Do not use a state time that is far ahead of the clock: an earlier entry that is not applied
-		// yet may set the time back.
-		Time:      max(clock, complete.Real(n.Image().Counters().Time+1, clock)),
-		Mutations: []mutation.Mutation{{Kind: mutation.SysEpoch, Payload: payload}}}
 	founds := birth != nil && n.Image().Get(applier.ClusterPath) == nil
 	if founds {
 		first, err := birth.Mutations()
@@ -203,10 +197,8 @@ func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Muta
 func (n *Node) tend(l *leaderTerm) {
 	tick := time.NewTicker(leaderTaskInterval)
 	defer tick.Stop()
-	var failed time.Time  // when RetireKeys last failed
-	var expired time.Time // when ExpireSessionRevocations last had nothing to do
 	var yielding leadership.Backoff
-	keys := n.writer.KeyKeeper()
+	upkeep := n.writer.Upkeep(l.over)
 	for {
 		select {
 		case <-l.over:
@@ -221,13 +213,7 @@ func (n *Node) tend(l *leaderTerm) {
 			n.handover.Yield(&yielding)
 			continue
 		}
-		if time.Since(failed) > retireBackoff && !n.writer.RetireKeys(l.over) {
-			failed = time.Now()
-		}
-		keys.Tend()
-		if time.Since(expired) > expiryInterval && !n.writer.ExpireSessionRevocations() {
-			expired = time.Now()
-		}
+		upkeep.Run()
 		n.members.FinishRemovals()
 		n.restorer.DropAbandoned()
 		n.members.PromoteReady(l.over)
@@ -256,10 +242,5 @@ func (n *Node) unfitToLead() string {
 	return ""
 }
 
-// leaderTaskInterval is the interval of the leader's periodic tasks. retireBackoff is the delay after
-// RetireKeys fails. expiryInterval is the delay between searches for expired session revocations.
-const (
-	leaderTaskInterval = 250 * time.Millisecond
-	retireBackoff      = 5 * time.Second
-	expiryInterval     = time.Minute
-)
+// leaderTaskInterval is the interval of the leader's periodic tasks.
+const leaderTaskInterval = 250 * time.Millisecond

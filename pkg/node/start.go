@@ -42,6 +42,10 @@ import (
 // Open starts the node in cfg.Dir. In an empty directory, it creates a single-node cluster, or joins
 // an existing one if cfg.Join is set. Otherwise it restarts the member that owns the directory. It
 // returns once the state is as recent as before the last stop, without waiting for peers.
+//
+// A Node is only the Raft part of a member. It has no socket and no RPC server, so commands, mirrors
+// and new members cannot reach it, and it keeps no history or audit log. To run a complete member in
+// your program, use package [github.com/cpctl/cpctl/pkg/embedded].
 func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	cfg = cfg.withDefaults()
 	if err := checkConfig(cfg); err != nil {
@@ -66,6 +70,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		cfg:     cfg,
 		dir:     dir,
 		closing: make(chan struct{}),
+		failed:  make(chan struct{}),
 		notes:   make(chan bool, 64),
 		deposed: make(chan struct{}, 1),
 		restart: make(chan string, 1),
@@ -204,6 +209,9 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	n.done.Go(func() { n.divergence.RunRepairs(n.alive) })
 	if joining {
 		host{n}.Go(n.membership.Join)
+	}
+	if cfg.Stop == nil {
+		go n.closeOnFailure()
 	}
 	return n, nil
 }
@@ -360,6 +368,9 @@ func (n *Node) raftConfig() *raft.Config {
 
 // release closes what a failed Open has opened.
 func (n *Node) release() {
+	if r := n.running.Load(); r != nil {
+		_ = r.stop() // Open reports the error that matters
+	}
 	if n.mux != nil {
 		n.mux.Close()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
+	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -25,7 +26,14 @@ func SealLabel(slug, kid, alg string) []string { return complete.SigningKeyLabel
 //
 // Errors are of type [*store.Error]: a rejection, "unavailable" if nothing was proposed, or
 // "unknown_outcome", after which the caller must resend the same request.
+//
+// If req has no ID, Write fills in req.ID and req.Seed. Sending it again then counts as a retry, so use
+// a new Request for each change. A caller that sets the ID also sets the seed, to 32 random bytes.
 func (n *Node) Write(ctx context.Context, req *mutation.Request, by access.Actor) (*mutation.Answer, error) {
+	if req.ID == "" {
+		write.Identify(req)
+		defer func() { req.Again = true }()
+	}
 	return n.writer.Write(ctx, req, by)
 }
 

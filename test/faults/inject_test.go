@@ -126,6 +126,19 @@ func TestLogWriteErrorStopsNode(t *testing.T) {
 	noLeftovers(t, n.Dir)
 }
 
+// A node that cannot write a new term exits, although an embedded member would only close itself.
+func TestTermWriteErrorStopsNode(t *testing.T) {
+	t.Parallel()
+	needInjection(t)
+	c := live.Found(t, 3)
+	leader, n := c.Leader(), c.Followers()[0]
+	file := filepath.Join(n.Dir, "raft", "raft.db")
+	attach(t, n, file, "pwrite64:error=EIO")
+	leader.Stop()
+	n.Ends(13)
+	wantLastError(t, n, file, "CurrentTerm", "restart the node")
+}
+
 // grow writes large entries, which force raft.db to grow, until the node exits.
 func grow(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node) {
 	t.Helper()

@@ -63,7 +63,7 @@ type Node interface {
 	// Go runs a function in a goroutine. On shutdown, the node cancels ctx and waits for it.
 	Go(run func(ctx context.Context))
 
-	// Fail stops the process because of a fatal error.
+	// Fail stops the node because of a fatal error.
 	Fail(err error)
 }
 
@@ -132,9 +132,15 @@ func Wake(wake chan<- struct{}) {
 	}
 }
 
+// Authorizer is the part of a [Node] that [MayDo] uses.
+type Authorizer interface {
+	Lead(ctx context.Context) (over <-chan struct{}, err error)
+	Authorize(by access.Actor, do access.Action, tenant string) error
+}
+
 // MayDo returns an error unless node is the leader and the actor may perform the action in the
 // tenant. An empty tenant means the cluster.
-func MayDo(ctx context.Context, node Node, by access.Actor, do access.Action, tenant string) error {
+func MayDo(ctx context.Context, node Authorizer, by access.Actor, do access.Action, tenant string) error {
 	if _, err := node.Lead(ctx); err != nil {
 		return err
 	}

@@ -63,6 +63,9 @@ type Config struct {
 	// Refused, if not nil, is called for each connection that fails because of the peer.
 	Refused func(conn *tls.Conn, err error)
 
+	// Log receives rejected connections and accept errors. If it is nil, nothing is logged.
+	Log *slog.Logger
+
 	handshakeTimeout time.Duration // defaults to HandshakeTimeout
 	maxHandshakes    int           // defaults to the constant maxHandshakes
 }
@@ -72,6 +75,7 @@ func NewMux(ln net.Listener, config Config) *Mux {
 	if config.Conns == nil {
 		config.Conns = new(Conns)
 	}
+	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
 	config.handshakeTimeout = cmp.Or(config.handshakeTimeout, HandshakeTimeout)
 	config.maxHandshakes = cmp.Or(config.maxHandshakes, maxHandshakes)
 
@@ -138,7 +142,7 @@ func (m *Mux) accept() {
 		}
 
 		// The process has most likely run out of file descriptors, which is temporary.
-		slog.Warn("cannot accept connections", "address", m.ln.Addr().String(), "error", err)
+		m.config.Log.Warn("cannot accept connections", "address", m.ln.Addr().String(), "error", err)
 		select {
 		case <-m.ctx.Done():
 		case <-time.After(pause):
@@ -160,7 +164,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	tracked := m.config.Conns.track(raw)
 	defer func() {
 		if cause := recover(); cause != nil { // untrusted input must not crash the node
-			slog.Error("panic during a TLS handshake; this is a bug in cpctl", "from", raw.RemoteAddr().String(), "panic", cause, "stack", string(debug.Stack()))
+			m.config.Log.Error("panic during a TLS handshake; this is a bug in cpctl", "from", raw.RemoteAddr().String(), "panic", cause, "stack", string(debug.Stack()))
 			done()
 			tracked.Close()
 		}
@@ -211,7 +215,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	if starting || IsNoise(err) {
 		level = slog.LevelDebug
 	}
-	slog.Log(m.ctx, level, "refused a connection", "peer", raw.RemoteAddr().String(), "protocol", protocol, "error", err)
+	m.config.Log.Log(m.ctx, level, "refused a connection", "peer", raw.RemoteAddr().String(), "protocol", protocol, "error", err)
 	if m.config.Refused != nil && err != errNotAccepted {
 		m.config.Refused(conn, err)
 	}

@@ -25,7 +25,7 @@ const lockTimeout = 2 * time.Second
 // Open opens or creates the log at path and the tail file in the same directory. It returns a
 // [*store.Error] with CodeIntegrity if the file structure is corrupt.
 //
-// stop must terminate the process. It is called at most once, by the goroutine that encounters a
+// stop must stop the node. It is called at most once, by the goroutine that encounters a
 // failed write or corruption. For corruption, the error passed to stop has CodeIntegrity.
 func Open(fs disk.FS, path string, stop func(error)) (*Store, error) {
 	return openWithin(fs, path, stop, lockTimeout)

@@ -255,23 +255,24 @@ func TestClosedLogReturnsErrClosedWithoutStopping(t *testing.T) {
 	}
 }
 
-// Raft would panic on an error, and on success would continue with a term that is not
-// on disk. The call must therefore block.
-func TestSetTermBlocksAfterClose(t *testing.T) {
-	s, _ := testLog(t, filepath.Join(t.TempDir(), "raft.db"))
-	stable := untilClosed{s}
-	if err := stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
+func TestGetExpectedStopsTheLogOnlyForAHole(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "raft.db")
+	s, _ := testLog(t, path)
+	if err := errors.Join(s.StoreLogs(entries(1, 9, 1)), s.DeleteRange(1, 2), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil {
+	s, st := testLog(t, path) // now every entry is in raft.db
+	for index, want := range map[uint64]error{2: raft.ErrLogNotFound, 7: nil, 10: raft.ErrLogNotFound} {
+		if err := s.GetExpected(index, new(raft.Log)); !errors.Is(err, want) || s.Stopped() {
+			t.Fatalf("GetExpected(%d) = %v, want %v; stopped: %t", index, err, want, s.Stopped())
+		}
+	}
+
+	if err := s.db.DeleteRange(7, 7); err != nil {
 		t.Fatal(err)
 	}
-	answered := make(chan error, 1)
-	go func() { answered <- stable.SetUint64([]byte("CurrentTerm"), 2) }()
-	select {
-	case err := <-answered:
-		t.Errorf("it was answered with %v", err)
-	case <-time.After(100 * time.Millisecond):
+	if err := s.GetExpected(7, new(raft.Log)); !errors.Is(err, store.ErrIntegrity) || len(st.errs) != 1 {
+		t.Errorf("GetExpected(missing) = %v with the stops %v, want one integrity error", err, st.errs)
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 )
 
 // NewStableStore wraps log as the store for Raft's term and vote. It makes the two writes of a
-// vote crash-safe, and blocks writes of the term once the log is closed.
+// vote crash-safe.
 func NewStableStore(log raft.StableStore) raft.StableStore {
-	return &voteStore{StableStore: untilClosed{log}}
+	return &voteStore{StableStore: log}
 }
 
 // voteStore makes a vote crash-safe. Raft writes a vote in two transactions: first the term, then

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"time"
 
@@ -56,7 +55,9 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 			return &inboundConn{conn, s.inbound.Add(id.NodeID, conn)}, nil
 		}
 
-		slog.Warn("refused a raft connection", "peer", conn.RemoteAddr().String(), "error", err)
+		if s.config.Log != nil {
+			s.config.Log.Warn("refused a raft connection", "peer", conn.RemoteAddr().String(), "error", err)
+		}
 		conn.Close()
 	}
 }

@@ -2,6 +2,5 @@
 // the command and returns the result.
 //
 // Start reading at [Writer.Write]. Package complete builds the commands, and package propose
-// appends them to the log. [Writer.RetireKeys] and [KeyKeeper] make the leader's automatic changes
-// to keysets.
+// appends them to the log. [Upkeep] makes the leader's automatic changes to keysets and sessions.
 package write

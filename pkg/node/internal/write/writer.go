@@ -31,9 +31,19 @@ var errNothingLeft = store.Errorf(store.CodeInternal, "the request no longer cha
 // errHigherLevel means that a rebuilt command needs a higher cluster level than the cluster has.
 var errHigherLevel = store.Errorf(store.CodeInternal, "the change requires a feature that the current cluster level does not support")
 
+// Node is the part of a node that a [Writer] uses. [core.Node] describes the methods.
+type Node interface {
+	core.Authorizer
+	Image() *store.Image
+	Now() store.Time
+	ConfirmLeadership(ctx context.Context) error
+	Propose(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
+	ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error)
+}
+
 // Options configure a [Writer].
 type Options struct {
-	Node    core.Node
+	Node    Node
 	Keys    complete.Keys
 	Clock   *clustertime.Clock
 	Gate    *propose.WriterGate // shut while a restore commits

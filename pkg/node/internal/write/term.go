@@ -1,0 +1,60 @@
+package write
+
+import (
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Epoch returns the first command of a leader's term. Once it is applied, all earlier entries are
+// applied too. img is the leader's latest state, and clock is the cluster time.
+func Epoch(img *store.Image, nodeID string, term uint64, clock store.Time) (*mutation.Command, error) {
+	change, err := records.Change(mutation.SysEpoch, mutation.Epoch{Node: nodeID, Term: term})
+	if err != nil {
+		return nil, err
+	}
+	return &mutation.Command{
+		Op:    string(mutation.SysEpoch),
+		Actor: core.System,
+		Level: complete.Level(img),
+		// Do not use a state time that is far ahead of the clock: an earlier entry that is not applied
+		// yet may set the time back.
+		Time:      max(clock, complete.Real(img.Counters().Time+1, clock)),
+		Mutations: []mutation.Mutation{change},
+	}, nil
+}
+
+const (
+	retireBackoff  = 5 * time.Second // delay after RetireKeys fails
+	expiryInterval = time.Minute     // delay between searches for expired session revocations
+)
+
+// Upkeep makes a leader's automatic changes: it generates, rotates and removes keys, and removes
+// expired session revocations.
+type Upkeep struct {
+	writer  *Writer
+	over    <-chan struct{}
+	keys    *KeyKeeper
+	failed  time.Time // when RetireKeys last failed
+	expired time.Time // when ExpireSessionRevocations last had nothing to do
+}
+
+// Upkeep returns a new [Upkeep]. Closing over interrupts its work.
+func (w *Writer) Upkeep(over <-chan struct{}) *Upkeep {
+	return &Upkeep{writer: w, over: over, keys: w.KeyKeeper()}
+}
+
+// Run makes the changes that are due. The leader calls it periodically.
+func (u *Upkeep) Run() {
+	if time.Since(u.failed) > retireBackoff && !u.writer.RetireKeys(u.over) {
+		u.failed = time.Now()
+	}
+	u.keys.Tend()
+	if time.Since(u.expired) > expiryInterval && !u.writer.ExpireSessionRevocations() {
+		u.expired = time.Now()
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/internal/base/sdnotify"
+	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -210,7 +211,7 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 	}
 	c.Servers = cli.SplitServers(servers)
 	for _, server := range c.Servers {
-		if strings.HasPrefix(server, "unix:") || !canDial(server) {
+		if strings.HasPrefix(server, "unix:") || !member.CanDial(server) {
 			return c, cli.Usagef("--server %q is not HOST:PORT", server).WithHint("a %s connects over the network; use a member's --listen address", f.role())
 		}
 	}

@@ -1,0 +1,173 @@
+//go:build linux || darwin
+
+package leader
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/fsm"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/node/internal/write"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// maxLevel is the highest level that every version with this package supports. A Writer cannot ask
+	// the other members for their versions, so a higher level will need a setting.
+	maxLevel = 8
+
+	// enqueueTimeout is how long Raft may take to accept an entry.
+	enqueueTimeout = 2 * time.Second
+)
+
+// host presents the program's Raft to package write. It implements [write.Node], [complete.Keys] and
+// [core.Levels].
+type host struct {
+	raft     *raft.Raft
+	fsm      *fsm.FSM
+	key      pki.ClusterKey
+	proposer *propose.Proposer
+	writer   *write.Writer
+	alive    context.Context // canceled by Writer.Close
+
+	// term is the latest term in which this member has led and applied all earlier entries. It changes
+	// while beginning is held.
+	term      atomic.Uint64
+	beginning propose.Mutex
+}
+
+func (h *host) Image() *store.Image { return h.fsm.Image() }
+func (h *host) Now() store.Time     { return h.proposer.Now() }
+func (h *host) level() uint32       { return complete.Level(h.Image()) }
+
+func (h *host) SealingKey(*store.Image) (pki.ClusterKey, error) {
+	if h.key == (pki.ClusterKey{}) {
+		return h.key, store.Errorf(store.CodeInvalid, "the cluster key is empty; create one with pki.NewClusterKey")
+	}
+	return h.key, nil
+}
+
+func (h *host) RequestKey(img *store.Image) (pki.RequestKey, error) {
+	key, err := h.SealingKey(img)
+	return key.RequestKey(), err
+}
+
+func (h *host) Authorize(by access.Actor, do access.Action, tenant string) error {
+	return access.Check(by, do, tenant)
+}
+
+// Lead returns once this member leads and has applied the entries of all earlier terms.
+func (h *host) Lead(ctx context.Context) (<-chan struct{}, error) {
+	term := h.raft.CurrentTerm()
+	if h.raft.State() != raft.Leader || h.alive.Err() != nil {
+		return nil, core.ErrNotLeader
+	}
+	if h.term.Load() < term {
+		if err := h.begin(ctx, term); err != nil {
+			return nil, err
+		}
+	}
+	return h.alive.Done(), nil
+}
+
+// begin commits the first command of a term, unless another caller has done so.
+func (h *host) begin(ctx context.Context, term uint64) error {
+	if err := h.beginning.Lock(ctx, "this member was just elected and is not ready yet"); err != nil {
+		return err
+	}
+	defer h.beginning.Unlock()
+	if h.term.Load() >= term {
+		return nil
+	}
+
+	h.proposer.Suspend() // queued commands may be based on the state before another leader's term
+	_, id := h.raft.LeaderWithID()
+	epoch, err := write.Epoch(h.Image(), string(id), term, store.TimeOf(time.Now()))
+	if err == nil {
+		entry := mutation.EncodeEntry([][]byte{mutation.AppendCommand(nil, epoch)})
+		err = h.await(ctx, h.raft.Apply(entry, enqueueTimeout))
+	}
+	if err != nil {
+		return propose.NotProposed(err.Error())
+	}
+	h.proposer.Resume(h.Image().Counters().Time)
+	h.term.Store(term)
+	return nil
+}
+
+func (h *host) ConfirmLeadership(ctx context.Context) error {
+	if err := h.await(ctx, h.raft.VerifyLeader()); err != nil {
+		return propose.NotProposed(err.Error())
+	}
+	_, err := h.Lead(ctx) // the confirmation may be of a later term
+	return err
+}
+
+func (h *host) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
+	return h.writer.ProposeRecordingMaxAge(ctx, h.proposer, build)
+}
+
+func (h *host) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+	o := h.proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
+		return &mutation.Command{ID: id, Op: string(changes[0].Kind), Actor: actor, Time: now, Level: h.level(), Mutations: changes}, nil
+	})
+	if o.Err == nil && o.Result.Refusal != nil {
+		o.Err = o.Result.Refusal
+	}
+	return o.Result, o.Index, o.Err
+}
+
+func (h *host) Check(_ context.Context, to uint32, because string) error {
+	if to > maxLevel {
+		return store.Errorf(store.CodeRefused, "%s needs cluster level %d, but package leader supports only %d", because, to, maxLevel)
+	}
+	return nil
+}
+
+// Raise goes straight to maxLevel, so that concurrent calls do not conflict.
+func (h *host) Raise(ctx context.Context, to uint32, because string) error {
+	if err := h.Check(ctx, to, because); err != nil || h.level() >= to {
+		return err
+	}
+	change, err := records.Change(mutation.SysLevel, mutation.Raise{Level: maxLevel})
+	if err == nil {
+		_, _, err = h.ProposeOwn(ctx, "", core.System, change)
+	}
+	return err
+}
+
+// append submits an entry to Raft. wait returns the state machine's response.
+func (h *host) append(entry []byte) (wait func() (any, error)) {
+	future := h.raft.Apply(entry, enqueueTimeout)
+	return func() (any, error) {
+		if err := h.await(context.Background(), future); err != nil {
+			return nil, err
+		}
+		return future.Response(), nil
+	}
+}
+
+// await waits for a future. Raft never completes some of those that are pending at its shutdown.
+func (h *host) await(ctx context.Context, future raft.Future) error {
+	answered := make(chan error, 1)
+	go func() { answered <- future.Error() }()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-h.alive.Done():
+		return raft.ErrRaftShutdown
+	}
+}

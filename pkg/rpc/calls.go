@@ -21,6 +21,9 @@ import (
 // unknown. If req.ID is empty, Write generates a UUIDv7. Otherwise it assumes that an earlier call
 // may have used the ID and may still be in flight. The request carries the seed for any generated
 // secret, so every attempt yields the same secret.
+//
+// Write stores the ID and the seed in req, so use a new Request for each change. Sending the same one
+// again counts as a retry: it changes nothing, and returns the first answer with Replayed set.
 func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
 	hasID := req.ID != ""
 	createdAt, noTime := ensureRequestID(&req.ID)

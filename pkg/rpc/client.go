@@ -26,7 +26,8 @@ type Options struct {
 	// be outdated, so one that does not lead to the cluster merely counts as unreachable.
 	Fallbacks []string
 
-	// Credentials authenticate the client to HOST:PORT servers. They may be nil.
+	// Credentials authenticate the client to HOST:PORT servers. They may be nil. The client does not
+	// renew their certificate; see RenewedCredentials and [Client.Renew].
 	Credentials *pki.Credentials
 
 	// RenewedCredentials, if not nil, returns the latest version of Credentials, or nil to keep the

@@ -4,6 +4,7 @@
 //
 // Start with [NewClient]. A client needs only three of this package's types: [Client], its [Options], and
 // [TrustLogin] to log in with a JWT. Packages cluster and mutation define the requests and responses.
+// Calls retry until their context is done, so give them a deadline.
 //
 // Most other types, such as [GetArgs], are aliases for types of package cluster, and exist only for
 // compatibility. The rest, such as [Server] and [Call], are for the node and the wire format.

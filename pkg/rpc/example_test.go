@@ -2,11 +2,19 @@ package rpc_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log"
+	"os"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // This example reads a client through the local node's Unix socket.
@@ -19,4 +27,95 @@ func ExampleClient() {
 		log.Fatal(err)
 	}
 	fmt.Println(string(answer.Document))
+}
+
+// This example disables a client, and enables it again. Each change has its own Request.
+func ExampleClient_Write() {
+	client := rpc.NewClient(rpc.Options{Servers: []string{"unix:/var/lib/cpctl/cpctl.sock"}})
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+
+	for _, patch := range []string{`{"enabled": false}`, `{"enabled": true}`} {
+		answer, err := client.Write(ctx, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: []byte(patch)})
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(answer.Name, answer.Outcome)
+	}
+}
+
+// connect returns a client for the current context of a file that "cpctl login" has saved.
+func connect(path string) (*rpc.Client, error) {
+	file, err := config.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	saved := file.Find(file.Current)
+	if saved == nil {
+		return nil, errors.New("no current context: run cpctl login")
+	}
+	return rpc.NewClient(rpc.Options{
+		Servers:     saved.Servers,
+		Credentials: &pki.Credentials{CAPEM: []byte(saved.CA), CertPEM: []byte(saved.Certificate), KeyPEM: []byte(saved.Key)},
+	}), nil
+}
+
+// This example connects with a saved context. Nothing here renews its certificate; only cpctl commands do.
+func ExampleNewClient_savedContext() {
+	client, err := connect(os.ExpandEnv("$HOME/.config/cpctl/config.yaml"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+
+	status, err := client.Status(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("leader:", status.Leader)
+}
+
+// printChanges prints the changes after cursor. Without a usable cursor, it loads the state first.
+func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io.Writer) error {
+	for {
+		if cursor == "" {
+			state, err := client.State(ctx, cluster.StateRequest{Kinds: []string{"tenant", "client"}})
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(out, "loaded", len(state.Items), "objects")
+			cursor = state.Cursor
+		}
+		err := client.Watch(ctx, cluster.WatchRequest{Cursor: cursor}, func(changes []cluster.HistoryChange, next string) error {
+			for _, change := range changes {
+				fmt.Fprintln(out, change.Operation, change.Object)
+			}
+			cursor = next // save it to resume after a restart
+			return nil
+		})
+		if errors.Is(err, rpc.ErrHistoryGap) {
+			cursor = ""
+		} else if !errors.Is(err, store.ErrUnavailable) {
+			return err
+		}
+	}
+}
+
+// This example prints the next changes of one tenant. The manual's page "Use cpctl from Go" has a
+// watcher that also recovers from errors.
+func ExampleClient_Watch() {
+	client := rpc.NewClient(rpc.Options{Servers: []string{"unix:/var/lib/cpctl/cpctl.sock"}})
+	defer client.Close()
+
+	args := cluster.WatchRequest{Filter: cluster.HistoryFilter{Tenant: "acme"}}
+	err := client.Watch(context.Background(), args, func(changes []cluster.HistoryChange, cursor string) error {
+		for _, change := range changes {
+			fmt.Println(change.Revision, change.Actor, change.Operation, change.Object)
+		}
+		return nil
+	})
+	log.Print(err)
 }

@@ -243,6 +243,9 @@ func (c *Client) connection(ctx context.Context) (*wire.Conn, string, error) {
 		return c.conn, c.servers[c.current].String(), nil
 	}
 
+	if err := c.checkServers(); err != nil {
+		return nil, "", err
+	}
 	to := c.currentLocked(ctx)
 	server := to.String()
 	within, cancel := context.WithTimeout(ctx, c.connectTimeout())

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // endpoint is one address of a server. A name with several addresses counts as several
@@ -31,6 +32,14 @@ func (s endpoint) String() string {
 // errSelf is returned when a node connects to itself, which happens if the host name that it uses
 // to find other nodes also resolves to its own address.
 var errSelf = errors.New("is this node itself")
+
+// checkServers returns an error if the client has nothing to connect to.
+func (c *Client) checkServers() error {
+	if len(c.opts.Servers) == 0 && len(c.opts.Fallbacks) == 0 {
+		return store.Errorf(store.CodeInvalid, "the client has no servers: set Options.Servers to HOST:PORT or unix:PATH")
+	}
+	return nil
+}
 
 // resolveServers resolves server names to endpoints, preserving their order and dropping duplicate
 // addresses.

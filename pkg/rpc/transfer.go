@@ -338,6 +338,9 @@ func (c *Client) switchServer() {
 
 // dialStream connects to the first server that responds and has not rejected the client.
 func (c *Client) dialStream(ctx context.Context) (*wire.RawConn, string, error) {
+	if err := c.checkServers(); err != nil {
+		return nil, "", err
+	}
 	if err := c.findLiveServer(ctx); err != nil {
 		return nil, "", err
 	}

@@ -31,7 +31,9 @@ var (
 func TestCodeBlocksAreValid(t *testing.T) {
 	t.Parallel()
 	testedGo := read(t, "test/manual/reader_test.go") + read(t, "test/manual/files_test.go") +
-		read(t, "cmd/internal/command/apply/importing/rules/dex.go")
+		read(t, "cmd/internal/command/apply/importing/rules/dex.go") +
+		read(t, "pkg/embedded/example_test.go") + read(t, "pkg/rpc/example_test.go") +
+		read(t, "examples/ownraft/member.go") + read(t, "examples/ownraft/main.go")
 	for _, page := range manualPages() {
 		for _, b := range allBlocks(t, page) {
 			if err := checkBlock(b, testedGo); err != nil {
@@ -58,8 +60,8 @@ func checkBlock(b block, testedGo string) error {
 		}
 		return err
 	case "go":
-		if !strings.Contains(testedGo, text) {
-			return errors.New("this Go code is not in test/manual/reader_test.go")
+		if !strings.Contains(unindent(testedGo), unindent(text)) {
+			return errors.New("this Go code is not in any of the files that TestCodeBlocksAreValid lists")
 		}
 		return nil
 	case "python":
@@ -79,6 +81,9 @@ func checkBlock(b block, testedGo string) error {
 	}
 	return fmt.Errorf("no test covers this %s block", b.language)
 }
+
+// unindent removes Go's indentation, so that a page can quote a part of a function.
+func unindent(code string) string { return strings.ReplaceAll(code, "\t", "") }
 
 func checkShellSyntax(script string) error {
 	bash := exec.Command("bash", "-n")

@@ -27,10 +27,12 @@ import (
 // Main runs cpctl and exits if the program was invoked as "cpctl". Otherwise it returns. Call it at
 // the start of main or TestMain.
 func Main() {
-	if filepath.Base(os.Args[0]) == "cpctl" {
+	if invokedAsCpctl() {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
 }
+
+func invokedAsCpctl() bool { return filepath.Base(os.Args[0]) == "cpctl" }
 
 // Foreground lets a program that "go run" started clean up before it exits: Ctrl-C goes only to the
 // program, and the program gets SIGTERM if "go run" is killed. Call restore before exiting.
@@ -63,7 +65,13 @@ const tempMax = platform.MaxSocketPath - 37
 
 // Start creates a single-node cluster that listens only on the loopback interface. The flags are
 // passed to "cpctl node".
+//
+// For a member inside the test's own process, see package
+// [github.com/cpctl/cpctl/pkg/embedded/embeddedtest].
 func Start(flags ...string) (_ *Node, err error) {
+	if invokedAsCpctl() { // another Start has run this program, and it would run itself forever
+		return nil, errors.New("this program was started as cpctl: call node.Main at the start of main or TestMain")
+	}
 	n := &Node{}
 	temp := os.TempDir()
 	if len(temp) > tempMax {

@@ -104,7 +104,7 @@ func FuzzSystemDocuments(f *testing.F) {
 		if err != nil || s != systemDocs || int64(len(b)) > most {
 			return
 		}
-		rd := &reader{tx: store.NewImage().Begin(), lowerNames: map[string]string{}}
+		rd := &reader{tx: store.NewImage().Begin()}
 		if rd.readSystemDoc(path, b) != nil {
 			return
 		}

@@ -168,10 +168,6 @@ func TestReadRejectsUnexpectedFiles(t *testing.T) {
 			return append(slices.Concat(l[:1], l[i:i+4], l[1:i]), l[i+4:]...)
 		}, "out of order"},
 		{"two heads", func(l []part) []part { return slices.Insert(l, 1, l[0]) }, `duplicate file "manifest.json"`},
-		{"names that differ in case only", func(l []part) []part {
-			l = insert(t, l, "system/cluster.json", part{name: "system/Cluster.json", body: []byte("{}\n")})
-			return l
-		}, "differ only in case"},
 		{"a member after the sums", func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) }, "after SHA256SUMS"},
 		{"no head", func(l []part) []part { return l[1:] }, "not a cpctl archive"},
 		{"a head that is not first", func(l []part) []part { l[0], l[1] = l[1], l[0]; return l }, "not a cpctl archive"},

@@ -46,12 +46,11 @@ func read(from io.Reader, lim Limits) (*Manifest, *Contents, error) {
 	whole := sha256.New()
 	src := &archiveSource{r: from, sum: whole}
 	rd := &reader{
-		lim:        lim.withDefaults(),
-		tx:         store.NewImage().Begin(),
-		hash:       sha256.New(),
-		lowerNames: map[string]string{},
+		lim:  lim.withDefaults(),
+		tx:   store.NewImage().Begin(),
+		hash: sha256.New(),
 	}
-	if shared, ok := from.(interface{ Get(path string) *store.Doc }); ok { // implemented by package raftsnap
+	if shared, ok := from.(interface{ Get(path string) *store.Doc }); ok { // implemented by packages raftsnap and restore
 		rd.shared = shared.Get
 	}
 	rd.docs.check = (*pendingDoc).check
@@ -84,7 +83,6 @@ type reader struct {
 	section       section
 	name          string // name of the current tar entry
 	sums          []memberSum
-	lowerNames    map[string]string // names of the system documents, keyed by their lowercase form
 	docs          parallelLoader[*pendingDoc]
 	records       parallelLoader[*pendingRecord]
 	nextSequence  uint64       // minimum sequence number of the next request record

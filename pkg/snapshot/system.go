@@ -13,16 +13,9 @@ import (
 )
 
 // readSystemDoc loads a system document. It checks only that the document is JSON with the
-// two-space indentation of encoding/json. It also rejects names that differ only in case, which
-// would collide on a case-insensitive file system. Published documents need no such check, because
-// their names contain uppercase letters only in escape sequences.
+// two-space indentation of encoding/json. Names may differ only in case, because versions before
+// 1.2.0 accepted such trusts. That is harmless, since system documents never become files.
 func (rd *reader) readSystemDoc(path string, b []byte) error {
-	lower := strings.ToLower(path)
-	if other, ok := rd.lowerNames[lower]; ok {
-		return damaged("file names %q and %q differ only in case", other, path)
-	}
-
-	rd.lowerNames[lower] = path
 	var flat, again bytes.Buffer
 	if err := json.Compact(&flat, b); err != nil {
 		return err

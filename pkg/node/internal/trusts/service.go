@@ -3,6 +3,7 @@ package trusts
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -13,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/certs"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -26,6 +28,9 @@ type Service struct {
 
 	keys   *keyCache
 	logins limit.Buckets // by trust ID
+
+	// creating serializes the creation of trusts whose names differ at most in case.
+	creating propose.WriterGate
 
 	// nextExpiry is the earliest time for ExpireLogins to write to the log again.
 	nextExpiry time.Time
@@ -67,6 +72,9 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 		}
 	}
 	before := s.node.Image()
+	if err := checkCase(before, t.Name); err != nil {
+		return nil, err
+	}
 	level, feature := mutation.TrustLevel, "a trust"
 	if access.Role(t.Role) == access.Gate {
 		level, feature = mutation.GateLevel, "a trust for gates"
@@ -77,7 +85,7 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 
 	found := records.Found(s.node.Image())
 	t.Authority = certs.NewestAuthority(found)
-	index, err := core.Record(ctx, s.node, by.String(), mutation.SysTrust, t)
+	index, err := s.record(ctx, t, by)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +96,39 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 	return &cluster.ChangedTrust{
 		Index: index, Trust: record, Fingerprints: pki.FormatFingerprints(found.CA, found.NextCA), RaisedLevel: core.RaisedSince(s.node, before),
 	}, nil
+}
+
+// record commits a new trust. The applier does not compare names, so the check is repeated while no other trust
+// with such a name is in flight.
+func (s *Service) record(ctx context.Context, t mutation.Trust, by access.Actor) (index uint64, err error) {
+	outcome := s.creating.Pass(ctx, []string{strings.ToLower(t.Name)}, func(ctx context.Context) (o propose.Outcome) {
+		if o.Err = s.node.ConfirmLeadership(ctx); o.Err != nil { // the previous holder's outcome may have been unknown
+			return o
+		}
+		if o.Err = checkCase(s.node.Image(), t.Name); o.Err != nil {
+			return o
+		}
+		o.Index, o.Err = core.Record(ctx, s.node, by.String(), mutation.SysTrust, t)
+		return o
+	})
+	return outcome.Index, outcome.Err
+}
+
+// checkCase refuses a new name that differs only in case from that of a trust. Versions before 1.2.0 cannot read
+// a snapshot or an archive with both. The code is not CodeExists, which scripts take to mean that they can use the name.
+func checkCase(img *store.Image, name string) error {
+	path := applier.TrustPath(name)
+	if img.Get(path) != nil { // the applier tells a retry from a duplicate
+		return nil
+	}
+	for doc := range img.Scan(applier.TrustsPrefix) {
+		if strings.EqualFold(doc.Path, path) {
+			other := strings.TrimSuffix(strings.TrimPrefix(doc.Path, applier.TrustsPrefix), ".json")
+			return store.Errorf(store.CodeRefused, "trust name %q differs only in case from that of the existing trust %q", name, other).
+				WithHint("choose another name, or see: cpctl trust get %s", store.ShellWord(other))
+		}
+	}
+	return nil
 }
 
 // Delete deletes a trust, which revokes its certificates.

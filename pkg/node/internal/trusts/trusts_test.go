@@ -1,11 +1,13 @@
 package trusts
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -16,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/issuer"
 )
@@ -112,4 +115,56 @@ func failedCheck(err error) string {
 		return "error: " + err.Error()
 	}
 	return "accepted"
+}
+
+func TestTrustNamesMayNotDifferOnlyInCase(t *testing.T) {
+	w := newWorld(t)
+	first := w.trust("ci")
+	w.create(first)
+	if _, err := w.service.Create(t.Context(), w.trust("CI"), root); !errors.Is(err, store.ErrRefused) {
+		t.Errorf("Create(CI) = %v, want ErrRefused", err)
+	}
+	if _, err := w.service.Create(t.Context(), w.trust("ci"), root); !errors.Is(err, store.ErrExists) {
+		t.Errorf("Create(ci) = %v, want ErrExists", err)
+	}
+	twin := *w.create(w.trust("CI-2"))
+
+	// Version 1.1.0 accepted such a pair. Its archives open, and a retry still succeeds.
+	twin.ID, twin.Name = w.trust("").ID, "CI"
+	w.PutRecord(mutation.SysTrust, twin)
+	w.create(first)
+	var archive bytes.Buffer
+	check(t, snapshot.Write(&archive, w.Image(), "cluster"))
+	_, err := snapshot.Read(&archive, snapshot.Limits{})
+	check(t, err)
+}
+
+// slowLeader holds each trust in flight until release is closed.
+type slowLeader struct {
+	*coretest.Leader
+	release chan struct{}
+}
+
+func (l slowLeader) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+	<-l.release
+	return l.Leader.ProposeOwn(ctx, id, actor, changes...)
+}
+
+func TestTrustNamesAreComparedUnderConcurrentRequests(t *testing.T) {
+	w := newWorld(t)
+	w.create(w.trust("other")) // raises the level
+	requests := []mutation.Trust{w.trust("ci"), w.trust("CI"), w.trust("Ci"), w.trust("deploy")}
+	synctest.Test(t, func(t *testing.T) {
+		leader := slowLeader{w.Leader, make(chan struct{})}
+		w.service.node = leader
+		for _, trust := range requests {
+			go w.service.Create(t.Context(), trust, root)
+		}
+		synctest.Wait()
+		close(leader.release)
+		synctest.Wait()
+	})
+	if got := len(slices.Collect(w.Image().Scan(applier.TrustsPrefix))); got != 3 {
+		t.Errorf("there are %d trusts, want other, deploy and one spelling of ci", got)
+	}
 }

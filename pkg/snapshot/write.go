@@ -61,6 +61,11 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 		return err
 	}
 
+	if len(head) > maxOwnMember {
+		return store.Errorf(store.CodeInternal, "write archive: too many values of clients or tenants look like encrypted values; "+
+			"remove those that this command reports: cpctl lint")
+	}
+
 	for m, err := range members(img, head) {
 		if err == nil {
 			err = out.add(m)

@@ -52,6 +52,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  open-name           a restricted application that stays open under another name\n" +
 			"  mistyped-setting    a wrong name, type or withheld scope in a setting under cpctl/\n" +
 			"  tenant-nearly-full  a tenant at 80% of its size or of its session revocations\n" +
+			"  looks-encrypted     a value, such as in jwks, that only looks encrypted\n" +
 			"  placeholder         a ${NAME} in a manifest that is checked without --values\n" +
 			"  invalid-manifest    a manifest that a new cluster would reject\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +

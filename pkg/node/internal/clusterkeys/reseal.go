@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -71,6 +72,21 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 		return []string{"a restore is in progress"}, nil
 	}
 
+	keyID, relabeled := records.Found(img).KeyID, false
+	namesAnotherKey := func(l store.Lookalike) bool { return l.Value.KeyID != keyID }
+	for doc := range img.Scan("tenants/") {
+		if !slices.ContainsFunc(store.Lookalikes(doc.Path, doc.Bytes), namesAnotherKey) {
+			continue
+		}
+		if err := c.relabelLookalikes(ctx, doc, keyID); err != nil || c.late() {
+			return nil, err
+		}
+		relabeled = true
+	}
+	if relabeled {
+		return nil, nil // the next step checks again
+	}
+
 	// Reseal and the applier look only at the fields that are known to hold encrypted values. As a
 	// safeguard, search the whole state for the old key.
 	if slices.Contains(snapshot.SealKeyIDs(img), state.Old.ID) {
@@ -85,6 +101,49 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 		c.Keys.log.Info("retired the old cluster key", "key", state.Old.ID, "values", state.Values)
 	}
 	return nil, err
+}
+
+// relabelLookalikes makes the lookalikes of encrypted values in a tenant or client name the new cluster key. They
+// cannot be re-encrypted, but the applier of every version takes them for real. It refuses to retire a key that one
+// names, and after a rotation, to update or restore a document that names an unknown key.
+//
+// Nothing else changes, not even updated_by, on which the scopes of a self-registered client depend.
+func (c *Call) relabelLookalikes(ctx context.Context, doc *store.Doc, keyID string) error {
+	ref, err := store.ParsePath(doc.Path)
+	if err != nil {
+		return err
+	}
+	payload, err := store.RelabelLookalikes(doc.Bytes, keyID)
+	if err != nil {
+		return err
+	}
+	m := mutation.Mutation{Kind: mutation.TenantUpdate, Tenant: ref.Tenant, Base: doc.Revision, Payload: payload}
+	if ref.Kind == kinds.Client {
+		m.Kind, m.Name = mutation.ClientUpdate, ref.Name
+	}
+
+	outcome := c.Keys.options.ProposeChange(ctx, func(now store.Time) (*mutation.Command, error) {
+		newest := c.Keys.node.Image()
+		if newest.Get(doc.Path) != doc { // a restore can repeat the revision
+			return nil, store.Errorf(store.CodeConflict, "%s has changed", ref)
+		}
+		return &mutation.Command{
+			Op:        string(mutation.SysRewrap),
+			Actor:     core.System, // so that it does not count as a change by hand
+			Time:      now,
+			Level:     complete.Level(newest),
+			Mutations: []mutation.Mutation{m},
+		}, nil
+	})
+	switch {
+	case outcome.Err != nil:
+		return outcome.Err
+	case outcome.Result.Refusal != nil:
+		return fmt.Errorf("%s has a value that only looks encrypted; see cpctl lint: %w", ref, outcome.Result.Refusal)
+	}
+	c.index = max(c.index, outcome.Index)
+	c.Keys.log.Warn("changed the key_id of a value that only looks encrypted; to find and remove it, run cpctl lint", "object", ref.String())
+	return nil
 }
 
 // ProposeResealed proposes a batch of re-encrypted values. It waits while a restore commits.
@@ -118,6 +177,9 @@ func (k *Keys) Reseal(img *store.Image, state *mutation.Rollover, sealingKey pki
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", doc.Path, err)
 			}
+			if len(resealed.Values) == 0 { // it has only lookalikes
+				continue
+			}
 			if len(batch.Docs) > 0 && size+cost > limit {
 				return batch, nil
 			}
@@ -135,8 +197,10 @@ func (k *Keys) Reseal(img *store.Image, state *mutation.Rollover, sealingKey pki
 func (k *Keys) resealDoc(img *store.Image, doc *store.Doc, oldKey string, sealingKey pki.ClusterKey) (out mutation.RewrapDoc, cost int, err error) {
 	out = mutation.RewrapDoc{Path: doc.Path, Base: doc.Sum.String()}
 	cost = len(doc.Path) + 200
+	lookalikes := store.Lookalikes(doc.Path, doc.Bytes)
 	for _, value := range store.SealedIn(doc.Path, doc.Bytes) {
-		if value.KeyID != oldKey {
+		isLookalike := slices.ContainsFunc(lookalikes, func(l store.Lookalike) bool { return l.Value == value })
+		if value.KeyID != oldKey || isLookalike {
 			continue
 		}
 

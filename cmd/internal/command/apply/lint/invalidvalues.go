@@ -66,6 +66,22 @@ func (c *check) refusedSecrets() {
 	}
 }
 
+// encryptedLookalikes finds the values that are mistaken for encrypted ones; see [store.Lookalike].
+func encryptedLookalikes(c *check) {
+	find := func(object store.Ref, document any) {
+		doc, _ := json.Marshal(document) // cannot fail: it was decoded from JSON
+		for _, l := range store.Lookalikes(object.Path(), doc) {
+			c.add(object, fmt.Sprintf("Remove %s, because it looks like a value that the cluster has encrypted, and can make backups and restores fail.", l.Path))
+		}
+	}
+	for _, t := range c.Tenants {
+		find(store.Ref{Kind: kinds.Tenant, Tenant: t.Slug}, t)
+	}
+	for _, client := range c.Clients {
+		find(clientRef(client), client)
+	}
+}
+
 // coveringRules maps a field to the rule that already reports its most likely error.
 var coveringRules = map[string]string{
 	"redirect_uris": "http-redirect-uri", "post_logout_redirect_uris": "http-redirect-uri", "require_pkce": "no-pkce", "jwks": "refused-value",

@@ -59,6 +59,9 @@ func TestEachRuleReportsItsFinding(t *testing.T) {
 		{"a host that only begins like the loopback", client + `,"redirect_uris":["http://localhost.example/cb"]}`, "http-redirect-uri client/a/c"},
 		{"redirect URIs that nobody else sees", client + `,"redirect_uris":["https://a.example/cb","http://127.0.0.1:1/","http://[::1]/","http://localhost/","com.example:/cb"]}`, ""},
 
+		{"a key that looks encrypted", client + `,"jwks":{"keys":[{"private_key":{"ciphertext":"c","enc":"e","key_id":"k","nonce":"n"}}]}}`, "looks-encrypted client/a/c"},
+		{"metadata that looks encrypted", signs + tenant + `,"server_metadata":{"private_key":{"ciphertext":"c","enc":"e","key_id":"k","nonce":"n"}}}`, "looks-encrypted tenant/a"},
+
 		{"a public client without PKCE", `{"tenant":"a","client_id":"c","token_endpoint_auth_method":"none"}`, "no-pkce client/a/c"},
 		{"a confidential client without PKCE", `{"tenant":"a","client_id":"c","token_endpoint_auth_method":"private_key_jwt"}`, ""},
 

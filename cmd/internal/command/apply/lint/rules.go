@@ -53,6 +53,7 @@ var warningRules = []rule{
 	{"open-name", openNames},
 	{"mistyped-setting", mistypedSettings},
 	{"tenant-nearly-full", tenantsNearlyFull},
+	{"looks-encrypted", encryptedLookalikes},
 	{"placeholder", unfilledPlaceholders},
 	{"invalid-manifest", invalidManifests}, // after the rules whose findings it does not repeat
 }

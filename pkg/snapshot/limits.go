@@ -18,8 +18,7 @@ type Limits struct {
 	floor int64 // uncompressed bytes to read before enforcing Ratio; 64 MiB if zero
 }
 
-// Size limits for the parts of an archive, in bytes. A valid state stays below them, with one
-// possible exception: a request record can contain a rejection that lists many names.
+// Size limits for the parts of an archive, in bytes. The rules for writes keep a state below them.
 const (
 	maxDoc       = 4 << 20  // a published or staged document; a log entry holds at most 1 MiB
 	maxLine      = 4 << 20  // a line of the request table

@@ -35,6 +35,13 @@ const (
 // maxRecordNames is the maximum number of changed documents that a record lists by name.
 const maxRecordNames = 16
 
+// A record whose line exceeds maxRecordLine bytes keeps only maxRefusalText bytes of its refusal's message and
+// hint. A full table then fits into one file of an archive, even if JSON needs six bytes for each of those.
+const (
+	maxRecordLine  = 8 << 10
+	maxRefusalText = 600
+)
+
 // Record is one entry in the request table. It identifies a request and summarizes its response.
 type Record struct {
 	Sequence uint64        `json:"sequence"`
@@ -103,11 +110,17 @@ func (t *Tx) Remember(r Record) {
 	if r.Refusal != nil {
 		short := *r.Refusal
 		short.Fields = nil
+		// A line with invalid UTF-8 would change when it is decoded and encoded, so ReadRecord would reject it.
+		short.Message, short.Hint = strings.ToValidUTF8(short.Message, "?"), strings.ToValidUTF8(short.Hint, "?")
 		r.Refusal = &short
 	}
 	t.counters.Time = max(t.counters.Time, r.Time)
 
 	t.line = r.appendLine(t.line[:0])
+	if r.Refusal != nil && len(t.line) > maxRecordLine {
+		r.Refusal.Message, r.Refusal.Hint = shortenRefusal(r.Refusal.Message), shortenRefusal(r.Refusal.Hint)
+		t.line = r.appendLine(t.line[:0])
+	}
 	if r.Refusal == nil {
 		r.sum = r.documentDigest(t.line)
 	} else {
@@ -124,6 +137,14 @@ func (t *Tx) Remember(r Record) {
 		t.stateDigest.sub(oldest.Sum)
 		t.counters.Horizon = max(t.counters.Horizon, Time(oldest.Time)+horizonMargin)
 	}
+}
+
+// shortenRefusal truncates the message or hint of a refusal. Neither is part of the state digest.
+func shortenRefusal(text string) string {
+	if len(text) <= maxRefusalText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxRefusalText], "") + "..."
 }
 
 // SetBack moves the state's time backward and drops all request records, because their timestamps

@@ -248,3 +248,24 @@ func TestSetBackDropsAllRecords(t *testing.T) {
 		t.Errorf("got %+v with the records %v, want %+v with none", tx.StateSum(), remembered(tx), want.StateSum())
 	}
 }
+
+// An archive must hold MaxRequests records, whatever text of a caller their refusals quote.
+func TestRecordOfAnyRefusalIsShortAndReadable(t *testing.T) {
+	ordinary := strings.Repeat("a", 2000)
+	for _, text := range []string{ordinary, "a\xffb", strings.Repeat("<", 1<<20), "a" + strings.Repeat("é", 1<<20)} {
+		tx := NewImage().Begin()
+		refusal := &Error{Code: CodeNotFound, Message: text, Hint: text}
+		tx.Remember(Record{ID: "id", Time: 1, Op: "client.delete", Refusal: refusal})
+		for line := range tx.RequestLines() {
+			if _, err := ReadRecord(line); err != nil || len(line) > maxRecordLine {
+				t.Errorf("%.10q: the line has %d bytes, and ReadRecord returns %v", text, len(line), err)
+			}
+		}
+		if refusal.Message != text {
+			t.Errorf("%.10q: the caller's error was changed", text)
+		}
+		if unchanged := tx.Request("id").Refusal.Message == text; unchanged != (text == ordinary) {
+			t.Errorf("%.10q: the recorded message is unchanged: %t", text, unchanged)
+		}
+	}
+}

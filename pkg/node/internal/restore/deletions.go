@@ -81,12 +81,12 @@ func (d *Deletions) keep(img *store.Image, requestID, label string) (path string
 
 	sameState := img.Revision() == d.last.before // concurrent requests can start from the same revision
 	if sameState || d.last.isOnlyChange(img) {
-		if path, err := d.Keeper.link(d.last.archived, d.last.label, label); err == nil {
+		if path, err := d.Keeper.link(img, d.last.archived, d.last.label, label); err == nil {
 			d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: d.last.archived, label: label}
 			return path, nil
 		}
-		// Linking failed because the archive is gone or the file system has no hard links, so write a
-		// new archive.
+		// Linking failed because the archive is gone or damaged, or the file system has no hard links,
+		// so write a new archive.
 	}
 
 	path, err = d.Keeper.save(img, label, keptDeletions)
@@ -94,7 +94,8 @@ func (d *Deletions) keep(img *store.Image, requestID, label string) (path string
 	return path, err
 }
 
-// List returns the archives of one request, or all of them if requestID is empty.
+// List returns the readable archives of one request. If requestID is empty, it returns all archives
+// without reading them.
 func (d *Deletions) List(requestID string) ([]cluster.Archive, error) {
 	archives, err := d.Keeper.List(d.Node(), cluster.ArchiveDelete)
 	if requestID == "" {
@@ -102,10 +103,19 @@ func (d *Deletions) List(requestID string) ([]cluster.Archive, error) {
 	}
 
 	end := requestTag(requestID) + suffix
-	return slices.DeleteFunc(archives, func(a cluster.Archive) bool { return !strings.HasSuffix(a.Path, end) }), err
+	return slices.DeleteFunc(archives, func(a cluster.Archive) bool {
+		if !strings.HasSuffix(a.Path, end) {
+			return true
+		}
+		_, err := d.Keeper.readBack(a.Path, store.NewImage())
+		if err != nil {
+			d.Log.Warn("ignoring a damaged archive of deleted tenants", "path", a.Path, "error", err)
+		}
+		return err != nil
+	}), err
 }
 
-// Find returns the archive of a repeated request, or nil if this node does not have it.
+// Find returns the archive of a repeated request, or nil if this node has no readable one.
 func (d *Deletions) Find(requestID string) *cluster.Saved {
 	if d == nil {
 		return nil

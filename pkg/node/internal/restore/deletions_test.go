@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
 func newDeletions(t *testing.T) *Deletions {
@@ -105,5 +106,24 @@ func TestSavedArchivesAreLimitedByCountAndSize(t *testing.T) {
 		if got := namesIn(t, k.Dir); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: archives are %q, want %q", tt.name, got, tt.want)
 		}
+	}
+}
+
+func TestDeletionNeverReportsAnUnreadableArchive(t *testing.T) {
+	d, img := newDeletions(t), stateAt(t, 1)
+	first, _ := d.Save(img, "first", []string{"acme"})
+	damage(t, first.Path)
+	if found := d.Find("first"); found != nil {
+		t.Errorf("Find(damaged) = %v, want nil", found)
+	}
+
+	second, _ := d.Save(img, "second", []string{"acme"}) // it would share the first archive
+	if _, err := snapshot.Verify(second.Path); err != nil {
+		t.Error(err)
+	}
+
+	d.Keeper.Write = writeGarbage
+	if saved, reason := d.Save(stateAt(t, 2), "third", []string{"acme"}); saved != nil || !strings.Contains(reason, "cannot be read back") {
+		t.Errorf("Save(unreadable) = %v, %q, want only a reason", saved, reason)
 	}
 }

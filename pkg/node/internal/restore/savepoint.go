@@ -3,20 +3,26 @@ package restore
 import (
 	"bufio"
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -34,7 +40,8 @@ func archiveName(revision uint64, label string) string {
 // keptRestores is the number of archives that are kept from before restores.
 const keptRestores = 3
 
-// Keeper manages a directory of archives that the leader writes before destructive changes.
+// Keeper manages a directory of archives that the leader writes before destructive changes. It reads each
+// archive back before it reports the archive or removes older ones.
 type Keeper struct {
 	Dir     string
 	FS      disk.FS
@@ -42,6 +49,14 @@ type Keeper struct {
 	HasRoom func() bool                         // reports whether the disk has free space beyond the log's reserve
 
 	saving sync.Mutex // held while an archive is written and old ones are removed
+
+	lastRead atomic.Pointer[readArchive]
+}
+
+// readArchive describes an archive that has been read back.
+type readArchive struct {
+	sha256 string // of the file
+	digest string // of its tenants and keys
 }
 
 // retention limits the archives in a directory. The newest one always stays.
@@ -54,11 +69,15 @@ type retention struct {
 // three newest archives. If Save fails, the restore must not begin.
 func (k *Keeper) Save(img *store.Image) (path string, err error) {
 	path, err = k.save(img, "", retention{count: keptRestores})
-	if err != nil {
-		return "", store.Errorf(store.CodeRefused, "cannot save an archive of the current state before the restore: %v; nothing was changed", shortCause(err)).
-			WithHint("free some space on the disk of the leader's data directory, then try again")
+	if err == nil {
+		return path, nil
 	}
-	return path, nil
+	hint := "free some space on the disk of the leader's data directory, then try again"
+	if errors.Is(err, errUnreadable) || errors.Is(err, store.ErrInternal) {
+		hint = "check the leader's disk, and whether an archive can be saved at all: cpctl snapshot save FILE"
+	}
+	return "", store.Errorf(store.CodeRefused, "cannot save an archive of the current state before the restore: %v; nothing was changed", shortCause(err)).
+		WithHint("%s", hint)
 }
 
 // save writes an archive and removes old ones. It returns the path if the archive exists, even
@@ -67,17 +86,17 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 	k.saving.Lock()
 	defer k.saving.Unlock()
 
-	// 1. An earlier attempt at the same request may have saved the state already.
+	// 1. An earlier attempt at the same request may have saved the state already. A damaged file is replaced.
 	name := archiveName(img.Revision(), label)
 	path, err = filepath.Abs(filepath.Join(k.Dir, name)) // absolute, because it is reported to the caller
 	if err != nil {
 		return "", err
 	}
-	if _, err := os.Lstat(path); err == nil {
+	if digest, err := k.readBack(path, img); err == nil && digest == img.DataDigest() {
 		return path, nil
 	}
 
-	// 2. Write and sync a temporary file, then rename it.
+	// 2. Write, sync and read a temporary file, then rename it.
 	if err := disk.MakeAll(k.FS, k.Dir); err != nil {
 		return "", err
 	}
@@ -90,6 +109,9 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 		return "", err
 	}
 	err = k.write(dir, img)
+	if err == nil {
+		_, err = k.readBack(filepath.Join(k.Dir, unfinished), img)
+	}
 	if err == nil {
 		err = k.FS.Rename(dir, unfinished, dir, name)
 	}
@@ -104,12 +126,50 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 	return path, k.prune(dir, name, label, keep)
 }
 
+// errUnreadable marks the errors of readBack.
+var errUnreadable = errors.New("the archive cannot be read back")
+
+// readBack verifies the archive at path, and returns the digest of its tenants and keys. To save memory, it shares the
+// documents that are equal to those of img. A file that is identical to the last one is not decoded again, because
+// consecutive deletions share an archive.
+func (k *Keeper) readBack(path string, img *store.Image) (digest string, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", fmt.Errorf("%w: %v", errUnreadable, err)
+	}
+	defer f.Close()
+
+	if last := k.lastRead.Load(); last != nil {
+		sum := sha256.New()
+		_, err := io.Copy(sum, io.NewSectionReader(f, 0, math.MaxInt64))
+		if err == nil && hex.EncodeToString(sum.Sum(nil)) == last.sha256 {
+			return last.digest, nil
+		}
+	}
+
+	contents, err := snapshot.Read(sharedReader{f, img}, snapshot.Limits{})
+	if err != nil {
+		return "", fmt.Errorf("%w: %v", errUnreadable, err)
+	}
+	k.lastRead.Store(&readArchive{sha256: contents.SHA256, digest: contents.Manifest.Digest})
+	return contents.Manifest.Digest, nil
+}
+
+// sharedReader lets [snapshot.Read] reuse the documents of an image, which it finds with Get.
+type sharedReader struct {
+	io.Reader
+	*store.Image
+}
+
 // link creates a hard link with a new label to an existing archive and returns its path. All links
-// to an archive count as one toward the retention limits.
-func (k *Keeper) link(revision uint64, label, newLabel string) (path string, err error) {
+// to an archive count as one toward the retention limits. img is the current state.
+func (k *Keeper) link(img *store.Image, revision uint64, label, newLabel string) (path string, err error) {
 	k.saving.Lock()
 	defer k.saving.Unlock()
 
+	if _, err := k.readBack(filepath.Join(k.Dir, archiveName(revision, label)), img); err != nil {
+		return "", err
+	}
 	name := archiveName(revision, newLabel)
 	dir, err := disk.Open(k.Dir)
 	if err != nil {

@@ -94,3 +94,67 @@ func TestSavingAnArchiveFailsCleanlyOnAFullDisk(t *testing.T) {
 		t.Errorf("left are %q", got)
 	}
 }
+
+// writeGarbage stands for a state or a disk that yields an unreadable archive.
+func writeGarbage(w io.Writer, _ *store.Image) error {
+	_, err := io.WriteString(w, "not an archive")
+	return err
+}
+
+// damage changes one byte of a file in place, so that its hard links are damaged too.
+func damage(t *testing.T, path string) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err == nil {
+		b[len(b)/2] ^= 1
+		err = os.WriteFile(path, b, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestUnreadableArchiveRefusesARestoreAndPrunesNothing(t *testing.T) {
+	k := newKeeper(t)
+	for revision := range uint64(keptRestores) {
+		if _, err := k.Save(stateAt(t, revision+1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := namesIn(t, k.Dir)
+	k.Write = writeGarbage
+	if _, err := k.Save(stateAt(t, 9)); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "cannot be read back") {
+		t.Errorf("Save() = %v, want ErrRefused", err)
+	}
+	if got := namesIn(t, k.Dir); !slices.Equal(got, before) {
+		t.Errorf("archives are %q, want %q", got, before)
+	}
+}
+
+func TestArchiveIsReusedOnlyIfItHoldsTheState(t *testing.T) {
+	k, img := newKeeper(t), stateAt(t, 1)
+	save := func(what string, img *store.Image) string {
+		t.Helper()
+		path, err := k.Save(img)
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		if info, err := snapshot.Verify(path); err != nil || info.Digest != img.DataDigest() {
+			t.Fatalf("%s: the archive is %+v, %v", what, info, err)
+		}
+		return path
+	}
+	tx := store.NewImage().Begin()
+	tx.SetCounters(img.Counters())
+	empty, _ := tx.Freeze(1, 1)
+	save("another state with the same revision", empty)
+	damage(t, save("the state", img))
+	path := save("after damage", img)
+
+	k.Write = writeGarbage
+	save("an intact archive", img)
+	damage(t, path)
+	if _, err := k.Save(img); !errors.Is(err, store.ErrRefused) {
+		t.Errorf("Save(damaged and not writable) = %v, want ErrRefused", err)
+	}
+}

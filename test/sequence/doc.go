@@ -4,10 +4,10 @@
 //
 // It is a state-machine test. rapid draws steps, which run real commands and HTTP requests
 // against either node of a real cluster. They share two tenant slugs and two client ids, so
-// objects are often deleted and recreated. After every write the test saves the state, reads
-// it back, and checks the rules against its own model of what happened. The model never
-// reads the cluster's record of revocations. A failing sequence is shrunk and printed as a
-// shell script.
+// objects are often deleted and recreated. After every write and at the end, the test saves
+// the state, reads it back, and checks the rules against its own model of what happened. The
+// model never reads the cluster's record of revocations. A failing sequence is shrunk and
+// printed as a shell script.
 //
 // Each test draws from the steps of one topic, which makes deep sequences such as save,
 // revoke, restore likely. TestMixedSequences draws from all steps.

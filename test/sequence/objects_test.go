@@ -10,7 +10,9 @@ var objectSteps = []step{
 	{"tenant update", weights{undo: 2, access: 2, logins: 2}, func(w *world) bool {
 		name := w.unique("Name")
 		change := pick(w, "--display-name "+name, `--set login={"upstream":"corp","allow":[{"groups":"`+name+`"}]}`, "--set login=null")
-		return w.needTenant() && w.write("tenant update %s %s", w.tenant, change).ok()
+		ok := w.needTenant() && w.write("tenant update %s %s", w.tenant, change).ok()
+		w.tryLookalikeInTenant()
+		return ok
 	}},
 	{"tenant suspend or resume", weights{secrets: 1, registration: 2}, func(w *world) bool {
 		state := "suspended"
@@ -29,7 +31,9 @@ var objectSteps = []step{
 	}},
 	{"client update", weights{secrets: 1, undo: 4, access: 1, registration: 1}, func(w *world) bool {
 		change := pick(w, "--name "+w.unique("Name"), "--label team=a", "--label team-", "--add scopes=orders", "--add scopes=email")
-		return w.needClient() && w.write("client update %s -t %s %s", w.client, w.tenant, change).ok()
+		ok := w.needClient() && w.write("client update %s -t %s %s", w.client, w.tenant, change).ok()
+		w.tryLookalikeInClient()
+		return ok
 	}},
 	{"client public or confidential", weights{secrets: 1, undo: 1}, func(w *world) bool {
 		kind := "--public"

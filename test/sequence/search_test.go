@@ -221,6 +221,9 @@ func search(t *testing.T, tp topic) {
 					failed = w
 				}
 			}})
+			if w.finish(); w.violation != nil {
+				failed = w
+			}
 		}
 		// After the first violation, fail immediately to bypass rapid's shrinker, which would need
 		// thousands of replays. The shrink function needs only dozens.
@@ -291,6 +294,7 @@ func (c *cluster) replay(moves []move) *world {
 			break
 		}
 	}
+	w.finish()
 	return w
 }
 

@@ -135,6 +135,7 @@ func (w *world) saveAndRead() *state {
 	if err != nil {
 		panic(&violation{savedState, "the saved archive cannot be read: " + err.Error()})
 	}
+	checkArchive(archive)
 
 	s.revision = archive.Image.Revision()
 	for _, prefix := range []string{"tenants/", "keys/"} {

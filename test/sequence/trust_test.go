@@ -40,10 +40,12 @@ func (w *world) createTrust() *trust {
 	const url = "https://issuer.example" // never contacted, because the trust stores the keys
 	signer := issuer.New(w.t)
 	jwks := w.writeFile("jwks", ".json", string(signer.JWKS()))
-	r := w.write("trust create %s --issuer %s --jwks-file %s --audience cpctl --claim sub=test --role reader -t %s -o json", t.name, url, jwks, t.tenant)
+	flags := fmt.Sprintf("--issuer %s --jwks-file %s --audience cpctl --claim sub=test --role reader -t %s", url, jwks, t.tenant)
+	r := w.write("trust create %s %s -o json", t.name, flags)
 	if !r.ok() {
 		return nil
 	}
+	w.tryTrustInUpperCase(t, flags)
 
 	ca, err := pki.ParseFingerprint(decode[struct {
 		Fingerprints []string `json:"ca_fingerprints"`

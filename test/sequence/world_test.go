@@ -81,15 +81,7 @@ func (w *world) close() {
 
 // play runs a move and checks the rules. It reports whether the step succeeded.
 func (w *world) play(m move) (succeeded bool) {
-	defer func() {
-		switch v := recover().(type) {
-		case nil:
-		case *violation:
-			w.violation = v
-		default:
-			panic(v)
-		}
-	}()
+	defer w.catchViolation()
 
 	w.moves = append(w.moves, m)
 	w.move, w.node = m, m.node
@@ -101,6 +93,17 @@ func (w *world) play(m move) (succeeded bool) {
 	succeeded = m.step.run(w)
 	w.check()
 	return succeeded
+}
+
+// catchViolation records the violation that ended a step. It must be deferred.
+func (w *world) catchViolation() {
+	switch v := recover().(type) {
+	case nil:
+	case *violation:
+		w.violation = v
+	default:
+		panic(v)
+	}
 }
 
 // pick chooses one of the options, using the random choices that were drawn for the current

@@ -34,6 +34,7 @@ contents:
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
   - {src: packaging/proxies/*, dst: /usr/share/cpctl/proxies/}
   - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
+  - {src: packaging/kubernetes/backup/*.yaml, dst: /usr/share/cpctl/kubernetes/backup/}
   - {src: packaging/kubernetes/sso/*.yaml, dst: /usr/share/cpctl/kubernetes/sso/}
   # Never change these four files: where an operator has edited one, dpkg would stop the upgrade with a prompt.
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}

@@ -46,6 +46,11 @@ spec:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: cpctl}}}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway # a volume cannot leave its zone, so a strict rule could strand a pod
+          labelSelector: {matchLabels: {app: cpctl}}
       containers:
         - name: node
           image: ghcr.io/cpctl/cpctl:latest
@@ -53,7 +58,7 @@ spec:
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: CPCTL_BACKUP_DIR, value: /data/backup} # lost with the volume, so fetch archives regularly
+            - {name: CPCTL_BACKUP_DIR, value: /data/backup} # lost with the volume, so add the component backup
           ports:
             - {name: node, containerPort: 7700}
             - {name: http, containerPort: 7780}

@@ -4,7 +4,8 @@ kind: Kustomization
 resources:
   - cpctl.yaml # the nodes
   - mirror.yaml # cpctl-provider and its mirror
-# components: [sso] # logins through an SSO, and client registration
+# The component sso adds logins through an SSO and client registration, and backup uploads an archive every hour.
+# components: [sso, backup]
 images:
   # No image is published under this name. Push your own, and add newName: registry.acme.example/cpctl
   - {name: ghcr.io/cpctl/cpctl, newTag: 1.2.0}

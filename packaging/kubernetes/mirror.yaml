@@ -45,6 +45,16 @@ spec:
         runAsNonRoot: true
         fsGroup: 65532 # both containers are in this group
         seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: cpctl-provider}}}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: cpctl-provider}}
       initContainers:
         - name: mirror
           image: ghcr.io/cpctl/cpctl:latest

@@ -90,3 +90,35 @@ tests:
               summary: A gate token expires at 1970-01-01 01:00:00 +0000 UTC.
               description: "Run cpctl cluster status as an admin, which names the token and the cpctl token create command that replaces it. If the token is unused, run: cpctl token revoke"
       - {eval_time: 4h, alertname: CpctlCAExpires, exp_alerts: []}
+
+  # Backup jobs on Kubernetes: one works, one has stopped, one has never succeeded, and one is missing.
+  - interval: 5m
+    input_series:
+      - {series: 'kube_statefulset_created{namespace="working",statefulset="cpctl"}', values: "0x300"}
+      - {series: 'kube_cronjob_created{namespace="working",cronjob="cpctl-backup"}', values: "0x300"}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="working",cronjob="cpctl-backup"}', values: "0+300x300"}
+      - {series: 'kube_cronjob_created{namespace="stopped",cronjob="cpctl-backup"}', values: "0x300"}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="stopped",cronjob="cpctl-backup"}', values: "0x300"}
+      - {series: 'kube_cronjob_created{namespace="never",cronjob="cpctl-backup"}', values: "0x300"}
+      - {series: 'kube_statefulset_created{namespace="missing",statefulset="cpctl"}', values: "0x300"}
+    alert_rule_test:
+      - {eval_time: 3h, alertname: CpctlBackupJobOld, exp_alerts: []}
+      - eval_time: 4h
+        alertname: CpctlBackupJobOld
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: stopped, cronjob: cpctl-backup}
+            exp_annotations:
+              summary: The backup job in namespace stopped has uploaded no archive for three hours.
+              description: "Check its pods: kubectl logs --namespace stopped --selector app=cpctl-backup --all-containers --ignore-errors"
+          - exp_labels: {severity: warning, namespace: never, cronjob: cpctl-backup}
+            exp_annotations:
+              summary: The backup job in namespace never has uploaded no archive for three hours.
+              description: "Check its pods: kubectl logs --namespace never --selector app=cpctl-backup --all-containers --ignore-errors"
+      - {eval_time: 23h, alertname: CpctlNoBackupJob, exp_alerts: []}
+      - eval_time: 24h30m
+        alertname: CpctlNoBackupJob
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: missing, statefulset: cpctl}
+            exp_annotations:
+              summary: The archives of the cluster in namespace missing would be lost with its volumes.
+              description: "Add the component backup; see docs/reference/backup.md#on-kubernetes. Remove this rule if something else copies the archives."

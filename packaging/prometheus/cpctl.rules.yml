@@ -221,6 +221,22 @@ groups:
         annotations:
           summary: No node has automatic backups enabled.
           description: "Start a node with --backup-dir; see docs/reference/backup.md. Remove this rule if an external job runs cpctl snapshot save."
+      # The next two alerts need kube-state-metrics, and apply only to the manifests for Kubernetes.
+      - alert: CpctlBackupJobOld
+        # A job that has never succeeded has no time of its last success.
+        expr: time() - (kube_cronjob_status_last_successful_time{cronjob="cpctl-backup"} or kube_cronjob_created{cronjob="cpctl-backup"}) > 3 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup job in namespace {{ $labels.namespace }} has uploaded no archive for three hours."
+          description: "Check its pods: kubectl logs --namespace {{ $labels.namespace }} --selector app=cpctl-backup --all-containers --ignore-errors"
+      - alert: CpctlNoBackupJob
+        expr: kube_statefulset_created{statefulset="cpctl"} unless on (job, namespace) kube_cronjob_created{cronjob="cpctl-backup"}
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "The archives of the cluster in namespace {{ $labels.namespace }} would be lost with its volumes."
+          description: "Add the component backup; see docs/reference/backup.md#on-kubernetes. Remove this rule if something else copies the archives."
       # The remaining alerts need the metrics of the provider (cpctl-provider --http).
       - alert: CpctlProviderDown
         expr: up == 0 and on (job, instance) last_over_time(cpctl_provider_ready[1d])

@@ -24,7 +24,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// manifest has the fields of a StatefulSet, Deployment or Service that the tests use.
+// manifest has the fields of a StatefulSet, Deployment, CronJob or Service that the tests use.
 type manifest struct {
 	Kind string
 	Spec struct {
@@ -34,6 +34,9 @@ type manifest struct {
 		Ports    []struct {
 			Target string `yaml:"targetPort"`
 		}
+		Job struct {
+			Spec struct{ Template struct{ Spec podSpec } }
+		} `yaml:"jobTemplate"`
 		Selector       any
 		MaxUnavailable int `yaml:"maxUnavailable"`
 	}

@@ -1,4 +1,4 @@
-# A cluster that starts with one node; three-nodes.yaml adds two more. docs/guide/4-production.md#kubernetes has the commands.
+# A cluster that starts with one node; three-nodes.yaml adds two more. docs/reference/kubernetes.md has the commands.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# Set the image version and the storage size here. docs/guide/4-production.md#kubernetes has the commands.
+# Set the image version and the storage size here. docs/reference/kubernetes.md has the commands.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

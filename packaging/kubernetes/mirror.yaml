@@ -1,5 +1,5 @@
 # cpctl-provider with a mirror as its sidecar. It needs Kubernetes 1.29 or later. The pod waits for the
-# trust and ConfigMap from docs/guide/4-production.md#kubernetes.
+# trust and ConfigMap from docs/reference/kubernetes.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

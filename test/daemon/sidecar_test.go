@@ -225,7 +225,7 @@ func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
 	}
 
 	c := clusterForMirror(t)
-	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "guide/4-production.md"), pod, sidecar)
+	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "reference/kubernetes.md"), pod, sidecar)
 
 	probeAddress := freeAddress(t)
 	mirror := &container{

@@ -17,6 +17,9 @@ type Document struct {
 	Kind          string `json:"kind"` // "difference" or "applied"
 	*cluster.Applied
 
+	// Changed reports whether this request, or its first attempt, created Revision. It is nil in a diff.
+	Changed *bool `json:"changed,omitempty"`
+
 	// Published reports whether the change is already in the node's published files. It is nil if
 	// nothing was changed. It shadows Applied.Published so that false is printed instead of omitted.
 	Published *bool         `json:"published,omitempty"`
@@ -28,6 +31,9 @@ func New(a *cluster.Applied) *Document {
 	d := &Document{FormatVersion: store.FormatVersion, Kind: "applied", Applied: a, Objects: a.Objects}
 	if a.DryRun {
 		d.Kind = "difference"
+	} else {
+		changed := a.Changes()
+		d.Changed = &changed
 	}
 	if a.Published || (!a.DryRun && a.Changes()) {
 		d.Published = &a.Published

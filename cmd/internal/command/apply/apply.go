@@ -58,7 +58,9 @@ func NewApply(env *cli.Env) *cobra.Command {
 			"secret in DIR if there is one, and otherwise generates it. Use a separate directory for each\n" +
 			"cluster.\n\n" +
 			"If an object is modified between computing the diff and applying it, the command exits with 5\n" +
-			"and changes nothing.",
+			"and changes nothing.\n\n" +
+			"In JSON output, \"changed\" is true if this request created \"revision\". Undo that revision\n" +
+			"only then.",
 		Example: "  cpctl apply -f tenants/\n  cpctl apply -f tenants/ --prune --yes --wait\n  cpctl apply --plan plan.json",
 		Args:    cli.FilesByFlag(env),
 	}

@@ -156,5 +156,6 @@ func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *ma
 		}
 		gone[ref.Tenant] = ref.Kind == kinds.Tenant
 	}
-	return &cluster.Applied{Replayed: true, Unchanged: len(changes), Revision: now.Revision, Index: now.Index}, nil
+	// The revision that made the change is unknown, and a script might undo the current one in its place.
+	return &cluster.Applied{Replayed: true, Unchanged: len(changes), Index: now.Index}, nil
 }

@@ -3,6 +3,7 @@ package loginreview
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -67,12 +68,19 @@ func Compare(change Change) (findings []Finding, err error) {
 		byTenant[ref.Tenant][ref] = doc.Bytes
 	}
 
+	issuers := map[string]string{} // of the tenants whose issuer changes; "" for a deleted tenant
 	for slug, docs := range byTenant {
 		c := comparison{Change: change, tenant: store.Ref{Kind: kinds.Tenant, Tenant: slug}, changed: docs}
 		if err := c.run(); err != nil {
 			return nil, err
 		}
 		findings = append(findings, c.findings...)
+		if doc, changed := docs[c.tenant]; changed && field[string](doc, "issuer") != c.before.Issuer {
+			issuers[slug] = field[string](doc, "issuer")
+		}
+	}
+	if change.Restore { // the leader refuses collisions in any other change
+		findings = append(findings, collidingIssuers(change.Before, issuers)...)
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Object.String(), b.Object.String()))
@@ -259,9 +267,54 @@ func (c *comparison) compareClients() {
 			continue
 		}
 		c.compareClientSettings(ref, next)
+		c.compareSecrets(ref, next)
 		if old := c.stored(ref); old != nil && !field[bool](old, "enabled") && field[bool](next, "enabled") {
 			message := fmt.Sprintf("is disabled, and becomes enabled again; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
 			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})
 		}
 	}
+}
+
+// compareSecrets finds the secrets that a client loses because its new authentication method uses none.
+func (c *comparison) compareSecrets(ref store.Ref, next []byte) {
+	client := store.Client{TokenEndpointAuthMethod: field[string](next, "token_endpoint_auth_method")}
+	if next == nil || client.UsesSecret() {
+		return
+	}
+
+	effect := "is revoked for good, and no undo or restore brings it back"
+	if c.Restore {
+		effect = "stops working"
+	}
+	for _, secret := range field[[]store.Secret](c.stored(ref), "secrets") {
+		message := fmt.Sprintf("the authentication method becomes %s, so secret %s %s", client.TokenEndpointAuthMethod, secret.ID, effect)
+		c.findings = append(c.findings, Finding{Kind: Advice, Object: ref, Message: message})
+	}
+}
+
+// collidingIssuers finds the tenants whose new issuer has the same [store.IssuerAddress] as another
+// tenant's. changed has the new issuers by slug.
+func collidingIssuers(before *store.Image, changed map[string]string) (findings []Finding) {
+	arriving := map[string][]string{} // slugs by address
+	for _, slug := range slices.Sorted(maps.Keys(changed)) {
+		if address := store.IssuerAddress(changed[slug]); address != "" {
+			arriving[address] = append(arriving[address], slug)
+		}
+	}
+
+	for address, slugs := range arriving {
+		staying := slices.DeleteFunc(before.TenantsAt(address), func(slug string) bool {
+			_, moves := changed[slug]
+			return moves
+		})
+		all := slices.Concat(staying, slugs)
+		for _, slug := range slugs {
+			if slug == all[0] {
+				continue
+			}
+			message := fmt.Sprintf("the issuer %s has the same URLs as that of tenant %q, so only one of them is served; change either issuer", changed[slug], all[0])
+			findings = append(findings, Finding{Kind: Advice, Object: store.Ref{Kind: kinds.Tenant, Tenant: slug}, Message: message})
+		}
+	}
+	return findings
 }

@@ -123,6 +123,7 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 		{"a new URL in one of two documents", patches{"tenant": `{"resources": [{"uri": "https://ledger.example/mcp"}]}`},
 			[]string{"!resource ledger is no longer restricted", "!does not cover resource https://ledger.example/mcp"}},
 		{"a dropped dependency", patches{"scope root": `{"depends_on": []}`}, []string{"!scope root is no longer restricted"}},
+		{"a detached scope", patches{"scope admin": "null"}, []string{"!scope root is no longer restricted", "!scope admin loses its target"}},
 		{"a typo", patches{"tenant": restrict(ofArgo, ofLedger, ofOthers, `{"scope": "amdin", "allow": []}`)}, []string{"login.restrict[4]: the tenant has no scope amdin"}},
 
 		{"a second resource of an API", patches{"tenant": `{"resources": [{"uri": "https://ledger.example", "introspection_client": "ledger"}, {"uri": "urn:a:b", "introspection_client": "ledger"}]}`},
@@ -150,6 +151,78 @@ func TestCompareFindsRemovedGuards(t *testing.T) {
 				t.Errorf("the guard returns %v", err)
 			}
 		})
+	}
+}
+
+func TestCompareNamesRevokedSecrets(t *testing.T) {
+	const service = `{"grant_types": ["client_credentials"]}`
+	tx := stateOf(t, patches{"tenant": `{"slug": "acme"}`, "client fresh": service}).Begin()
+	client, err := store.CompleteClient(nil, "acme", "batch", []byte(service))
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.Secrets = []store.Secret{{ID: "s2", State: store.SecretActive}}
+	if err := tx.Load(store.ClientPath("acme", "batch"), store.Encode(client)); err != nil {
+		t.Fatal(err)
+	}
+	img, _ := tx.Freeze(2, 1)
+
+	const keyed = `{"token_endpoint_auth_method": "private_key_jwt", "jwks_uri": "https://batch.example/jwks"}`
+	for _, tt := range []struct {
+		name    string
+		change  patches
+		restore bool
+		want    string
+	}{
+		{"a key", patches{"client batch": keyed}, false, "secret s2 is revoked for good"},
+		{"a restored key", patches{"client batch": keyed}, true, "secret s2 stops working"},
+		{"another method with secrets", patches{"client batch": `{"token_endpoint_auth_method": "client_secret_post"}`}, false, ""},
+		{"a client without secrets", patches{"client fresh": keyed}, false, ""},
+		{"a deleted client", patches{"client batch": "null"}, false, ""},
+	} {
+		findings, err := Compare(Change{Before: img, Docs: documents(t, img, tt.change), Restore: tt.restore})
+		wantAdvice(t, tt.name, findings, err, tt.want)
+	}
+}
+
+// wantAdvice checks that there is one finding, which contains want and passes the guard, or none if want is empty.
+func wantAdvice(t *testing.T, name string, findings []Finding, err error, want string) {
+	t.Helper()
+	ok := len(findings) == 0
+	if want != "" {
+		ok = len(findings) == 1 && findings[0].Kind == Advice && strings.Contains(findings[0].String(), want)
+	}
+	if err != nil || !ok {
+		t.Errorf("%s: got %q, %v; want %q", name, findings, err, want)
+	}
+}
+
+func TestCompareNamesCollidingIssuers(t *testing.T) {
+	img := stateOf(t, patches{"tenant": `{"slug": "acme", "issuer": "https://id.example/shop"}`})
+	tenant := func(slug, issuer string) mutation.StageDoc {
+		doc, err := store.CompleteTenant(nil, fmt.Appendf(nil, `{"slug": %q, "issuer": %q}`, slug, issuer))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mutation.StageDoc{Path: store.TenantPath(slug), Bytes: store.Encode(doc)}
+	}
+	type docs = []mutation.StageDoc
+	colliding := tenant("former", "https://id.example/shop/")
+
+	for _, tt := range []struct {
+		name    string
+		docs    docs
+		restore bool
+		want    string
+	}{
+		{"a live tenant", docs{colliding}, true, `tenant/former: the issuer https://id.example/shop/ has the same URLs as that of tenant "acme"`},
+		{"two restored tenants", docs{tenant("a", "https://id.example/a"), tenant("b", "https://id.example/a/")}, true, `that of tenant "a"`},
+		{"a deleted tenant", docs{colliding, {Path: store.TenantPath("acme")}}, true, ""},
+		{"another address", docs{tenant("former", "https://id.example/former")}, true, ""},
+		{"an apply, whose caller may not know other tenants", docs{colliding}, false, ""},
+	} {
+		findings, err := Compare(Change{Before: img, Docs: tt.docs, Restore: tt.restore})
+		wantAdvice(t, tt.name, findings, err, tt.want)
 	}
 }
 

@@ -188,10 +188,14 @@ func (c *comparison) documents(changed map[store.Ref][]byte) map[store.Ref][]byt
 // targets returns the targets of a version of the tenant, once the documents in changed are written.
 func (c *comparison) targets(t *store.Tenant, changed map[store.Ref][]byte) *Targets {
 	targets := NewTargets(t)
+	isDeleted := func(scope string) bool { // the applier detaches a deleted scope from its dependents
+		doc, ok := changed[store.Ref{Kind: kinds.Scope, Tenant: c.tenant.Tenant, Name: scope}]
+		return ok && doc == nil
+	}
 	for ref, doc := range c.documents(changed) {
 		switch {
 		case doc != nil && ref.Kind == kinds.Scope:
-			targets.AddScope(ref.Name, field[[]string](doc, "depends_on"))
+			targets.AddScope(ref.Name, slices.DeleteFunc(field[[]string](doc, "depends_on"), isDeleted))
 		case doc != nil && ref.Kind == kinds.Client:
 			client := &store.Client{ClientID: ref.Name, Audience: field[[]string](doc, "audience"), GrantTypes: field[[]string](doc, "grant_types")}
 			if targets.keycloakMode {

@@ -305,7 +305,7 @@ func secretWarnings(ref store.Ref, current, restored *store.Doc, now store.Time)
 		return nil, err
 	}
 	after, err := store.Stored[store.Client](restored)
-	if err != nil {
+	if err != nil || !after.UsesSecret() { // loginreview reports a change of the method
 		return nil, err
 	}
 

@@ -94,4 +94,7 @@ type HealthAnswer struct {
 
 	// Warning is set if the node is its cluster's only member, but is configured to join another cluster.
 	Warning string `json:"warning,omitempty"`
+
+	// PromotionPending reports that the node will become a voter once it has caught up.
+	PromotionPending bool `json:"promotion_pending,omitempty"`
 }

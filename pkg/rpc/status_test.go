@@ -47,6 +47,22 @@ func TestStatusShowsALaggingMemberAsDegraded(t *testing.T) {
 	})
 }
 
+func TestStatusIsUnavailableOnARemovedNode(t *testing.T) {
+	t.Parallel()
+	for _, removed := range []bool{true, false} { // a node whose certificate was only revoked is still a member
+		simnet.Run(t, func(t *testing.T) {
+			goodbye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 0a was revoked"), Removed: removed}
+			s, f := fetching(t, &fake{img: store.NewImage(), farewell: goodbye}, access.Node)
+			f.members = three
+			var r wire.Reply[*cluster.Status]
+			server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
+			if unavailable := r.Err != nil && r.Err.Code == store.CodeUnavailable; unavailable != removed {
+				t.Errorf("removed = %t: got %+v, %v", removed, r.Value, r.Err)
+			}
+		})
+	}
+}
+
 func TestStatusOnANonVoterIncludesVoterReports(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {

@@ -28,7 +28,8 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 			"exits with 10 if it has no tenants, and otherwise prints a note (\"warning\").\n\n" +
 			"A cluster with a bare quorum counts as healthy. For monitoring, add --can-lose 1: the command\n" +
 			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
-			"degraded or lost. The error names the member.\n\n" +
+			"degraded or lost. The error names the member. With --wait, it also waits until the contacted\n" +
+			"node is a voter, unless that node is meant to stay a non-voter.\n\n" +
 			"--live only checks that the node's process responds, even while it is waiting for its cluster.\n" +
 			"It requests /livez from the address in CPCTL_HTTP, like the container image's health check,\n" +
 			"so it also works for a mirror.",
@@ -87,6 +88,9 @@ func showLive(ctx context.Context, e *cli.Env) error {
 // cluster can lose that many voters.
 func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool, canLose *int) error {
 	h, err := c.Health(ctx, wait)
+	if err == nil && wait && canLose != nil {
+		h, err = awaitPromotion(ctx, c, h)
+	}
 	if err != nil {
 		return err
 	}
@@ -120,6 +124,28 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 
 // healthPollInterval is how often "cluster health --can-lose --wait" checks the members.
 const healthPollInterval = 500 * time.Millisecond
+
+// awaitPromotion polls the node that sent h until its promotion is no longer pending.
+func awaitPromotion(ctx context.Context, c cli.Cluster, h *cluster.HealthAnswer) (*cluster.HealthAnswer, error) {
+	for h.PromotionPending {
+		pending := store.Errorf(store.CodeUnavailable, "node %s is not a voter yet", h.Node).
+			WithHint("to see why, run: cpctl cluster promote %s", store.ShellWord(h.Node))
+		select {
+		case <-ctx.Done():
+			return nil, pending
+		case <-time.After(healthPollInterval):
+		}
+
+		next, err := c.Health(ctx, true)
+		if err != nil && ctx.Err() == nil {
+			return nil, err
+		}
+		if err == nil && next.Node == h.Node { // another server of the context knows nothing about it
+			h = next
+		}
+	}
+	return h, nil
+}
 
 // checkFailureTolerance returns the cluster status if all members are alive and the given number of voters can
 // fail, and an error otherwise. If wait is set, it retries until ctx is done.

@@ -3,6 +3,7 @@ package members
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -45,6 +46,20 @@ func TestClusterHealthWaitReportsTheCauseOnTimeout(t *testing.T) {
 		w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: inStates("alive", "alive", "lost")}
 		w.Run("cluster", "health", "--can-lose", "0", "--wait", "--timeout", "20ms").
 			Want(t, 10, "", "cpctl: node n3 is lost\n  see: cpctl cluster status\n  to allow more than 20ms, increase --timeout\n")
+	})
+}
+
+func TestClusterHealthWaitsForAPromotionOnlyWithBothFlags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.HealthAnswer = &cluster.HealthAnswer{Node: "n4", Leader: "n1", Ready: true, PromotionPending: true}
+		w.StatusAnswer = &cluster.Status{Leader: "n1", CanLose: 1, Nodes: inStates("alive", "alive", "alive", "alive")}
+		for flags, want := range map[string]int{"--wait": 0, "--can-lose 1": 0, "--wait --can-lose 1": 10} {
+			r := w.Run(strings.Fields("cluster health " + flags)...)
+			if r.Code != want || strings.Contains(r.Err, "n4 is not a voter yet") != (want != 0) {
+				t.Errorf("%s: exit %d, want %d: %s", flags, r.Code, want, r.Err)
+			}
+		}
 	})
 }
 

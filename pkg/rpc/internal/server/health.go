@@ -2,9 +2,12 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/cpctl/cpctl/internal/member/fullnode"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
 // health reports whether a write through this node would currently succeed. That requires a leader
@@ -35,12 +38,31 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 	}
 
 	h.Ready, h.Index = true, index
+	h.PromotionPending = s.awaitsPromotion()
 	if s.node.Progress().Degraded {
 		if err := s.node.WaitPublished(ctx, index); err != nil { // does not block while the node is degraded
 			h.Files = err.Error()
 		}
 	}
 	return h, nil
+}
+
+// awaitsPromotion reports whether this node is a non-voter whose newest certificate is that of a voter.
+func (s *Server) awaitsPromotion() bool {
+	self := s.node.ID()
+	if slices.ContainsFunc(s.node.Members(), func(m cluster.Member) bool { return m.ID == self && m.Voter }) {
+		return false
+	}
+
+	var newest mutation.Certificate
+	img := s.node.Image()
+	for doc := range img.Scan(applier.CertsPrefix) {
+		var c mutation.Certificate
+		if img.System(doc.Path, &c) && c.NodeID == self && (newest.NodeID == "" || applier.Newer(c, newest)) {
+			newest = c
+		}
+	}
+	return newest.Voter
 }
 
 // ready returns the leader's read index, or an error if a write would currently fail.

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -27,8 +29,12 @@ func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.St
 	if everHadMirrors(s.node.Image()) {
 		calls.Go(func() { mirrors = s.surveyMembers(ctx, nil, probeTimeout) })
 	}
-	st, now := s.memberStatus(ctx), store.TimeOf(time.Now())
+	st, err := s.memberStatus(ctx)
+	now := store.TimeOf(time.Now())
 	calls.Wait()
+	if err != nil {
+		return nil, err
+	}
 
 	var reports []mirrorReport
 	if mirrors != nil {
@@ -42,8 +48,9 @@ func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.St
 	return st, nil
 }
 
-// memberStatus collects the state of all members.
-func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
+// memberStatus collects the state of all members. It fails if this node was removed, because the
+// members then reject it, and would all appear lost.
+func (s *Server) memberStatus(ctx context.Context) (*cluster.Status, error) {
 	members, self := s.node.Members(), s.progress()
 	out := &cluster.Status{
 		FormatVersion: store.FormatVersion,
@@ -71,6 +78,12 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 		return &p, nil
 	})
 	relaying.Wait()
+	for _, err := range errs {
+		var goodbye *wire.Goodbye
+		if errors.As(err, &goodbye) && goodbye.Removed {
+			return nil, store.Errorf(store.CodeUnavailable, "node %q was removed from the cluster", s.node.Name())
+		}
+	}
 
 	last := s.lastReports(members, relayed)
 	voters, alive := 0, 0
@@ -100,7 +113,7 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	s.node.Image().System(applier.RekeyPath, &roll)
 	out.Rekey, out.Autoremove = roll.Phase, autoremove(s.node.Image())
 	out.CanLose = max(alive-(voters/2+1), 0)
-	return out
+	return out, nil
 }
 
 // maxEnding limits the expiring certificates in the status, which must fit in one message.

@@ -17,11 +17,15 @@ import (
 // Layout describes the table for one kind of document.
 type Layout struct {
 	Columns  []Column
+	Kind     string // kind of the documents, if package fields describes them
 	Document any    // zero value of the document type, used to find field names
 	Example  string // a field that is not a column, shown in help
 
 	// Fallbacks maps a field to another one, in which some documents store its value instead.
 	Fallbacks map[string]string
+
+	// Omitted maps a field to the value that is stored by omitting the field.
+	Omitted map[string]string
 }
 
 // Column describes how one document field is shown in a table.

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-var layout = Layout{Document: store.Client{}, Columns: []Column{
+var layout = Layout{Kind: "client", Document: store.Client{}, Columns: []Column{
 	{Title: "ID", Field: "client_id", Shown: Always},
 	{Title: "SCOPES>", Field: "scopes", Shown: Always, Count: true},
 	{Title: "VERIFY UNTIL", Field: "verify_until", Shown: Wide},

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -15,6 +17,7 @@ import (
 type Term struct {
 	Name    string // a column or a field
 	negated bool
+	bare    bool // written as NAME or !NAME, which compare with the empty value
 	pattern pattern
 }
 
@@ -38,7 +41,7 @@ func parseTerm(text string) (Term, error) {
 	}
 	name, value, found := strings.Cut(text, "=")
 	if !found {
-		return Term{}, fmt.Errorf("%q has no operator", text)
+		return parseBareTerm(strings.TrimSpace(text))
 	}
 	name, negated := strings.CutSuffix(name, "!")
 	if !negated {
@@ -54,6 +57,18 @@ func parseTerm(text string) (Term, error) {
 		term.pattern = append(term.pattern, literal)
 	}
 	return term, nil
+}
+
+// bareName excludes the operators of other languages, which would otherwise become part of a label's key.
+var bareName = lazy.Regexp(`^[\w./#-]+$`)
+
+// parseBareTerm parses NAME, which requires a value, or !NAME, which requires that there is none.
+func parseBareTerm(text string) (Term, error) {
+	name, missing := strings.CutPrefix(text, "!")
+	if !bareName().MatchString(name) {
+		return Term{}, fmt.Errorf("%q has no operator", text)
+	}
+	return Term{Name: name, negated: !missing, bare: true, pattern: pattern{""}}, nil
 }
 
 // splitUnescaped splits s at each separator that is not escaped. The parts keep their backslashes.
@@ -109,7 +124,7 @@ type Condition struct {
 	Column Column
 	isList bool
 
-	// omitted is the value of a boolean or number that a document omits because it is zero.
+	// omitted is the value that a document means if it omits the field, such as false or 0.
 	omitted json.RawMessage
 }
 
@@ -117,7 +132,7 @@ type Condition struct {
 // because with != such a mistake would select every object.
 func (l Layout) Condition(column Column, term Term) (Condition, error) {
 	c := Condition{Term: term, Column: column}
-	if column.Values != nil && !slices.ContainsFunc(column.Values, term.pattern.matches) {
+	if column.Values != nil && !term.bare && !slices.ContainsFunc(column.Values, term.pattern.matches) {
 		return c, fmt.Errorf("%s must be %s", term.Name, strings.Join(column.Values, " or "))
 	}
 	field := fieldType(reflect.TypeOf(l.Document), column.Field)
@@ -130,6 +145,9 @@ func (l Layout) Condition(column Column, term Term) (Condition, error) {
 	if field.Kind() == reflect.Bool || field.Kind() == reflect.Int {
 		c.omitted, _ = json.Marshal(reflect.Zero(field).Interface()) // false or 0
 	}
+	if value, ok := l.Omitted[column.Field]; ok {
+		c.omitted = output.Quoted(value)
+	}
 	if field.Kind() == reflect.Pointer {
 		field = field.Elem()
 	}
@@ -141,6 +159,8 @@ func (l Layout) Condition(column Column, term Term) (Condition, error) {
 		if strings.Trim(strings.Join(term.pattern, ""), "0123456789") != "" || term.pattern.isEmpty() {
 			return c, fmt.Errorf("%s is a count; to match the entries, use %s", term.Name, column.Field)
 		}
+	case term.bare && l.storesFalse(column):
+		return c, fmt.Errorf("%s always has a value; write %[1]s=true or %[1]s=false", term.Name)
 	case !isLiteral || value == "":
 		return c, nil
 	case field.Kind() == reflect.Bool:
@@ -158,9 +178,11 @@ func (l Layout) Condition(column Column, term Term) (Condition, error) {
 	return c, nil
 }
 
-// MatchesEmptyByAccident reports whether the value is a lone *, which seems to require a value but does not.
-func (c Condition) MatchesEmptyByAccident() bool {
-	return !c.isList && slices.Equal(c.pattern, pattern{"", ""})
+// storesFalse reports whether a column is a boolean that documents have even if it is false.
+func (l Layout) storesFalse(column Column) bool {
+	var members map[string]json.RawMessage
+	zero, _ := json.Marshal(l.Document) // documents are always encodable
+	return json.Unmarshal(zero, &members) == nil && string(column.field(members)) == "false"
 }
 
 // Matches reports whether a document meets all conditions. The function when formats timestamps.

@@ -50,6 +50,8 @@ func TestSelectorMatchesColumnsAndFields(t *testing.T) {
 		"audience=": true, "audience=*": false, "audience!=x": true, "scopes=": false, "contacts=": true,
 		"labels.tier=": true, "labels.tier=*": true, "labels.tier!=": false, "labels.plan!=": true, "workload.issuer=": true,
 
+		"scopes": true, "!scopes": false, "audience": false, "!audience": true, "labels.plan, !labels.tier": true, "registered": false,
+
 		// Other spellings.
 		"enabled=true": true, "enabled=Yes": true, "enabled=no": false, "client_name=true": false,
 		"registered=false": true, "registered=no": true, "registered=": true, "registered=true": false,
@@ -64,7 +66,7 @@ func TestSelectorMatchesColumnsAndFields(t *testing.T) {
 }
 
 func TestSelectorRejectsInvalidSyntax(t *testing.T) {
-	for _, selector := range []string{"", " ", ",", "id", "id=a,", "id=a,b", "id=a=b", "id===a", "id!==a", `id=a\`, `id=\a`, "id in (a)"} {
+	for _, selector := range []string{"", " ", ",", "!", "!!id", "id!", "labels.n>1", "id=a,", "id=a=b", "id===a", "id!==a", `id=a\`, `id=\a`, "id in (a)"} {
 		if terms, err := ParseSelector(selector); err == nil {
 			t.Errorf("ParseSelector(%q) = %+v, want an error", selector, terms)
 		}
@@ -98,7 +100,7 @@ func TestSelectorAgreesWithRegexp(t *testing.T) {
 }
 
 func FuzzSelector(f *testing.F) {
-	for _, seed := range []string{"a=b,c!=*d", `a==\,\`, "=", "\xff!="} {
+	for _, seed := range []string{"a=b,c!=*d", "a,!b", `a==\,\`, "=", "\xff!="} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -113,4 +115,29 @@ func FuzzSelector(f *testing.F) {
 			t.Errorf("the escaped value %q is parsed as %+v, %v", s, terms, err)
 		}
 	})
+}
+
+func TestSelectorDoubtsEmptyAndImpossibleValues(t *testing.T) {
+	for selector, want := range map[string]string{
+		"labels.pr=":                      "write '!labels.pr'",
+		"labels.pr!=":                     "write labels.pr to",
+		"labels.pr=*":                     "also matches a missing value",
+		"grant_types!=client-credentials": "its values are authorization_code,",
+		"grant_types=x*":                  `is never "x*"`,
+		"id!=client/acme/web":             "it must be 1 to 80 letters",
+		`tenant!="acme"`:                  "it must be 1 to 63 lowercase",
+
+		"labels.pr": "", "!labels.pr": "", "scopes=*": "", "grant_types!=client_*": "", "id=web*": "", "upper=A/B": "", "SCOPES=0": "",
+		"access_token_ttl=1h": "", "allowed_cors_origins=capacitor://localhost": "", "redirect_uris=https://a.example/cb": "",
+	} {
+		terms, err := ParseSelector(selector)
+		if err != nil {
+			t.Fatal(err)
+		}
+		column, _ := layout.Find(terms[0].Name)
+		condition, err := layout.Condition(column, terms[0])
+		if got := layout.Doubt(condition); err != nil || !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("Doubt(%s) = %q, %v; want %q", selector, got, err, want)
+		}
+	}
 }

@@ -1,11 +1,14 @@
 package reading
 
 import (
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/listing"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -16,9 +19,9 @@ const FieldSelectorHelp = `-l matches only labels. --field-selector matches the 
 Write NAME=VALUE, NAME==VALUE or NAME!=VALUE, and separate several terms with commas. All of them
 must match. A list matches if any entry does, and with != if none does.
 
-In a value, * matches any text. A missing value is empty, so NAME!= finds the objects that have
-one. Booleans are true, false, yes or no. Put a backslash before a literal comma, equals sign,
-asterisk or backslash.`
+NAME alone finds the objects that have a value, and !NAME those that have none. In a value, *
+matches any text. Booleans are true, false, yes or no. Put a backslash before a literal comma,
+equals sign, asterisk or backslash. An empty or impossible value causes a warning.`
 
 // AddFieldSelector adds the --field-selector flag.
 func (a *ListFlags) AddFieldSelector(cmd *cobra.Command) {
@@ -37,7 +40,7 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 	terms, err := listing.ParseSelector(selector)
 	if err != nil {
 		return cli.Usagef("--field-selector: %v", err).
-			WithHint(`write NAME=VALUE or NAME!=VALUE, with commas between terms; in a value, the escapes are \, \= \* and \\`)
+			WithHint(`write NAME=VALUE, NAME!=VALUE, NAME or !NAME, with commas between terms; in a value, the escapes are \, \= \* and \\`)
 	}
 	for _, term := range terms {
 		column, err := a.column("field-selector", term.Name)
@@ -48,8 +51,8 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 		if err != nil {
 			return cli.Usagef("--field-selector: %v", err)
 		}
-		if condition.MatchesEmptyByAccident() {
-			if err := cli.Warn(e, cli.Stop, cli.UnlessQuiet, "* also matches a missing value; to require a value, write %s", store.ShellWord(term.Name+"!=")); err != nil {
+		if doubt := a.layout.Doubt(condition); doubt != "" {
+			if err := cli.Warn(e, cli.Stop, cli.UnlessQuiet, "%s", doubt); err != nil {
 				return err
 			}
 		}
@@ -62,6 +65,9 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 func (a *ListFlags) filter(e *cli.Env, objects []Listed) ([]Listed, error) {
 	if len(a.conditions) == 0 {
 		return objects, nil
+	}
+	if err := a.warnOfMistakenID(e, objects); err != nil {
+		return nil, err
 	}
 	// Env.When would make the result depend on the output format.
 	age := func(t store.Time) string { return output.Span(max(e.CurrentTime().Sub(t.Std()), 0)) }
@@ -77,4 +83,18 @@ func (a *ListFlags) filter(e *cli.Env, objects []Listed) ([]Listed, error) {
 		}
 	}
 	return matching, nil
+}
+
+// warnOfMistakenID warns about a term such as name!=acme, which does not spare the tenant with that slug.
+func (a *ListFlags) warnOfMistakenID(e *cli.Env, objects []Listed) error {
+	for _, c := range a.conditions {
+		if i := slices.IndexFunc(objects, func(o Listed) bool { return c.MistakesID(o.Document) }); i >= 0 {
+			column := "id"
+			if a.layout.Kind == kinds.Tenant {
+				column = "slug"
+			}
+			return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s; use %s instead", c.Name, objects[i].Name, column)
+		}
+	}
+	return nil
 }

@@ -55,7 +55,7 @@ func NewClient(env *cli.Env) *cobra.Command {
 }
 
 // clientLayout defines the columns of "client list".
-var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: append(withMeta(
+var clientLayout = listing.Layout{Kind: kinds.Client, Document: store.Client{}, Example: "grant_types", Columns: append(withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "ID", Field: "client_id", Shown: listing.Always},
 	listing.Column{Title: "NAME", Field: "client_name", Shown: listing.Terminal, Rewrite: shortName, Minor: 5},

@@ -17,7 +17,7 @@ func TestListRejectsInvalidFlagsBeforeConnecting(t *testing.T) {
 		{"client list -A --continue x", "--continue cannot be used with --sort or --all-tenants"},
 		{"client list -t acme --sort id --continue x", "--continue cannot be used with --sort or --all-tenants"},
 		{"tenant list --field-selector=", "--field-selector is empty"},
-		{"tenant list --field-selector slug=a,b", `--field-selector: "b" has no operator`},
+		{"tenant list --field-selector slug=a,labels.n>1", `--field-selector: "labels.n>1" has no operator`},
 		{"client list -A --field-selector scope=a", "--field-selector: \"scope\" is neither a column nor a field\n  did you mean \"scopes\"?"},
 		{"client list -A --field-selector enabled!=flase", "--field-selector: enabled must be true, false, yes or no"},
 		{"client list -A --field-selector access_token_ttl=long", "--field-selector: access_token_ttl must be a duration"},

@@ -50,7 +50,7 @@ func detachMode(cmd *cobra.Command) func(*mutation.Request) {
 }
 
 // scopeLayout defines the columns of "scope list".
-var scopeLayout = listing.Layout{Document: store.Scope{}, Example: "depends_on", Columns: withMeta(
+var scopeLayout = listing.Layout{Kind: kinds.Scope, Document: store.Scope{}, Example: "depends_on", Columns: withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},
 	listing.Column{Title: "SYSTEM", Field: "system", Shown: listing.Always, Minor: 3},

@@ -37,9 +37,11 @@ func NewTenant(env *cli.Env) *cobra.Command {
 
 // tenantLayout defines the columns of "tenant list".
 var tenantLayout = listing.Layout{
+	Kind:      kinds.Tenant,
 	Document:  store.Tenant{},
 	Example:   "key_policy.alg",
 	Fallbacks: map[string]string{"login.upstream": "login.guarded_upstream"},
+	Omitted:   map[string]string{"registration": "off"},
 	Columns: withMeta(
 		listing.Column{Title: "SLUG", Field: "slug", Shown: listing.Always},
 		listing.Column{Title: "STATE", Field: "state", Shown: listing.Always, Values: []string{store.TenantActive, store.TenantSuspended}},

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/login"
@@ -44,6 +45,21 @@ func writeCompletion(root *cobra.Command, shell string, env *cli.Env) error {
 		return err.WithHint("did you mean %q?", near)
 	}
 	return err.WithHint("supported shells: %s", strings.Join(shells, ", "))
+}
+
+// isCompletionRequest reports whether a shell runs cpctl to complete a word.
+func isCompletionRequest(args []string) bool {
+	return len(args) > 0 && args[0] == cobra.ShellCompRequestCmd
+}
+
+// unquoteUsages removes the backticks that mark a flag's value, because cobra offers the usage texts as they are.
+func unquoteUsages(cmd *cobra.Command) {
+	unquote := func(f *pflag.Flag) { _, f.Usage = pflag.UnquoteUsage(f) }
+	cmd.Flags().VisitAll(unquote)
+	cmd.PersistentFlags().VisitAll(unquote)
+	for _, sub := range cmd.Commands() {
+		unquoteUsages(sub)
+	}
 }
 
 func completeGlobals(env *cli.Env, root *cobra.Command) {

@@ -124,3 +124,10 @@ func TestCompletionScripts(t *testing.T) {
 		}
 	}
 }
+
+func TestCompletionDescribesFlagsWithoutBackticks(t *testing.T) {
+	got := clitest.NewWorld().Run("__complete", "key", "rotate", "--").Out
+	if !strings.Contains(got, "WHEN to use color") || strings.Contains(got, "`") {
+		t.Errorf("got %q, want descriptions without backticks", got)
+	}
+}

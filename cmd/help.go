@@ -167,7 +167,11 @@ For manifests, -t only supplies a missing tenant. This applies to %s and "lint -
 -t limits no other command that covers several tenants. These commands warn about it: %s.
 
 If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
-and trusts of mirrors and gates, which take all the tenants that you name.`
+and trusts of mirrors and gates, which take all the tenants that you name.
+
+With --stop-on-warning, a command that doubts its command line or input changes nothing, prints no
+result and exits with 8, even with --quiet. Warnings about a change's effect never stop it. Previews
+stop only for their flags, and servers ignore the flag. Later versions may stop in more cases.`
 
 // helpExitCodes prints the table of exit codes.
 func helpExitCodes(e *cli.Env) error {

@@ -28,8 +28,8 @@ func newRoot(env *cli.Env) *cobra.Command {
 	root := cli.Group(&cobra.Command{
 		Use:   "cpctl",
 		Short: "Manage the configuration of a multi-tenant identity platform",
-		Long: `cpctl manages OAuth clients, scopes and signing keys for a platform with many
-tenants. Its token server, cpctl-provider, issues tokens for them.
+		Long: `Manage OAuth clients, scopes and signing keys for a platform with many
+tenants. The token server, cpctl-provider, issues tokens for them.
 
 Commands connect to the cluster that you logged in to, or else to the node on this machine.`,
 		Example: `  cpctl node >node.log 2>&1 &
@@ -91,6 +91,9 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 		root.SetHelpCommandGroupID(groupOther)
 	}
 	completeGlobals(env, root)
+	if isCompletionRequest(env.Args) {
+		unquoteUsages(root)
+	}
 	return root
 }
 

@@ -52,14 +52,18 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// 2. It blocks no change, whether it is active or retiring.
+	// 2. It blocks no change while it is active, but cannot become active again.
 	const rotate = `echo "$S" | cpctl client secret rotate job --secret-file -`
 	wantWarning(rotate)
 	for range 2 {
 		wantWarning("cpctl apply -f job.yaml -f other.yaml --secrets-out out --request-id both")
 	}
 	w.run(t, "cpctl client get other && cpctl client secret rotate job")
-	wantWarning("cpctl apply -f job.yaml")
+	for _, command := range []string{"cpctl apply -f job.yaml", rotate} {
+		if out := w.run(t, command+"; echo exit $?"); !strings.Contains(out, "but got an unresolved reference") || !strings.Contains(out, "exit 2") {
+			t.Errorf("%s printed %q, want a refusal of the retiring reference", command, out)
+		}
+	}
 
 	// 3. A replay succeeds even if the secret is gone.
 	w.run(t, "cpctl client delete job --yes")

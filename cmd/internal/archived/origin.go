@@ -174,6 +174,9 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 	}
 
 	reason := "checking its HMAC requires --cluster-key-file"
+	if !o.Offline {
+		reason += " or --require-authentic"
+	}
 	if o.Keys != nil {
 		if result := snapshot.Check(proof, o.Keys.Keys()); result != snapshot.Unauthenticated {
 			return &cluster.Origin{Authenticity: result}, nil

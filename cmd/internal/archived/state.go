@@ -17,7 +17,8 @@ type State struct {
 	Image *store.Image
 	Now   store.Time // current time, for diffs and for the expiry of secrets
 
-	Proof *snapshot.Proof // the archive's proof of origin; nil for a data directory
+	ClusterID string          // the cluster that saved the archive; empty for a data directory
+	Proof     *snapshot.Proof // the archive's proof of origin; nil for a data directory
 }
 
 func (s *State) info() cluster.ReadInfo {

@@ -2,16 +2,22 @@ package cli
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // An empty value usually comes from an unset shell variable. Most commands treat it like an omitted flag,
 // and so do more than the user meant.
 
-// narrowingFlags limit what a command reads, changes or prints.
-var narrowingFlags = []string{"tenant", "only", "by", "type", "since", "until", "from", "kid", "alg", "node", "client-id", "out", "secret-file"}
+// doubtfulIfEmpty lists the flags without which a command does more, or checks less.
+var doubtfulIfEmpty = []string{
+	"tenant", "only", "by", "type", "since", "until", "from", "kid", "alg", "node", "client-id", "out", "secret-file",
+	"issuer", "request-id", "cluster-key-file",
+}
 
 // refusedIfEmpty lists, by flag, the commands in which an empty value does lasting harm. The others only
 // warn, because scripts may rely on it. Whether an empty --secret-out does harm depends on the client.
@@ -20,15 +26,46 @@ var refusedIfEmpty = map[string][]string{
 	"only":   {"restore", "snapshot restore"},
 }
 
-// CheckEmptyFlags refuses or warns about narrowing flags with an empty value.
+// CheckEmptyFlags refuses or warns about flags with an empty value.
 func CheckEmptyFlags(e *Env, cmd *cobra.Command) error {
-	for _, name := range narrowingFlags {
+	for _, name := range doubtfulIfEmpty {
 		removesDefault := name == "tenant" && isAmong(cmd, configCommands)
 		if !IsEmptyFlag(cmd, name) || removesDefault {
 			continue
 		}
 		if err := e.checkEmptyFlag(cmd, name); err != nil {
 			return err
+		}
+	}
+	if isSet(cmd, "offline") && IsEmptyFlag(cmd, "data-dir") { // other commands warn when they connect
+		if err := e.checkEmptyFlag(cmd, "data-dir"); err != nil {
+			return err
+		}
+	}
+	return e.checkEmptyPairs(cmd)
+}
+
+// emptyIssuerWarning is for a flag that sets a tenant's issuer to "".
+const emptyIssuerWarning = "%s is empty, so the tenant has no issuer; check for an unset variable, or pass --set issuer=null"
+
+// checkEmptyPairs warns about the empty values of flags that take KEY=VALUE.
+func (e *Env) checkEmptyPairs(cmd *cobra.Command) error {
+	if isAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
+		return Warn(e, Stop, UnlessQuiet, emptyIssuerWarning, "--set issuer=")
+	}
+	for _, label := range flagValues(cmd, "selector") {
+		if key, value, found := strings.Cut(label, "="); found && key != "" && value == "" {
+			return Warn(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
+		}
+	}
+	return nil
+}
+
+// flagValues returns the values of a repeatable flag, or nil if cmd has no such flag.
+func flagValues(cmd *cobra.Command, name string) []string {
+	if f := cmd.Flags().Lookup(name); f != nil {
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			return list.GetSlice()
 		}
 	}
 	return nil
@@ -43,6 +80,8 @@ func (e *Env) checkEmptyFlag(cmd *cobra.Command, name string) error {
 	case isAmong(cmd, refusedIfEmpty[name]):
 		return Usagef("--%s is empty; nothing was changed", name).
 			WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
+	case name == "issuer" && isAmong(cmd, []string{"tenant"}):
+		return Warn(e, Stop, UnlessQuiet, emptyIssuerWarning, "--issuer")
 	case name == "tenant" && commandName(cmd) == "undo":
 		return Warn(e, Stop, EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
 	}

@@ -64,6 +64,36 @@ func (e *Env) readFile(path string, most int64) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
+// ErrTooLarge is the error of [ReadExisting] for a file that exceeds its limit.
+var ErrTooLarge = errors.New("the file is too large")
+
+// ReadExisting is [os.ReadFile] with a size limit in bytes. Use it for a file that a command may have
+// written earlier, because a wrong path can name a file of any size.
+func ReadExisting(path string, most int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	tooLarge := &os.PathError{Op: "read", Path: path, Err: ErrTooLarge}
+	st, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if st.Mode().IsRegular() && st.Size() > most {
+		return nil, tooLarge
+	}
+	b := bytes.NewBuffer(make([]byte, 0, min(st.Size(), most)+bytes.MinRead))
+	if _, err := b.ReadFrom(io.LimitReader(f, most+1)); err != nil {
+		return nil, err
+	}
+	if int64(b.Len()) > most { // a device or a pipe has no size
+		return nil, tooLarge
+	}
+	return b.Bytes(), nil
+}
+
 // FileReason returns the path and the reason of an error, without the name of the
 // system call.
 func FileReason(path string, err error) string {

@@ -195,6 +195,14 @@ func (e *Env) Note(format string, args ...any) {
 	}
 }
 
+// Remind is like [Env.Note], but prints only to a terminal. It is for advice that does not depend on the
+// result, which would be noise in the log of a job that runs every day.
+func Remind(e *Env, format string, args ...any) {
+	if e.ErrTerminal {
+		e.Note(format, args...)
+	}
+}
+
 // PrintStderr prints a line even with --quiet. It is for a part of the result that stdout has no room for.
 func PrintStderr(e *Env, line string) {
 	var b strings.Builder

@@ -65,6 +65,9 @@ func Warn(e *Env, stopping Stopping, visibility Visibility, format string, args 
 	return nil
 }
 
+// StopsOnWarning reports whether --stop-on-warning is in effect.
+func StopsOnWarning(e *Env) bool { return e.Flags.stopOnWarning }
+
 // Stopped reports whether a warning has stopped the command.
 func Stopped(e *Env) bool { return e.stopped != nil }
 

@@ -119,6 +119,9 @@ func (f *Fake) Check(_ context.Context, args cluster.CheckRequest) (*cluster.Che
 
 func (f *Fake) Request(_ context.Context, args cluster.RequestQuery) (*cluster.RequestState, error) {
 	f.Asked = append(f.Asked, args)
+	if f.RequestState == nil {
+		return &cluster.RequestState{State: cluster.RequestNotSeen}, f.Fail
+	}
 	return f.RequestState, f.Fail
 }
 

@@ -263,7 +263,7 @@ func SelectorOf(flag string, given []string) (map[string]string, error) {
 		}
 		if strings.HasSuffix(key, "!") || strings.HasPrefix(value, "=") {
 			return nil, cli.Usagef("%s %q: only KEY=VALUE selectors are supported", flag, g).
-				WithHint("for other conditions, use -o json and filter the output with a tool such as jq")
+				WithHint("the list commands accept other conditions, as in --field-selector 'labels.env!=prod'")
 		}
 		if err := checkSingleLabel(flag, g); err != nil {
 			return nil, err

@@ -72,7 +72,7 @@ func (t *Tree) inheritFiles() {
 	for _, name := range t.manifestFiles(t.above) {
 		path := filepath.Join(t.Dir, filepath.FromSlash(name))
 		ref, _ := refOfFile(strings.TrimPrefix(name, t.above))
-		if text, err := os.ReadFile(path); err == nil && looksExported(path, text, ref) {
+		if text, err := cli.ReadExisting(path, MaxTreeFile); err == nil && looksExported(path, text, ref) {
 			t.sums[name+inherited] = sum(text)
 		}
 	}
@@ -105,7 +105,7 @@ func (t *Tree) isInherited(path string, text []byte) bool {
 // that they name are treated as edited by the user.
 func (t *Tree) readRecord(by string) (map[string]string, error) {
 	path := t.record(by)
-	b, err := os.ReadFile(path)
+	b, err := cli.ReadExisting(path, maxRecord)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Usagef("%s", cli.FileReason(path, err))
 	}
@@ -163,7 +163,7 @@ func (t *Tree) IsWritten(path string) (bool, error) {
 	if err := t.load(); err != nil {
 		return false, err
 	}
-	b, err := os.ReadFile(path)
+	b, err := cli.ReadExisting(path, MaxTreeFile)
 	return err == nil && t.isWritten(path, b), nil
 }
 
@@ -186,7 +186,7 @@ func (t *Tree) SaveRecord() error {
 	}
 
 	path := t.record(t.By)
-	old, err := os.ReadFile(path)
+	old, err := cli.ReadExisting(path, maxRecord)
 	if string(old) == b.String() && (err == nil || b.Len() == 0) {
 		return nil
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -50,7 +49,7 @@ func ReadForeign(e *cli.Env, path string, options ForeignOptions) ([]ForeignFile
 			if !springFile().MatchString(name) {
 				continue
 			}
-			if content, _ := os.ReadFile(name); springServerProperty().Match(content) { // an unreadable file is ignored
+			if content, _ := cli.ReadExisting(name, defaultBytes); springServerProperty().Match(content) { // an unreadable file is ignored
 				files = append(files, &source{name: name, found: true})
 			}
 		}

@@ -136,7 +136,7 @@ func readSettingSecret(e *cli.Env, path string) (string, error) {
 	}
 	NoteSpace(e, "file "+path, secret)
 	if MayBeUnresolved(secret) { // not an error, because a server may resolve its own settings
-		WarnUnresolved(e, "file "+path)
+		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, unresolvedWarning, "file "+path)
 	}
 	return secret, nil
 }

@@ -15,6 +15,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// MaxTreeFile is the maximum size of an existing manifest in a [Tree], and maxRecord that of its checksum file.
+const (
+	MaxTreeFile = defaultBytes
+	maxRecord   = 256 << 20
+)
+
 // Tree is a directory with a file for each object:
 //
 //	acme/tenant.yaml
@@ -135,7 +141,7 @@ func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte
 		return nil, err
 	}
 
-	old, err := os.ReadFile(path)
+	old, err := cli.ReadExisting(path, MaxTreeFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &Change{Path: path, text: text, members: members}, nil
 	}
@@ -317,7 +323,7 @@ func (t *Tree) Strays(isKept func(store.Ref) bool) ([]string, error) {
 
 // Remove removes a file and any parent directories that become empty.
 func (t *Tree) Remove(path string) error {
-	if text, err := os.ReadFile(path); err == nil {
+	if text, err := cli.ReadExisting(path, MaxTreeFile); err == nil {
 		if err := t.copyIfInherited(path, text); err != nil {
 			return err
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 // A pipeline that fails to resolve a reference, such as $(NAME), passes it on as text. As a client's secret,
-// that text would give tokens to anyone who can read the pipeline. Commands therefore refuse to store it as a
-// new secret. Otherwise they only warn, because previews often run without secrets, and because a secret that
+// that text would give tokens to anyone who can read the pipeline. Commands therefore refuse to make it the
+// active secret. Otherwise they only warn, because previews often run without secrets, and because a secret that
 // is already stored must not block other changes.
 
 var (
@@ -19,6 +19,14 @@ var (
 
 	// bareVariable matches $NAME, which could also be a password.
 	bareVariable = lazy.Regexp(`^\$[A-Z_][A-Z0-9_]*$`)
+
+	// placeholderForm matches other text that rarely is a password, also in quotes.
+	placeholderForm = lazy.Regexp(`^["']?(?:` + strings.Join([]string{
+		`\$\([^()]+\)`, `\$\{[^{}]+\}`, `\$\[.+\]`, `\$env:\w+`, `%[\w.]+%`, // shells and pipelines
+		`\{\{.*[ :].*\}\}`, `#\{.+\}#?`, `\(\(.+\)\)`, `<.+>`, `__\w+__`, // templates
+		`(?:vault:|ref\+\w+://|arn:aws:).+`, `@Microsoft\.KeyVault\(.+\)`, // secret stores
+		`null`, `None`, `undefined`, `\*+`, `\[(?:MASKED|REDACTED)\]`, // missing and masked values
+	}, "|") + `)["']?$`)
 )
 
 const resolveAdvice = "check that the pipeline defines the variable, or fetches or decrypts the value"
@@ -28,6 +36,11 @@ func IsUnresolved(secret string) bool { return referenceForm().MatchString(strin
 
 // MayBeUnresolved is like [IsUnresolved], but includes text that could also be a real secret.
 func MayBeUnresolved(secret string) bool {
+	return IsVariable(secret) || placeholderForm().MatchString(strings.TrimSpace(secret))
+}
+
+// IsVariable is like [IsUnresolved], but includes $NAME. Its warning survives --quiet even if the secret is not new.
+func IsVariable(secret string) bool {
 	return IsUnresolved(secret) || bareVariable().MatchString(strings.TrimSpace(secret))
 }
 
@@ -36,7 +49,16 @@ func UnresolvedError(source string) *store.Error {
 	return cli.Usagef("%s: expected a secret, but got an unresolved reference; nothing was changed", source).WithHint(resolveAdvice)
 }
 
-// WarnUnresolved warns about a secret that [MayBeUnresolved], even with --quiet.
-func WarnUnresolved(e *cli.Env, source string) {
-	cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: the secret looks like an unresolved reference; %s", source, resolveAdvice)
+const unresolvedWarning = "%s: the secret looks like an unresolved reference; " + resolveAdvice
+
+// WarnUnresolved warns about a client's secret that [MayBeUnresolved]. isNew says whether the command would
+// make it the active secret. Only then can the warning stop the command.
+func WarnUnresolved(e *cli.Env, source, secret string, isNew bool) error {
+	switch {
+	case isNew:
+		return cli.Warn(e, cli.StopUnlessPreview, cli.EvenIfQuiet, unresolvedWarning, source)
+	case IsVariable(secret):
+		return cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, unresolvedWarning, source)
+	}
+	return cli.Warn(e, cli.NoStop, cli.UnlessQuiet, unresolvedWarning, source)
 }

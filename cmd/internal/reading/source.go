@@ -85,5 +85,5 @@ func WithState(e *cli.Env, path string, work func(*archived.State) error) error 
 	if err != nil {
 		return err
 	}
-	return work(&archived.State{Image: c.Image, Now: now, Proof: &c.Proof})
+	return work(&archived.State{Image: c.Image, Now: now, ClusterID: c.Manifest.ClusterID, Proof: &c.Proof})
 }

@@ -191,6 +191,8 @@ func ShowObjects(e *cli.Env, a *cluster.Applied, people func() error) error {
 // the tenant's slug, or a placeholder if several tenants were deleted.
 func NoteTenantArchive(e *cli.Env, slug string, saved *cluster.Saved, notSaved string) {
 	switch {
+	case saved != nil && !e.ErrTerminal: // "cpctl undo" prints the command too
+		e.Note("saved an archive on node %q: %s", saved.Node, saved.Path)
 	case saved != nil:
 		e.Note("saved an archive before the deletion; to restore the tenant, %s", RestoreTenantCommand(*saved, slug))
 	case notSaved != "":

@@ -79,29 +79,16 @@ func (w *Flags) Request(op mutation.Op, ref store.Ref) *mutation.Request {
 
 // Send sends a write request and prints the leader's note, such as that the cluster level was raised.
 // If the outcome is unknown, the error's hint shows how to retry safely.
-func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*mutation.Answer, error) {
+//
+// A warning that contains one of the expected texts only repeats what the user asked for. It is not printed,
+// but stays in the response.
+func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request, expected ...string) (*mutation.Answer, error) {
 	ans, err := c.Write(ctx, req)
 	if err != nil {
 		return nil, AddRetryHint(e, err, req.ID)
 	}
-	ShowNote(e, ans.Note)
+	ShowNote(e, relevantNote(e, ans, expected))
 	return ans, nil
-}
-
-// ShowNote prints a note from the leader, with each of its warnings on a line of its own.
-func ShowNote(e *cli.Env, note string) {
-	for line := range strings.Lines(strings.ReplaceAll(note, "; warning: ", "\nwarning: ")) {
-		showLeaderLine(e, strings.TrimSuffix(line, "\n"))
-	}
-}
-
-// showLeaderLine prints one note or warning from the leader.
-func showLeaderLine(e *cli.Env, line string) {
-	if warning, ok := strings.CutPrefix(line, "warning: "); ok {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s", warning)
-		return
-	}
-	e.Note("%s", line)
 }
 
 // AddRetryHint adds a hint to err if the outcome of the request is unknown. The hint repeats the

@@ -67,9 +67,18 @@ const (
 	WithoutKeysFlag = "--without-keys"
 
 	// SecretReactivated appears in a diff's note, and SecretKnown in a rotation's note, if the client
-	// already has the given secret.
+	// already has the given secret. SecretKnown is followed by " as ", the secret's ID and a comma.
 	SecretReactivated = "becomes active again"
 	SecretKnown       = "already had this secret"
+
+	// These appear in the leader's warnings about a write. A command omits the one that it was asked to cause.
+	TenantEnabled     = "is suspended, and becomes active again"
+	ClientEnabled     = "is disabled, and becomes enabled again"
+	DenyRuleLifted    = "of login.deny is lifted"
+	DefinedInManifest = "is defined in a manifest"
+
+	// ManifestSecretReminder begins a remark in a rotation's note.
+	ManifestSecretReminder = "if the manifest of client"
 
 	// SecretAdvice, MaxDeletesFlag and TakeOverFlag appear in the leader's errors for an apply. The
 	// node that serves the HTTP API replaces them with advice for HTTP clients.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -160,7 +161,7 @@ func (c *comparison) run() error {
 
 func (c *comparison) compareTenant() {
 	if c.before.State == store.TenantSuspended && c.after.State == store.TenantActive {
-		c.add(GuardRemoved, "is suspended, and becomes active again")
+		c.add(GuardRemoved, errtext.TenantEnabled)
 	}
 	if c.before.Issuer != "" && c.after.Issuer == "" {
 		c.add(GuardRemoved, "loses its issuer %s, so it is no longer served, and its clients get no tokens", c.before.Issuer)
@@ -226,7 +227,7 @@ func (c *comparison) compareLogin() {
 	}
 	for _, rule := range old.Deny {
 		if !stillDenies(old, login, rule) {
-			c.add(GuardRemoved, "the rule %s of login.deny is lifted, and no longer keeps anyone out", Rules(rule))
+			c.add(GuardRemoved, "the rule %s "+errtext.DenyRuleLifted+", and no longer keeps anyone out", Rules(rule))
 		}
 	}
 	if isNew := c.before.Slug == ""; isNew || !c.Restore {
@@ -269,7 +270,7 @@ func (c *comparison) compareClients() {
 		c.compareClientSettings(ref, next)
 		c.compareSecrets(ref, next)
 		if old := c.stored(ref); old != nil && !field[bool](old, "enabled") && field[bool](next, "enabled") {
-			message := fmt.Sprintf("is disabled, and becomes enabled again; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
+			message := fmt.Sprintf(errtext.ClientEnabled+"; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
 			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})
 		}
 	}

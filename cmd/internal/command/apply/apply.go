@@ -104,10 +104,9 @@ func NewApply(env *cli.Env) *cobra.Command {
 			if err := wanted.checkCluster(ctx, env, c); err != nil {
 				return err
 			}
-			if err := a.refuseUnresolved(ctx, c, wanted); err != nil {
+			if err := a.checkUnresolved(ctx, c, wanted); err != nil {
 				return err
 			}
-			wanted.warnUnresolved(env)
 			return a.run(ctx, c, wanted, slow)
 		})
 	}

@@ -81,34 +81,51 @@ func (m *manifests) generateSecrets(e *cli.Env, dir string, objects []plan.Objec
 			WithHint("refer to each secret in its manifest (client_secret: {file: PATH}),\nor generate new ones with --secrets-out DIR")
 	}
 
+	// Read all existing files first, so that none is written if one of them stops the command.
 	var reused []string
+	var lacking []*plan.Wanted
 	for i := range m.wanted {
 		w := &m.wanted[i]
 		if !need[w.Ref().String()] {
 			continue
 		}
-		path := filepath.Join(dir, w.Tenant, store.EscapeName(w.Name)+".secret")
-		secret, err := loadSecret(e, path)
-		if errors.Is(err, fs.ErrNotExist) {
-			secret, err = createSecret(path)
-		} else {
-			reused = append(reused, path)
+		secret, err := loadSecret(e, secretPath(dir, w))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			lacking = append(lacking, w)
+		case err != nil:
+			return err
+		default:
+			w.Secret, reused = &secret, append(reused, secretPath(dir, w))
 		}
+	}
+	if len(reused) > 0 {
+		err := cli.Warn(e, cli.StopUnlessPreview, cli.EvenIfQuiet,
+			"reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
+			output.Plural(len(reused), "existing secret"), reused[0])
+		if err != nil {
+			return err
+		}
+	}
+
+	for _, w := range lacking {
+		secret, err := createSecret(secretPath(dir, w))
 		if err != nil {
 			return err
 		}
 		w.Secret = &secret
 	}
-	if len(reused) > 0 {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
-			output.Plural(len(reused), "existing secret"), reused[0])
-	}
 	return nil
+}
+
+// secretPath returns the file for a client's secret in the directory of --secrets-out.
+func secretPath(dir string, client *plan.Wanted) string {
+	return filepath.Join(dir, client.Tenant, store.EscapeName(client.Name)+".secret")
 }
 
 // loadSecret returns the secret in a file, for a client that has none. A missing file is [fs.ErrNotExist].
 func loadSecret(e *cli.Env, path string) (string, error) {
-	b, err := os.ReadFile(path)
+	b, err := cli.ReadExisting(path, manifest.MaxSecretFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", err
@@ -117,7 +134,9 @@ func loadSecret(e *cli.Env, path string) (string, error) {
 	case manifest.IsUnresolved(string(b)):
 		return "", manifest.UnresolvedError(path)
 	case manifest.MayBeUnresolved(string(b)):
-		manifest.WarnUnresolved(e, path)
+		if err := manifest.WarnUnresolved(e, path, string(b), true); err != nil {
+			return "", err
+		}
 	}
 	return manifest.OneSecret(string(b), "the file "+path)
 }

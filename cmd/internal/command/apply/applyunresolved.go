@@ -4,22 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
-	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// refuseUnresolved returns an error if the apply would store an unresolved reference as a new secret. Only
-// the leader knows whether a secret is new, so such a reference takes a dry run.
-func (a *applyFlags) refuseUnresolved(ctx context.Context, c cli.Cluster, m *manifests) error {
-	unresolved := m.clientsWithSecret(manifest.IsUnresolved)
-	if len(unresolved) == 0 {
+// checkUnresolved refuses or warns about secrets that may be unresolved references. Only the leader knows
+// whether a secret is new, so such a secret takes a dry run.
+func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *manifests) error {
+	suspects := m.suspectSecrets()
+	if len(suspects) == 0 {
 		return nil
 	}
 
@@ -37,39 +36,59 @@ func (a *applyFlags) refuseUnresolved(ctx context.Context, c cli.Cluster, m *man
 
 	var refusals []manifest.Refusal
 	for _, o := range preview.Objects {
-		if _, found := slices.BinarySearch(unresolved, o.Name); found && getsNewSecret(o) {
+		if manifest.IsUnresolved(suspects[o.Name]) && getsNewSecret(o) {
 			err := manifest.UnresolvedError(m.secrets[o.Name].String())
 			refusals = append(refusals, manifest.Refusal{Object: o.Name, Document: m.documents[o.Name], Err: err})
 		}
 	}
-	return manifest.LocateAll(refusals)
-}
-
-// getsNewSecret reports whether a client does not have the secret of its manifest yet.
-func getsNewSecret(client plan.Object) bool {
-	return client.Action == plan.Create || slices.ContainsFunc(client.Fields, func(f plan.Field) bool {
-		return f.Path == "client_secret" && !strings.Contains(f.Note, errtext.SecretReactivated)
-	})
-}
-
-// warnUnresolved prints one warning for all secrets that may be unresolved references.
-func (m *manifests) warnUnresolved(e *cli.Env) {
-	switch clients := m.clientsWithSecret(manifest.MayBeUnresolved); {
-	case len(clients) == 1:
-		manifest.WarnUnresolved(e, clients[0])
-	case len(clients) > 1:
-		manifest.WarnUnresolved(e, fmt.Sprintf("%s and %d more", clients[0], len(clients)-1))
+	if len(refusals) > 0 {
+		return manifest.LocateAll(refusals)
 	}
+	return m.warnUnresolved(a.env, preview)
 }
 
-// clientsWithSecret returns the sorted names of the clients whose manifests refer to a matching secret.
-func (m *manifests) clientsWithSecret(matches func(secret string) bool) (names []string) {
-	for i := range m.wanted {
-		w := &m.wanted[i]
-		if w.Secret != nil && matches(*w.Secret) && m.secrets[w.Ref().String()] != nil {
-			names = append(names, w.Ref().String())
+// getsNewSecret reports whether the secret of a client's manifest is not its active one yet.
+func getsNewSecret(client plan.Object) bool {
+	return client.Action == plan.Create || slices.ContainsFunc(client.Fields, func(f plan.Field) bool { return f.Path == "client_secret" })
+}
+
+// warnUnresolved prints one warning for all secrets that may be unresolved references. If preview shows that
+// some of them are new, it names only those. preview may be nil.
+func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
+	suspects := m.suspectSecrets()
+	if len(suspects) == 0 {
+		return nil
+	}
+	var clients []string
+	if preview != nil {
+		for _, o := range preview.Objects {
+			if suspects[o.Name] != "" && getsNewSecret(o) {
+				clients = append(clients, o.Name)
+			}
 		}
 	}
-	slices.Sort(names)
-	return names
+	isNew := len(clients) > 0
+	if !isNew {
+		clients = slices.Collect(maps.Keys(suspects))
+	}
+
+	slices.Sort(clients)
+	first := clients[max(slices.IndexFunc(clients, func(name string) bool { return manifest.IsVariable(suspects[name]) }), 0)]
+	source := first
+	if len(clients) > 1 {
+		source += fmt.Sprintf(" and %d more", len(clients)-1)
+	}
+	return manifest.WarnUnresolved(e, source, suspects[first], isNew)
+}
+
+// suspectSecrets returns the secrets of the manifests that may be unresolved references, by client name.
+func (m *manifests) suspectSecrets() map[string]string {
+	suspects := map[string]string{}
+	for i := range m.wanted {
+		w := &m.wanted[i]
+		if w.Secret != nil && manifest.MayBeUnresolved(*w.Secret) && m.secrets[w.Ref().String()] != nil {
+			suspects[w.Ref().String()] = *w.Secret
+		}
+	}
+	return suspects
 }

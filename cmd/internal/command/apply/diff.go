@@ -108,10 +108,10 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	var missing error
 	if !reader {
 		missing = wanted.readSecrets(m.env)
-		wanted.warnUnresolved(m.env)
 	}
 
 	result, err := m.compare(ctx, c, wanted)
+	wanted.warnUnresolved(m.env, result) // which does not stop a preview
 	switch {
 	case wanted.againstArchive:
 	case missing != nil:
@@ -145,7 +145,10 @@ func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *m
 		return result, store.Errorf(store.CodeRefused, "%s would be deleted, but the limit is %d; nothing was changed", output.Plural(result.Deleted, "object"), m.maxDeletes).
 			WithHint("review them with cpctl diff, then allow them with --max-deletes %d", result.Deleted)
 	}
-	return result, m.refuseUnread(wanted, result)
+	if err := m.refuseUnread(wanted, result); err != nil {
+		return result, err
+	}
+	return result, wanted.warnOfEmptiedTenants(m.env, result)
 }
 
 // showPreview prints the diff, if there is one, and returns the error that an apply would fail with.

@@ -2,9 +2,9 @@ package apply
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -267,7 +267,7 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 	if err != nil {
 		return nil, err
 	}
-	if there, err := os.ReadFile(client); err == nil && bytes.Contains(there, []byte("client_secret:")) && !bytes.Contains(there, []byte(filepath.Base(path))) {
+	if there, err := cli.ReadExisting(client, manifest.MaxTreeFile); err == nil && bytes.Contains(there, []byte("client_secret:")) && !bytes.Contains(there, []byte(filepath.Base(path))) {
 		return o.Manifest, nil // the existing manifest refers to a different secret source
 	}
 	fromClient, err := filepath.Rel(filepath.Dir(client), path)
@@ -275,8 +275,8 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 		return nil, err
 	}
 
-	switch there, err := os.ReadFile(path); {
-	case err == nil && string(there) != o.Secret+"\n":
+	switch there, err := cli.ReadExisting(path, manifest.MaxSecretFile); {
+	case errors.Is(err, cli.ErrTooLarge), err == nil && string(there) != o.Secret+"\n":
 		e.Note("%s differs from the secret in the export; to use the exported secret, delete the file and import again", path)
 	case err != nil:
 		if err := saveSecret(path, o.Secret); err != nil {

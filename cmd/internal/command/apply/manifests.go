@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -125,12 +126,8 @@ func (m *manifestFlags) checkTenantFlag(all *manifests) error {
 	if len(others) == 0 {
 		return nil
 	}
-	named := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(others))))
-	if len(others) > 1 {
-		named += fmt.Sprintf(" and %d more", len(others)-1)
-	}
 	return cli.Warn(m.env, cli.Stop, cli.UnlessQuiet, "the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant",
-		named, store.ShellWord(selected))
+		nameTenants(others), store.ShellWord(selected))
 }
 
 // ReadWithoutSecrets reads manifests as "cpctl apply -f FILES --values VALUES" does, but none of the secrets
@@ -236,6 +233,40 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 		}
 	}
 	return nil
+}
+
+// warnOfEmptiedTenants warns if --prune deletes from a tenant of which the manifests have only the tenant
+// itself. That usually means that -f names one file instead of the tenant's directory.
+func (m *manifests) warnOfEmptiedTenants(e *cli.Env, result *cluster.Applied) error {
+	if result.Deleted == 0 {
+		return nil
+	}
+	hasContents := map[string]bool{} // has an entry for each tenant that the manifests mention
+	for i := range m.wanted {
+		w := &m.wanted[i]
+		hasContents[w.Tenant] = hasContents[w.Tenant] || w.Kind != kinds.Tenant
+	}
+	emptied := map[string]bool{}
+	for _, o := range result.Objects {
+		ref, _ := store.ParseRef(o.Name) // the leader's names are valid
+		if has, mentioned := hasContents[ref.Tenant]; o.Action == plan.Delete && mentioned && !has {
+			emptied[ref.Tenant] = true
+		}
+	}
+	if len(emptied) == 0 {
+		return nil
+	}
+	return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet,
+		"--prune deletes from %s, for which the manifests have no client or scope; check that -f names the whole directory", nameTenants(emptied))
+}
+
+// nameTenants names the first tenant of a set that is not empty, and counts the others.
+func nameTenants(slugs map[string]bool) string {
+	named := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(slugs))))
+	if len(slugs) > 1 {
+		named += fmt.Sprintf(" and %d more", len(slugs)-1)
+	}
+	return named
 }
 
 // apply sends the manifests and adds file positions to the leader's field errors. If a secret is

@@ -99,6 +99,9 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 				return err
 			}
 			file := archived.Verified{Path: path, SHA256: info.SHA256}
+			if err := warnOfOtherCluster(cmd.Context(), env, files[0], info.ClusterID, args.RequestID); err != nil {
+				return err
+			}
 			if err := confirmRestore(cmd.Context(), env, file, files[0], args, yes || args.DryRun); err != nil {
 				return err
 			}
@@ -272,5 +275,12 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 		most = cluster.MaxTenants
 	}
 
-	return e.Pairs(effectLines(r, most))
+	effects := effectLines(r, most)
+	if len(effects) == 0 {
+		return nil
+	}
+	if err := e.Line(""); err != nil {
+		return err
+	}
+	return e.Pairs(effects)
 }

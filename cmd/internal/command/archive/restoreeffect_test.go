@@ -44,13 +44,14 @@ func TestSnapshotSaveWarnsThatKeysNeedTheClusterKey(t *testing.T) {
 		err  string
 	}{
 		{"with signing keys", 2, "", "the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of cluster.key in any node's data directory\n"},
+		{"in a script", 2, "", ""},
 		{"with none", 0, "", ""},
 		{"-q", 2, "-q", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := clitest.NewWorld()
 			w.Fake.Archive, w.Manifest.Counts.Keys = clitest.EmptyArchive(t), tt.keys
-			w.Manifest.HMAC = "set"
+			w.Manifest.HMAC, w.Terminal, w.Env["TERM"] = "set", tt.name != "in a script", "dumb"
 			args := append(strings.Fields(tt.args), "snapshot", "save", t.TempDir()+"/b.tgz")
 			if r := w.Run(args...); r.Code != 0 || r.Err != tt.err {
 				t.Errorf("exit %d, stderr %q, want %q", r.Code, r.Err, tt.err)

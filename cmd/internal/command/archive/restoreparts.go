@@ -84,8 +84,10 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 		if err := origin.AcceptState(ctx, file, s); err != nil {
 			return err
 		}
-		wanted, err = s.Wanted(parts)
-		return err
+		if wanted, err = s.Wanted(parts); err != nil {
+			return err
+		}
+		return warnOfOtherCluster(ctx, e, file, s.ClusterID, args.RequestID)
 	})
 	if err != nil {
 		return err

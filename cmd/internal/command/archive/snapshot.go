@@ -160,9 +160,9 @@ func noteMissingHMAC(e *cli.Env, m *snapshot.Manifest) {
 }
 
 // noteClusterKey reminds the user that an archive with signing keys also needs the cluster key,
-// and reports where to find that key.
+// and reports where to find that key. Only admins may have it.
 func noteClusterKey(e *cli.Env, c store.Counts) {
-	if c.Keys == 0 {
+	if c.Keys == 0 || !e.IsAdmin() {
 		return
 	}
 
@@ -180,7 +180,7 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		}
 	}
 
-	e.Note("the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of %s", where)
+	cli.Remind(e, "the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of %s", where)
 }
 
 // originKeyHelp explains where verify and inspect get the cluster key.
@@ -256,7 +256,6 @@ func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archive
 		line += fmt.Sprintf(", and the cluster key decrypts its %s", output.Plural(opened, "signing key"))
 	}
 	return e.View(verified, name, func() error {
-		defer noteUnchecked(e, verified, origin)
 		if err := e.Line(line); err != nil {
 			return err
 		}
@@ -285,21 +284,11 @@ func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *
 		}
 	}
 
-	shown := e.View(doc, name, func() error {
-		defer noteUnchecked(e, doc, origin)
-		return e.Pairs(lines)
-	})
+	shown := e.View(doc, name, func() error { return e.Pairs(lines) })
 	if err != nil {
 		return err
 	}
 	return shown
-}
-
-// noteUnchecked explains the result "unauthenticated" if the user did not ask to check the HMAC.
-func noteUnchecked(e *cli.Env, archive verifiedArchive, origin *archived.Origin) {
-	if archive.Authenticity == snapshot.Unauthenticated && archive.HMACKeyID != "" && len(origin.Flags()) == 0 {
-		e.Note("the origin was not checked; to have the cluster check it, add --require-authentic")
-	}
 }
 
 func infoLines(e *cli.Env, i *snapshot.Info) []output.Pair {

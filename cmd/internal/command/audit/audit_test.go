@@ -388,3 +388,23 @@ func TestAuditVerifyChecksFilesWithoutANode(t *testing.T) {
 		t.Errorf("a node was contacted: %v", w.Dialed)
 	}
 }
+
+func TestAuditRowFitsInto80Columns(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 80, "1"
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		r := &cluster.AuditAnswer{}
+		r.Members = []cluster.MemberName{{Name: "n1", ID: "1"}}
+		if !a.End && a.Behind.Seq == 0 {
+			r.Next.Seq = 1
+			r.Lines = []string{`{"seq":1,"time":"2026-02-10T21:00:00.000000Z","node":"n1","actor":"mirror/9b87d75ee8811a83",` +
+				`"type":"key.export","target":"token/9b87d75ee8811a83","result":"ok"}`}
+		}
+		return r, nil
+	}
+	const want = "TIME (UTC)        ACTOR              TYPE         RESULT   TARGET\n" +
+		"Feb 10 21:00:00   mirror/9b87d75e…   key.export   ok       token/9b87d75e…\n"
+	if got := w.Run("audit", "--since", "0"); got.Out != want {
+		t.Errorf("got:\n%s%swant:\n%s", got.Out, got.Err, want)
+	}
+}

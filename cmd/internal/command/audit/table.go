@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
@@ -22,7 +23,7 @@ type table struct {
 	lines     int
 	rows      [][]string
 	layout    output.Layout
-	order     []int // column order for a narrow terminal; nil for the default
+	narrow    bool // the first rows did not fit into the terminal
 	hasHeader bool
 }
 
@@ -43,13 +44,29 @@ var (
 // last, so that a long target does not shift other cells.
 var narrowOrder = []int{0, 2, 3, 5, 4}
 
-// inOrder reorders the standard cells of a row and appends any extra cells.
-func inOrder(row []string, order []int) []string {
+// inNarrowOrder reorders the standard cells of a row and appends any extra cells.
+func inNarrowOrder(row []string) []string {
 	cells := make([]string, 0, len(row))
-	for _, i := range order {
+	for _, i := range narrowOrder {
 		cells = append(cells, row[i])
 	}
 	return append(cells, row[len(shortTitles):]...)
+}
+
+// generatedID matches a name that ends in the ID of a token.
+var generatedID = lazy.Regexp(`^(\w+/[0-9a-f]{8})[0-9a-f]{8}$`)
+
+// abbreviate shortens the time and the generated IDs in a row, for a narrow terminal.
+func abbreviate(row []string) []string {
+	if at, err := time.Parse(time.RFC3339, row[0]); err == nil {
+		row[0] = at.Format(time.Stamp)
+	}
+	for i, title := range shortTitles {
+		if title == "ACTOR" || title == "TARGET" {
+			row[i] = generatedID().ReplaceAllString(row[i], "${1}…")
+		}
+	}
+	return row
 }
 
 // add prints or buffers one audit record.
@@ -123,30 +140,38 @@ func (t *table) flush() error {
 	case t.forObjects():
 		titles = append(titles, causeTitles...)
 	}
-	style := t.env.Style()
 	for _, row := range t.rows {
 		for i, cell := range row {
-			row[i] = style.Value(titles[i], cmp.Or(output.Clean(cell), "-"))
+			row[i] = cmp.Or(output.Clean(cell), "-")
 		}
+	}
+	if !t.hasHeader && t.env.Flags.Output != cli.FormatWide {
+		trial := output.Layout{Columns: t.env.Width()}
+		trial.Widen([][]string{titles})
+		trial.Widen(t.rows)
+		t.narrow = !trial.Fits()
+	}
+	if t.narrow {
+		titles = inNarrowOrder(titles)
+		titles[0] = "TIME (UTC)"
+	}
+
+	style := t.env.Style()
+	for n, row := range t.rows {
+		if t.narrow {
+			row = inNarrowOrder(abbreviate(row))
+		}
+		for i, cell := range row {
+			row[i] = style.Value(titles[i], cell)
+		}
+		t.rows[n] = row
 	}
 	if !t.hasHeader && !t.env.Flags.NoHeaders {
 		t.rows = append([][]string{style.Titles(titles)}, t.rows...)
 	}
 	t.hasHeader = true
 
-	if t.layout.Widths == nil {
-		t.layout.Columns = t.env.Width()
-		t.layout.Widen(t.rows)
-		if !t.layout.Fits() && t.env.Flags.Output != cli.FormatWide {
-			t.order = narrowOrder
-			t.layout.Widths = nil
-		}
-	}
-	if t.order != nil {
-		for i, row := range t.rows {
-			t.rows[i] = inOrder(row, t.order)
-		}
-	}
+	t.layout.Columns = t.env.Width()
 	t.layout.Widen(t.rows)
 	err := t.layout.Write(t.env.Out, t.rows)
 	t.rows = nil

@@ -21,7 +21,7 @@ import (
 
 // prepare reads the changes made at the revision and builds the patches that revert them.
 func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
-	u.wanted, u.notes, u.managed, u.newest = nil, nil, nil, map[string]uint64{}
+	u.wanted, u.notes, u.manifestNotes, u.managed, u.newest = nil, nil, nil, nil, map[string]uint64{}
 	revision := u.args.Undo
 	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: revision - 1}, Last: revision}}, 0)
 	if err != nil {
@@ -111,7 +111,15 @@ func (u *undo) excludedHint() string {
 		return fmt.Sprintf("to revert the changes in %s, run: cpctl undo %d -t %[1]s", store.ShellWord(u.excluded[0]), u.args.Undo)
 	}
 	return fmt.Sprintf("to revert the changes in %s, undo each tenant, starting with: cpctl undo %d -t %s",
-		strings.Join(u.excluded, ", "), u.args.Undo, store.ShellWord(u.excluded[0]))
+		nameSome(u.excluded), u.args.Undo, store.ShellWord(u.excluded[0]))
+}
+
+// nameSome joins the first few names, and counts the others.
+func nameSome(names []string) string {
+	if more := len(names) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
 }
 
 // findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
@@ -217,7 +225,7 @@ func (u *undo) noteLater(c *history.Change, later []history.Change) {
 		return
 	}
 	if c.Before == nil {
-		u.notes = append(u.notes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will recreate the object", c.Object, now.Applied.Owner))
+		u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will recreate the object", c.Object, now.Applied.Owner))
 		return
 	}
 	fields, _ := c.Difference()
@@ -267,7 +275,7 @@ func (u *undo) noteOverwrites(ctx context.Context, c cli.Cluster) error {
 	for _, m := range u.managed {
 		name := m.change.Object
 		if applied[name] == nil { // the apply is no longer in the history
-			u.notes = append(u.notes, fmt.Sprintf("%s of %s: check that the manifest (owner %q) has the reverted values", pathsOf(m.fields), name, m.owner))
+			u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s of %s: check that the manifest (owner %q) has the reverted values", pathsOf(m.fields), name, m.owner))
 			continue
 		}
 		differing, err := store.Difference(applied[name], m.change.Before)
@@ -276,7 +284,7 @@ func (u *undo) noteOverwrites(ctx context.Context, c cli.Cluster) error {
 		}
 		fields := slices.DeleteFunc(m.fields, func(f store.FieldDifference) bool { return !hasField(differing, f.Path) })
 		if len(fields) > 0 {
-			u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), name, m.owner))
+			u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), name, m.owner))
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -63,16 +64,22 @@ the restore command for the archive that was saved before the deletion.`,
 	return cmd
 }
 
+// maxNamed is how many tenants or manifests the notes of an undo name. They count the others.
+const maxNamed = 3
+
 // undo holds the state of one "cpctl undo" command.
 type undo struct {
 	env     *cli.Env
 	args    cluster.ApplyRequest
 	wanted  []plan.Wanted
 	newest  map[string]uint64 // revision of the last change of each object
-	notes   []string          // warnings: what is not reverted, and what the next apply will overwrite
+	notes   []string          // what is not reverted
 	managed []managedRevert
 	by      string // who made the change
 	restore string // how to restore the tenants that the change deleted
+
+	// manifestNotes has one note for each object that the next apply may change again.
+	manifestNotes []string
 
 	// tenant is the value of -t, and excluded has the other tenants that the revision changed.
 	tenant   string
@@ -140,6 +147,12 @@ func (u *undo) show(a *cluster.Applied) error {
 	writing.NoteSideEffects(u.env, a.SideEffects, a.DryRun)
 	for _, note := range u.notes {
 		u.env.Note("%s", note)
+	}
+	for _, note := range u.manifestNotes[:min(len(u.manifestNotes), maxNamed)] {
+		u.env.Note("%s", note)
+	}
+	if more := len(u.manifestNotes) - maxNamed; more > 0 {
+		u.env.Note("also check the manifests of %s", output.Plural(more, "more object"))
 	}
 	if len(u.excluded) > 0 {
 		cli.Warn(u.env, cli.NoStop, cli.EvenIfQuiet, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -120,16 +119,18 @@ func (w *watch) readState() error {
 		return err
 	}
 
-	b, err := os.ReadFile(w.stateFile)
+	const maxStateFile = 4 << 10
+	b, err := cli.ReadExisting(w.stateFile, maxStateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err == nil {
+		w.query.After, err = history.ParsePoint(strings.TrimSpace(string(b)))
+	} else if !errors.Is(err, cli.ErrTooLarge) {
 		return err
 	}
-	w.query.After, err = history.ParsePoint(strings.TrimSpace(string(b)))
 	if err != nil {
-		return cli.Usagef("--state %s: %v", w.stateFile, err).WithHint("use another file, or remove this one to start over")
+		return cli.Usagef("--state %s", cli.FileReason(w.stateFile, err)).WithHint("use another file, or remove this one to start over")
 	}
 	w.begun = true
 	return nil
@@ -250,7 +251,7 @@ func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.Histo
 		now, err = &cluster.StateAnswer{ReadInfo: a.ReadInfo}, nil
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("--state %s", cli.FileReason(w.stateFile, err))
 	}
 	w.query.After, err = history.ParsePoint(now.Cursor)
 	if err != nil {

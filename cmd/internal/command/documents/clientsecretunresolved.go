@@ -9,50 +9,76 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// sendWithSecret is [writing.Send] for a request that may import a secret. It refuses to store an unresolved
-// reference as a new secret.
+// sendWithSecret is [writing.Send] for a request that may import a secret. It refuses to make an unresolved
+// reference the active secret.
 func sendWithSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*mutation.Answer, error) {
-	switch stores, err := storesUnresolved(ctx, c, *req); {
-	case err != nil:
-		return nil, err
-	case stores:
-		return nil, manifest.UnresolvedError(clientName(req))
-	case req.Secret != nil && manifest.MayBeUnresolved(*req.Secret):
-		manifest.WarnUnresolved(e, clientName(req))
+	if hasSuspectSecret(req) {
+		isNew, err := activatesSecret(ctx, c, *req)
+		if err != nil {
+			return nil, err
+		}
+		if err := checkSuspectSecret(e, req, isNew); err != nil {
+			return nil, err
+		}
 	}
 	return writing.Send(ctx, e, c, req)
 }
 
-// refuseUnresolved checks the secrets of several new clients before the first is created. It leaves other
-// errors to [sendWithSecret], because they stop only their own client.
-func refuseUnresolved(ctx context.Context, c cli.Cluster, all []*input.Subject) error {
+// checkSecretsFirst checks the secrets of several new clients before the first is created. It leaves
+// warnings and the leader's errors to [sendWithSecret], because those do not affect the other clients.
+func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Subject) error {
 	if len(all) < 2 {
 		return nil
 	}
 	for _, s := range all {
-		if stores, _ := storesUnresolved(ctx, c, *s.Request); stores {
-			return s.Document.Named(manifest.UnresolvedError(clientName(s.Request)))
+		req := s.Request
+		if !hasSuspectSecret(req) || req.DryRun {
+			continue
+		}
+		if !manifest.IsUnresolved(*req.Secret) && !cli.StopsOnWarning(e) {
+			continue
+		}
+		if isNew, _ := activatesSecret(ctx, c, *req); isNew {
+			return s.Document.Named(checkSuspectSecret(e, req, isNew))
 		}
 	}
 	return nil
 }
 
-// storesUnresolved reports whether req would store an unresolved reference as a new secret. Only the leader
-// knows whether a secret is new, so such a reference takes a dry run.
-func storesUnresolved(ctx context.Context, c cli.Cluster, req mutation.Request) (bool, error) {
-	if req.DryRun || req.Secret == nil || !manifest.IsUnresolved(*req.Secret) {
-		return false, nil
+func hasSuspectSecret(req *mutation.Request) bool {
+	return req.Secret != nil && manifest.MayBeUnresolved(*req.Secret)
+}
+
+// checkSuspectSecret refuses or warns about the secret of req.
+func checkSuspectSecret(e *cli.Env, req *mutation.Request, isNew bool) error {
+	if isNew && !req.DryRun && manifest.IsUnresolved(*req.Secret) {
+		return manifest.UnresolvedError(clientName(req))
 	}
+	return manifest.WarnUnresolved(e, clientName(req), *req.Secret, isNew)
+}
+
+// activatesSecret reports whether req would replace the client's active secret, or give it its first. Only
+// the leader knows that, so it takes a dry run.
+func activatesSecret(ctx context.Context, c cli.Cluster, req mutation.Request) (bool, error) {
 	req.DryRun = true
 	trial, err := c.Write(ctx, &req)
+	if err != nil || trial.Replayed || trial.Outcome == mutation.Unchanged {
+		return false, err
+	}
+	if !strings.Contains(trial.Note, errtext.SecretKnown) {
+		return true, nil
+	}
+	current, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Client, Tenant: req.Tenant, Name: req.Name})
 	if err != nil {
 		return false, err
 	}
-	changesClient := !trial.Replayed && trial.Outcome != mutation.Unchanged
-	return changesClient && !strings.Contains(trial.Note, errtext.SecretKnown), nil
+	isActive := strings.Contains(trial.Note, errtext.SecretKnown+" as "+newestSecret(current.Document).ID+",")
+	return !isActive, nil
 }
 
 // clientName names the client of a request in messages.

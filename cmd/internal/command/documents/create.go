@@ -70,7 +70,7 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			if err := in.Rehearse(ctx, c, all); err != nil {
 				return err
 			}
-			if err := refuseUnresolved(ctx, c, all); err != nil {
+			if err := checkSecretsFirst(ctx, env, c, all); err != nil {
 				return err
 			}
 			var newTenants []string

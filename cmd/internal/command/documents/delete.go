@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -24,7 +25,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 	if n.kind == kinds.Tenant {
 		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates, tokens and trusts\n" +
 			"that are bound to it are revoked.\n\n" +
-			"The leader first saves an archive of the state, and the command prints how to restore the tenant\n" +
+			"The leader first saves an archive of the state, and \"cpctl undo\" prints how to restore the tenant\n" +
 			"from it. If the archive cannot be written, the command deletes the tenant anyway and warns you."
 	}
 
@@ -55,6 +56,10 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 			return first
 		}
 
+		var expected []string
+		if *ignore { // a repeatable teardown, such as that of a preview, keeps its manifests for the next run
+			expected = []string{errtext.DefinedInManifest}
+		}
 		then := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			return cli.Each(ctx, env, agreed, func(ref store.Ref) error {
 				req := w.Request(n.delete, ref)
@@ -63,7 +68,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 					more(req)
 				}
 
-				ans, err := writing.Send(ctx, env, c, req)
+				ans, err := writing.Send(ctx, env, c, req, expected...)
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
 				}

@@ -21,7 +21,7 @@ func TestFieldFlagsRejectAmbiguousValues(t *testing.T) {
 		{"tenant update a --label a-,b-", "--label \"a-,b-\" contains more than one label\n  repeat the flag: --label a- --label b-"},
 		{"tenant create a --label a-", "--label a-: there is no label \"a\" to remove"},
 		{"tenant list -l a=b,c=d", "-l \"a=b,c=d\" contains more than one label\n  repeat the flag: -l a=b -l c=d"},
-		{"tenant list -l env!=prod", "-l \"env!=prod\": only KEY=VALUE selectors are supported\n  for other conditions, use -o json and filter the output with a tool such as jq"},
+		{"tenant list -l env!=prod", "-l \"env!=prod\": only KEY=VALUE selectors are supported\n  the list commands accept other conditions, as in --field-selector 'labels.env!=prod'"},
 		{"scope create a,b -t acme", "\"a,b\" looks like a comma-separated list of names\n  separate names with spaces: cpctl scope create a b\n  to create a scope with a comma in its name, use a manifest: -f FILE"},
 		{"client update web -t acme --enabled false", "--enabled false: the value of --enabled must follow an equals sign\n  write --enabled=false; if false is a name, put it before the flag"},
 		{"client update web -t acme --enabled 0", "--enabled 0: the value of --enabled must follow an equals sign\n  write --enabled=false; if 0 is a name, put it before the flag"},

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -69,7 +70,7 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 			}
 			var rotating []string // tenants for which this turns automatic rotation on or off
 			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
-				ans, err := writing.Send(ctx, env, c, s.Request)
+				ans, err := writing.Send(ctx, env, c, s.Request, expectedWarnings(s.Request)...)
 				if err != nil {
 					ref := store.Ref{Kind: n.kind, Tenant: s.Request.Tenant, Name: s.Request.Name}
 					return s.Document.Locate(reading.Suggest(ctx, c, ref, err))
@@ -87,6 +88,16 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// expectedWarnings returns the warnings that would only repeat what an update asks for. If the update also
+// sets fields, those may lift other rules than the removed ones.
+func expectedWarnings(req *mutation.Request) []string {
+	removesDenyRule := slices.ContainsFunc(req.Remove, func(e store.Element) bool { return e.Path == "login.deny" })
+	if removesDenyRule && req.Patch == nil && req.Set == nil {
+		return []string{errtext.DenyRuleLifted}
+	}
+	return nil
 }
 
 // noteReplacedLists reports the elements that were dropped because a flag such as --redirect-uri
@@ -129,7 +140,7 @@ func newPatch(env *cli.Env, n *noun, verb, patch string) *cobra.Command {
 
 				req := w.Request(n.update, ref)
 				req.Patch = json.RawMessage(patch)
-				ans, err := writing.Send(ctx, env, c, req)
+				ans, err := writing.Send(ctx, env, c, req, errtext.TenantEnabled, errtext.ClientEnabled)
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
 				}

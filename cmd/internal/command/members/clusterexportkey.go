@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -88,9 +87,12 @@ func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli
 	})
 }
 
+// maxReplacedFile is the size of the largest file that the key may replace. A key file is much smaller.
+const maxReplacedFile = 1 << 20
+
 // keepReplacedKey copies the file at path, if there is one, unless exported has all of its keys.
 func keepReplacedKey(e *cli.Env, path string, exported pki.Keyring) error {
-	content, err := os.ReadFile(path)
+	content, err := cli.ReadExisting(path, maxReplacedFile)
 	defer clear(content)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot check for an earlier key: %w", err)
@@ -120,7 +122,7 @@ func keepReplacedKey(e *cli.Env, path string, exported pki.Keyring) error {
 func saveWithoutReplacing(name string, content []byte) (string, error) {
 	path := name
 	for n := 2; ; n++ {
-		existing, err := os.ReadFile(path)
+		existing, err := cli.ReadExisting(path, maxReplacedFile)
 		if errors.Is(err, fs.ErrNotExist) || bytes.Equal(existing, content) {
 			return path, cli.SaveFile(path, content)
 		}

@@ -23,7 +23,8 @@ func newClusterLeave(env *cli.Env) *cobra.Command {
 		Use: "leave", Short: "Remove the contacted node from the cluster",
 		Long: "Remove the local node, or the node given by --server, as \"cluster remove\" does. The node then\n" +
 			"exits with 0, so that a service manager does not restart it. A leader transfers leadership\n" +
-			"first.\n\n" +
+			"first. The command returns before the node has stopped, so wait for its process to exit before\n" +
+			"you empty the data directory.\n\n" +
 			"If the server comes from a context, and another node runs on this machine, the command exits\n" +
 			"with 8. It also does so if you have no permission for the local node's socket. In both cases,\n" +
 			"select the node with --server.\n\n" +

@@ -279,7 +279,7 @@ func noteNextStep(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.T
 	servers := serverAddresses(ctx, c)
 	e.Note("%s; next, %s", validity, nextStep(args, servers, file))
 	if slices.ContainsFunc(cli.SplitServers(servers), network.IsLoopback) {
-		e.Note("a loopback address works only on this host; for other hosts, restart the node with --listen HOST:PORT")
+		cli.Remind(e, "a loopback address works only on this host; for other hosts, restart the node with --listen HOST:PORT")
 	}
 }
 

@@ -43,7 +43,7 @@ func tokenWorld(t *testing.T) (*clitest.World, [32]byte) {
 func TestTokenCreateNotesALoopbackAddress(t *testing.T) {
 	for address, want := range map[string]bool{"127.0.0.1:7700": true, "[::1]:7700": true, "10.0.0.1:7700": false} {
 		w, _ := tokenWorld(t)
-		w.StatusAnswer.Nodes[0].Address = address
+		w.StatusAnswer.Nodes[0].Address, w.Terminal = address, true
 		r := w.Run("token", "create", "--role", "node", "--name", "n2")
 		if r.Code != 0 || strings.Contains(r.Err, "only on this host") != want {
 			t.Errorf("%s: exit %d, %q", address, r.Code, r.Err)

@@ -160,6 +160,9 @@ func readTrustFile(e *cli.Env, path string) (string, error) {
 }
 
 func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation.Trust) error {
+	if err := warnIfUnowned(e, &wanted); err != nil {
+		return err
+	}
 	created, err := writing.Call(ctx, e, c, cli.Cluster.CreateTrust, wanted)
 	if err != nil {
 		return explainUnknownGate(wanted.Role, err)
@@ -167,7 +170,6 @@ func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation
 
 	t := created.Trust
 	noteSkippedKeys(e, wanted.JWKS, t.JWKS)
-	warnIfUnowned(e, &t.Trust)
 	if t.Mirror != nil && t.Mirror.SigningKeys {
 		defer writing.NoteKeylessTenants(ctx, e, c, t.Mirror.Tenants)
 	}
@@ -192,14 +194,14 @@ func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation
 
 // warnIfUnowned warns if the issuer is open to everyone and the trust requires none of its [ownerClaims].
 // It is not an error, because issuers add claims.
-func warnIfUnowned(e *cli.Env, t *mutation.Trust) {
+func warnIfUnowned(e *cli.Env, t *mutation.Trust) error {
 	known := ownerClaims[t.Issuer]
 	identifies := func(c mutation.Claim) bool { return slices.Contains(known, strings.ReplaceAll(c.Name, "/", ".")) }
-	if known != nil && !slices.ContainsFunc(t.Claims, identifies) {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
-			"unless you are sure that one does, run \"cpctl trust delete %s\", and create the trust with a claim such as %s",
-			t.Issuer, store.ShellWord(t.Name), known[0])
+	if known == nil || slices.ContainsFunc(t.Claims, identifies) {
+		return nil
 	}
+	return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
+		"unless you are sure that one does, the trust needs a claim such as %s", t.Issuer, known[0])
 }
 
 // noteSkippedKeys names the keys of --jwks-file that the leader did not store.

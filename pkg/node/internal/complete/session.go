@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/internal/state/revocation"
@@ -71,7 +72,7 @@ func (c *Completion) reviewAccess(img *store.Image) error {
 			continue
 		}
 		if applied, _ := img.Get(doc.Path).Applied(); applied != nil {
-			c.warnings = append(c.warnings, fmt.Sprintf("%s: is defined in a manifest (owner %q); remove the manifest too, or an apply may create the object again", c.Ref, applied.Owner))
+			c.warnings = append(c.warnings, fmt.Sprintf("%s: "+errtext.DefinedInManifest+" (owner %q); remove the manifest too, or an apply may create the object again", c.Ref, applied.Owner))
 		}
 	}
 

@@ -1,0 +1,45 @@
+package writing
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/pkg/mutation"
+)
+
+// A note from the leader is one line, which joins remarks and warnings with "; ". Warnings start with
+// "warning: ", and may contain semicolons themselves.
+
+// ShowNote prints a note from the leader, with each of its warnings on a line of its own.
+func ShowNote(e *cli.Env, note string) {
+	for line := range strings.Lines(strings.ReplaceAll(note, "; warning: ", "\nwarning: ")) {
+		showLeaderLine(e, strings.TrimSuffix(line, "\n"))
+	}
+}
+
+// showLeaderLine prints one note or warning from the leader.
+func showLeaderLine(e *cli.Env, line string) {
+	if warning, ok := strings.CutPrefix(line, "warning: "); ok {
+		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s", warning)
+		return
+	}
+	e.Note("%s", line)
+}
+
+// relevantNote returns the note of a response without the warnings that contain one of the expected texts.
+// For a script, it also omits the reminder about a manifest's secret; see [cli.Remind].
+func relevantNote(e *cli.Env, ans *mutation.Answer, expected []string) string {
+	note := "; " + ans.Note
+	for _, warning := range ans.Warnings {
+		if slices.ContainsFunc(expected, func(text string) bool { return strings.Contains(warning, text) }) {
+			note = strings.Replace(note, "; warning: "+warning, "", 1)
+		}
+	}
+	if before, reminder, found := strings.Cut(note, "; "+errtext.ManifestSecretReminder); found && !e.ErrTerminal {
+		_, after, _ := strings.Cut(reminder, "; ")
+		note = strings.TrimSuffix(before+"; "+after, "; ")
+	}
+	return strings.TrimPrefix(note, "; ")
+}

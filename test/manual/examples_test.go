@@ -76,10 +76,10 @@ END
 		{name: "everyday", setup: everydaySetup, verify: everydayVerification},
 		{name: "keys", verify: "test -s es256.jwk"},
 		{name: "audit"},
-		{name: "relying-parties", verify: "cpctl client get web -t acme -o json | grep -w groups"},
+		{name: "relying-parties", verify: "cpctl client get web -t acme -o json | grep -w groups", skip: []string{"server.py", "mcp:tools"}},
 		{name: "http", verify: "cpctl client get hello -t acme"},
 		{name: "registration"},
-		{name: "scripts"},
+		{name: "scripts", skip: []string{"pipefail", "${PR:?}", "smoke-test", "drill"}}, // see jobs_test.go
 	}
 	for _, page := range pages {
 		t.Run(page.name, func(t *testing.T) {

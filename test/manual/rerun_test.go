@@ -57,6 +57,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 	}
 	for _, need := range []struct{ pattern, command string }{
 		{`secret rotate`, "cpctl client create batch -t acme --grant-type client_credentials --secret-out first.secret"},
+		{`key check`, "cpctl key rotate -t acme"},
 		{`/data/backup|backups:cpctl archives`, "cpctl snapshot save data/backup/hourly.tgz"},
 		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
 		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},

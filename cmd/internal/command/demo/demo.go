@@ -155,7 +155,7 @@ func (d *demo) printNextSteps(killing bool) error {
 	}
 	return errors.Join(
 		d.printLines(""),
-		d.text(intro),
+		d.text("%s", intro),
 		d.commands(commands...),
 		d.printLines("Press Ctrl-C to stop the nodes and remove their files."))
 }

@@ -135,8 +135,5 @@ func readSettingSecret(e *cli.Env, path string) (string, error) {
 		return "", cli.Usagef("%s is empty; it must contain a secret", path)
 	}
 	NoteSpace(e, "file "+path, secret)
-	if MayBeUnresolved(secret) { // not an error, because a server may resolve its own settings
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, unresolvedWarning, "file "+path)
-	}
 	return secret, nil
 }

@@ -1,9 +1,15 @@
 package manifest
 
 import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -49,16 +55,65 @@ func UnresolvedError(source string) *store.Error {
 	return cli.Usagef("%s: expected a secret, but got an unresolved reference; nothing was changed", source).WithHint(resolveAdvice)
 }
 
-const unresolvedWarning = "%s: the secret looks like an unresolved reference; " + resolveAdvice
-
-// WarnUnresolved warns about a client's secret that [MayBeUnresolved]. isNew says whether the command would
-// make it the active secret. Only then can the warning stop the command.
+// WarnUnresolved warns about a secret that [MayBeUnresolved]. isNew says whether the command would make it the
+// active secret. Only then can the warning stop the command.
 func WarnUnresolved(e *cli.Env, source, secret string, isNew bool) error {
-	switch {
-	case isNew:
-		return cli.Warn(e, cli.StopUnlessPreview, cli.EvenIfQuiet, unresolvedWarning, source)
-	case IsVariable(secret):
-		return cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, unresolvedWarning, source)
+	stopping, visibility := cli.NoStop, cli.UnlessQuiet
+	if isNew {
+		stopping = cli.StopUnlessPreview
 	}
-	return cli.Warn(e, cli.NoStop, cli.UnlessQuiet, unresolvedWarning, source)
+	if isNew || IsVariable(secret) {
+		visibility = cli.EvenIfQuiet
+	}
+	return cli.Warn(e, stopping, visibility, "%s: the secret looks like an unresolved reference; %s", source, resolveAdvice)
+}
+
+// SuspectSettings has the secrets in one object's settings that [MayBeUnresolved], by path. They are never
+// refused, because a server may resolve its own settings.
+type SuspectSettings map[string]string
+
+// Add adds the secrets in value, which is the field at path, or a whole document if path is empty.
+func (s SuspectSettings) Add(path string, value json.RawMessage) {
+	eachSealed(path, value, jsontree.MaxDepth, func(path string, content json.RawMessage) {
+		if secret, _ := output.Text(content); strings.HasPrefix(path, "settings.") && MayBeUnresolved(secret) {
+			s[path] = secret
+		}
+	})
+}
+
+// Warn warns about each of the secrets. created and changes describe what the command does to the object.
+func (s SuspectSettings) Warn(e *cli.Env, object string, created bool, changes []store.FieldDifference) error {
+	for _, path := range slices.Sorted(maps.Keys(s)) {
+		isNew := created || slices.ContainsFunc(changes, func(f store.FieldDifference) bool { return setsSecret(f, path) })
+		if err := WarnUnresolved(e, object+": "+path, s[path], isNew); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setsSecret reports whether a change adds or replaces the secret at path. A diff lists a replaced secret under
+// its own path, and an added one as part of the setting that contains it.
+func setsSecret(change store.FieldDifference, path string) bool {
+	if !strings.HasPrefix(path, change.Path+".") {
+		return path == change.Path
+	}
+	existed := false
+	eachSealed(change.Path, change.Old, jsontree.MaxDepth, func(old string, _ json.RawMessage) { existed = existed || old == path })
+	return !existed
+}
+
+// eachSealed calls visit for each {"sealed": CONTENT} in value, which is the field at path.
+func eachSealed(path string, value json.RawMessage, depth int, visit func(path string, content json.RawMessage)) {
+	if depth == 0 || !bytes.Contains(value, []byte(`"sealed"`)) {
+		return
+	}
+	members, _ := output.Members(value) // only objects can contain secrets
+	if len(members) == 1 && members[0].Name == "sealed" {
+		visit(path, members[0].Value)
+		return
+	}
+	for _, m := range members {
+		eachSealed(strings.TrimPrefix(path+"."+m.Name, "."), m.Value, depth-1, visit)
+	}
 }

@@ -18,7 +18,7 @@ import (
 // whether a secret is new, so such a secret takes a dry run.
 func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *manifests) error {
 	suspects := m.suspectSecrets()
-	if len(suspects) == 0 {
+	if len(suspects) == 0 && len(m.suspectSettings) == 0 {
 		return nil
 	}
 
@@ -52,19 +52,42 @@ func getsNewSecret(client plan.Object) bool {
 	return client.Action == plan.Create || slices.ContainsFunc(client.Fields, func(f plan.Field) bool { return f.Path == "client_secret" })
 }
 
-// warnUnresolved prints one warning for all secrets that may be unresolved references. If preview shows that
-// some of them are new, it names only those. preview may be nil.
+// warnUnresolved warns about the secrets that may be unresolved references. preview shows which of them are
+// new, and may be nil.
 func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
+	var changed []plan.Object
+	if preview != nil {
+		changed = preview.Objects
+	}
+	if err := m.warnOfClientSecrets(e, changed); err != nil {
+		return err
+	}
+
+	changes := map[string]plan.Object{}
+	for _, o := range changed {
+		if m.suspectSettings[o.Name] != nil {
+			changes[o.Name] = o
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.suspectSettings)) {
+		o := changes[name]
+		if err := m.suspectSettings[name].Warn(e, name, o.Action == plan.Create, o.Fields); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnOfClientSecrets prints one warning for all clients. If some of their secrets are new, it names only those.
+func (m *manifests) warnOfClientSecrets(e *cli.Env, changed []plan.Object) error {
 	suspects := m.suspectSecrets()
 	if len(suspects) == 0 {
 		return nil
 	}
 	var clients []string
-	if preview != nil {
-		for _, o := range preview.Objects {
-			if suspects[o.Name] != "" && getsNewSecret(o) {
-				clients = append(clients, o.Name)
-			}
+	for _, o := range changed {
+		if suspects[o.Name] != "" && getsNewSecret(o) {
+			clients = append(clients, o.Name)
 		}
 	}
 	isNew := len(clients) > 0
@@ -73,6 +96,7 @@ func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
 	}
 
 	slices.Sort(clients)
+	// A variable comes first, because --quiet does not hide its warning.
 	first := clients[max(slices.IndexFunc(clients, func(name string) bool { return manifest.IsVariable(suspects[name]) }), 0)]
 	source := first
 	if len(clients) > 1 {

@@ -71,6 +71,8 @@ type manifests struct {
 	secretsErr  error
 	filled      map[int]json.RawMessage // manifests with the secrets of their settings, by index in wanted
 
+	suspectSettings map[string]manifest.SuspectSettings // by object name; found while filled is built
+
 	withhold       bool // neither read nor send secrets
 	willGenerate   bool // missing client secrets will be generated before the apply
 	againstArchive bool // the comparison is against an archive, so no apply will follow
@@ -344,8 +346,12 @@ func (m *manifests) readSettingSecrets(e *cli.Env, i int) (json.RawMessage, erro
 		return nil, err
 	}
 	if m.filled == nil {
-		m.filled = map[int]json.RawMessage{}
+		m.filled, m.suspectSettings = map[int]json.RawMessage{}, map[string]manifest.SuspectSettings{}
 	}
 	m.filled[i] = filled
+	suspects := manifest.SuspectSettings{}
+	if suspects.Add("", filled); len(suspects) > 0 {
+		m.suspectSettings[m.wanted[i].Ref().String()] = suspects
+	}
 	return filled, nil
 }

@@ -73,6 +73,9 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			if err := checkSecretsFirst(ctx, env, c, all); err != nil {
 				return err
 			}
+			if err := checkSettingsFirst(ctx, env, c, all); err != nil {
+				return err
+			}
 			var newTenants []string
 			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
 				err := createObject(ctx, env, c, n, s, secret)

@@ -137,7 +137,7 @@ func (x *editing) change(ctx context.Context) error {
 			return x.confirm(ctx, req, preview)
 		}
 		var typed *store.Error
-		if !errors.As(err, &typed) || !slices.Contains([]store.Code{cli.CodeUsage, store.CodeInvalid, store.CodeRefused}, typed.Code) {
+		if cli.Stopped(x.env) || !errors.As(err, &typed) || !slices.Contains([]store.Code{cli.CodeUsage, store.CodeInvalid, store.CodeRefused}, typed.Code) {
 			return err // editing again would not help
 		}
 		x.env.ReportError(err, false)
@@ -189,7 +189,10 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 	trial := *req
 	trial.DryRun = true
 	preview, err := x.send(ctx, &trial)
-	return req, preview, after.Locate(err)
+	if err != nil {
+		return req, preview, after.Locate(err)
+	}
+	return req, preview, suspectSettings(req).Warn(x.env, preview.Name, false, preview.Difference)
 }
 
 // confirm shows the diff and sends the request if the user confirms.

@@ -68,6 +68,9 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 			if err := in.Rehearse(ctx, c, all); err != nil {
 				return err
 			}
+			if err := checkSettingsFirst(ctx, env, c, all); err != nil {
+				return err
+			}
 			var rotating []string // tenants for which this turns automatic rotation on or off
 			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
 				ans, err := writing.Send(ctx, env, c, s.Request, expectedWarnings(s.Request)...)

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // sendWithSecret is [writing.Send] for a request that may import a secret. It refuses to make an unresolved
@@ -48,6 +49,43 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 		}
 	}
 	return nil
+}
+
+// checkSettingsFirst warns about the secrets in the settings of all objects before the first is written. It
+// leaves the leader's refusals to the real requests.
+func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Subject) error {
+	for _, s := range all {
+		suspects := suspectSettings(s.Request)
+		if len(suspects) == 0 {
+			continue
+		}
+		req := *s.Request
+		req.DryRun = true
+		trial, err := c.Write(ctx, &req)
+		switch {
+		case cli.CodeOf(err) == store.CodeUnavailable:
+			return err
+		case err != nil: // the real request may still succeed, for example after an earlier one
+			err = suspects.Warn(e, s.String(), cli.CodeOf(err) != store.CodeExists, nil)
+		case trial.Replayed:
+			err = suspects.Warn(e, trial.Name, false, nil)
+		default:
+			err = suspects.Warn(e, trial.Name, trial.Outcome == mutation.Created, trial.Difference)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func suspectSettings(req *mutation.Request) manifest.SuspectSettings {
+	suspects := manifest.SuspectSettings{}
+	suspects.Add("", req.Patch)
+	for _, field := range req.Set {
+		suspects.Add(field.Path, field.Value)
+	}
+	return suspects
 }
 
 func hasSuspectSecret(req *mutation.Request) bool {

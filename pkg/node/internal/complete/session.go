@@ -30,6 +30,9 @@ func (r *PendingRequest) revokeSessions(img *store.Image, now store.Time) (*Comp
 	if err := loginreview.CheckRevocation(tenant.Slug, req.Claims); err != nil {
 		return nil, err
 	}
+	if err := checkRevokedClaims(req.Claims); err != nil {
+		return nil, err
+	}
 
 	if !revocation.RevokeSessions(tenant, store.SessionRevocation{ID: rand.Text(), Claims: req.Claims, RevokedAt: now}) {
 		return nil, store.Errorf(store.CodeRefused, "tenant %q has no room for another session revocation; nothing was changed", tenant.Slug).

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/state/revocation"
-	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -167,7 +166,7 @@ func newErrors(img *store.Image, ref store.Ref, b []byte) (decoded any, errs []s
 	most := store.DocumentLimit(ref.Kind) - sizeReserve
 	if len(b) > most {
 		if len(b) <= len(was) {
-			return nil, nil
+			return nil, lookalikeErrors(img, path, was, b)
 		}
 		return nil, []store.Field{{Message: tooLarge(ref, len(b), most)}}
 	}
@@ -197,30 +196,6 @@ func newErrors(img *store.Image, ref store.Ref, b []byte) (decoded any, errs []s
 		errs = lookalikeErrors(img, path, was, b)
 	}
 	return decoded, errs
-}
-
-// lookalikeErrors reports the lookalikes of encrypted values that document b adds to its stored version, was. Each
-// would add its key_id to the manifest of every archive. Once the cluster key has been rotated, it also reports stored
-// ones that do not name the current key, because the applier would take the change for an outdated one.
-func lookalikeErrors(img *store.Image, path string, was, b []byte) (errs []store.Field) {
-	lookalikes := store.Lookalikes(path, b)
-	if len(lookalikes) == 0 {
-		return nil
-	}
-
-	stored := map[store.Sealed]bool{}
-	for _, l := range store.Lookalikes(path, was) {
-		stored[l.Value] = true
-	}
-	var found mutation.Found
-	everRotated := img.Get(applier.RekeyPath) != nil && img.System(applier.ClusterPath, &found)
-	for _, l := range lookalikes {
-		looksOutdated := everRotated && l.Value.KeyID != found.KeyID
-		if !stored[l.Value] || looksOutdated {
-			errs = append(errs, store.Field{Path: l.Path, Message: "looks like a value that the cluster has encrypted; remove or rename it"})
-		}
-	}
-	return errs
 }
 
 // tooLarge returns the message for an oversized document.

@@ -233,3 +233,22 @@ func TestNumberOfDocumentsIsLimited(t *testing.T) {
 		t.Errorf("one too many: %v, want a refusal", err)
 	}
 }
+
+// The revisions that the applier adds can take a stored document beyond the size that Accept allows.
+func TestAcceptRefusesALookalikeInAFullDocument(t *testing.T) {
+	path := store.ClientPath("acme", "web")
+	document := func(field string) []byte {
+		const format = `{"tenant": "acme", "client_id": "web", "jwks": {%q: {"ciphertext": "x", "enc": "x", "key_id": %q, "nonce": "x"}}}`
+		padding := store.MaxDocument - len(fmt.Sprintf(format, field, ""))
+		return fmt.Appendf(nil, format, field, strings.Repeat("k", padding))
+	}
+	tx := store.NewImage().Begin()
+	tx.LoadDoc(&store.Doc{Path: path, Bytes: document("extra"), Head: &store.ClientHead{}})
+	img, _ := tx.Freeze(1, 1)
+
+	for field, want := range map[string]error{"other": nil, "private_key": store.ErrInvalid} {
+		if _, err := Accept(img, []mutation.StageDoc{{Path: path, Bytes: document(field)}}); !errors.Is(err, want) {
+			t.Errorf("Accept(%s) = %v, want %v", field, err, want)
+		}
+	}
+}

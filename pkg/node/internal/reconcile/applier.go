@@ -195,6 +195,9 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() && r.overBudget == nil
 	r.KeepTenants = keepsTenants(r.by)
 	wanted, err := a.sealed(img, r)
+	if err == nil && r.mode.restores() {
+		wanted, err = relabelLookalikes(img, wanted)
+	}
 	if err != nil {
 		return nil, false, err
 	}

@@ -163,3 +163,22 @@ func TestPartialRestoreRevokesTheTokensOfAReplacedTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestPartialRestoreAfterARekeyRelabelsLookalikes(t *testing.T) {
+	a, leader := newRacingApplier(t)
+	leader.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
+	tenant := *leader.Image().Get(store.TenantPath("acme")).Head.(*store.Tenant)
+	tenant.ServerMetadata = map[string]json.RawMessage{"private_key": []byte(`{"ciphertext":"x","enc":"x","key_id":"other","nonce":"x"}`)}
+	leader.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+	leader.PutSystem(applier.RekeyPath, mutation.Rollover{})
+
+	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: store.Encode(&tenant), Archived: &plan.Archived{TenantUID: tenant.UID}}}
+	req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Restore: true, Options: plan.Options{Owner: "restore"}}
+	if _, err := a.Apply(t.Context(), req, wanted, access.Local("0")); err != nil {
+		t.Fatal(err)
+	}
+	doc := leader.Image().Get(store.TenantPath("acme"))
+	if got := store.Lookalikes(doc.Path, doc.Bytes); len(got) != 1 || got[0].Value.KeyID != leader.Keys.First().ID() {
+		t.Errorf("the restored tenant has %+v, want one lookalike with the current key ID", got)
+	}
+}

@@ -49,3 +49,19 @@ func (a *Applier) sealed(img *store.Image, r *request) ([]plan.Wanted, error) {
 	}
 	return wanted, nil
 }
+
+// relabelLookalikes applies [complete.RelabelArchived] to the documents of a partial restore.
+func relabelLookalikes(img *store.Image, archived []plan.Wanted) ([]plan.Wanted, error) {
+	archived = slices.Clone(archived)
+	for i := range archived {
+		w := &archived[i]
+		b, err := complete.RelabelArchived(img, w.Ref().Path(), w.Manifest)
+		if err != nil {
+			return nil, err
+		}
+		if b != nil {
+			w.Manifest = b
+		}
+	}
+	return archived, nil
+}

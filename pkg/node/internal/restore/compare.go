@@ -77,9 +77,13 @@ func (g *goal) report(effects *cluster.SideEffects, bindings records.Bindings) {
 // compare computes the changes that a restore would make to live, and the disk space they need.
 func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req Request, actor string) (d *difference, err error) {
 	// 1. Compute the target state.
-	d = &difference{goal: &goal{archived: contents.Image}, need: room{archive: contents.Size}}
+	archived, err := relabelLookalikes(contents.Image, live)
+	if err != nil {
+		return nil, err
+	}
+	d = &difference{goal: &goal{archived: archived}, need: room{archive: contents.Size}}
 	if req.WithoutKeys {
-		d.kept, err = r.keepKeys(contents.Image, live, actor)
+		d.kept, err = r.keepKeys(archived, live, actor)
 		if err != nil {
 			return nil, err
 		}
@@ -165,6 +169,25 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 	d.result.RevocationsEvicted = revocation.Evicted(live)
 	d.result.MirrorWarnings = complete.MirrorWarnings(live, r.Node.Now(), d.newTenants(live))
 	return d, nil
+}
+
+// relabelLookalikes applies [complete.RelabelArchived] to the archived documents that differ from the live ones.
+func relabelLookalikes(archive, live *store.Image) (*store.Image, error) {
+	tx := archive.Begin()
+	for doc := range archive.Scan("tenants/") {
+		if current := live.Get(doc.Path); current != nil && current.Sum == doc.Sum {
+			continue
+		}
+		b, err := complete.RelabelArchived(live, doc.Path, doc.Bytes)
+		if err == nil && b != nil {
+			err = tx.Load(doc.Path, b)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	relabeled, _ := tx.Freeze(archive.Index, archive.Term)
+	return relabeled, nil
 }
 
 // dropsRevocation returns the path of a document that currently lists a revoked credential and

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
@@ -161,5 +162,39 @@ func TestOnlyAnIdleUploadIsDroppedAsAbandoned(t *testing.T) {
 	w.restorer.DropAbandoned()
 	if w.Image().OpenStage() != nil {
 		t.Error("the stage is still open")
+	}
+}
+
+func TestRestoreAfterARekeyRelabelsLookalikes(t *testing.T) {
+	t.Parallel()
+	for _, withoutKeys := range []bool{false, true} {
+		w := newWorld(t, "acme")
+		w.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Patch: []byte(`{
+			"client_name": "<é> & co", "token_endpoint_auth_method": "private_key_jwt", "redirect_uris": ["https://a.example/cb"],
+			"jwks": {"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
+				"x_extra": {"ciphertext": "x", "enc": "x", "key_id": "other", "nonce": "x"}}]}}`)})
+
+		// Version 1.1.0 accepted the value under this name too.
+		path := store.ClientPath("acme", "web")
+		archived := bytes.Replace(w.Image().Get(path).Bytes, []byte("x_extra"), []byte("sealed"), 1)
+		tx := w.Image().Begin()
+		if err := tx.Load(path, archived); err != nil {
+			t.Fatal(err)
+		}
+		img, _ := tx.Freeze(w.Image().Index, 1)
+		var archive bytes.Buffer
+		if err := snapshot.Write(&archive, img, w.Identity.ClusterID); err != nil {
+			t.Fatal(err)
+		}
+
+		w.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
+		w.PutSystem(applier.RekeyPath, mutation.Rollover{})
+		if _, err := w.restorer.Restore(t.Context(), &archive, Request{ID: "r", WithoutKeys: withoutKeys}, admin); err != nil {
+			t.Fatalf("Restore(WithoutKeys: %t) = %v", withoutKeys, err)
+		}
+		want := bytes.Replace(archived, []byte(`"other"`), []byte(`"`+w.Keys.First().ID()+`"`), 1)
+		if got := w.Image().Get(path).Bytes; !bytes.Equal(got, want) {
+			t.Errorf("the client is\n%s\nwant\n%s", got, want)
+		}
 	}
 }

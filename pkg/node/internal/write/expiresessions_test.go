@@ -1,6 +1,7 @@
 package write
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -45,4 +46,16 @@ func TestSessionRevokeSuggestsAllOnceTheTenantIsFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.must(&mutation.Request{Op: mutation.OpSessionRevoke, Tenant: "acme", All: true})
+}
+
+func TestSessionRevokeRefusesClaimsThatLookEncrypted(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	c.must(tenantNamed("acme"))
+	claims := map[string]string{"enc": "x", "key_id": "x", "nonce": "x", "ciphertext": "x"}
+	if _, err := c.write(&mutation.Request{Op: mutation.OpSessionRevoke, Tenant: "acme", Claims: claims}); !errors.Is(err, store.ErrInvalid) {
+		t.Errorf("write(%v) = %v, want ErrInvalid", claims, err)
+	}
+	claims["sub"] = "x"
+	c.must(&mutation.Request{Op: mutation.OpSessionRevoke, Tenant: "acme", Claims: claims})
 }

@@ -66,7 +66,7 @@ func TestTenantsWithTheSameNameSeeOnlyTheirOwnDocuments(t *testing.T) {
 		withheld := page.Restrict(uid)
 		var got []string
 		for _, c := range page.Changes {
-			got = append(got, fmt.Sprintf("%s:%s->%s", c.Object, c.Before, c.After))
+			got = append(got, fmt.Sprintf("%s:%s->%s", c.Object, string(c.Before), string(c.After)))
 			if c.TenantUID != uid || c.FormerTenantUID != "" {
 				t.Errorf("tenant %s sees the uids %q and %q", uid, c.TenantUID, c.FormerTenantUID)
 			}

@@ -44,7 +44,7 @@ func TestDataSetIsDeterministic(t *testing.T) {
 	const want = "eda14ad8c41df2818e9c51ae28788e6566031bfe4a47c61ceb2c9fba4f58667e"
 	h := sha256.New()
 	for _, i := range New(Full) {
-		fmt.Fprintf(h, "%d %q %s\n", i.Stage, i.Args(), i.Document)
+		fmt.Fprintf(h, "%d %q %s\n", i.Stage, i.Args(), string(i.Document))
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); got != want {
 		t.Errorf("sum %s, want %s", got, want)

@@ -28,7 +28,7 @@ type member struct {
 	writer *leader.Writer
 }
 
-// open starts a member in root/name. The cluster's ID, which is a UUID, and its key never change.
+// open starts a member in root/name. The cluster's ID and its key never change.
 func open(root, name, clusterID string, key pki.ClusterKey) (*member, error) {
 	dir := filepath.Join(root, name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -81,7 +81,7 @@ type ListAnswer struct {
 // StateRequest requests a consistent view of the documents of several tenants.
 type StateRequest struct {
 	Tenants []string    `json:"tenants,omitempty"` // slugs; empty means all tenants
-	Kinds   []string    `json:"kinds"`             // tenant, scope, client or keyset, in the desired order
+	Kinds   []string    `json:"kinds"`             // tenant, scope, client or keyset, in the desired order; empty selects nothing
 	Read    ReadOptions `json:"read"`
 
 	// Labels selects the documents that have all of these labels, and Limit the first of those; 0 means

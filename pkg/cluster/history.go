@@ -10,12 +10,13 @@ import (
 //	Revision  uint64          // the revision that made the change
 //	Time      store.Time      // when it was made
 //	Actor     string          // who made it, such as operator/ana
-//	Operation string          // such as client.update or apply
-//	Object    string          // such as client/acme/web; the method Ref parses it
+//	Operation string          // of the whole request: tenant.create also creates scopes
+//	Object    string          // such as client/acme/web
 //	Before    json.RawMessage // the document without its secrets; nil for a creation
 //	After     json.RawMessage // likewise; nil for a deletion
 //
-// The method Difference returns the fields that differ.
+// Its method Ref() store.Ref returns the object's kind, tenant and name, and Difference()
+// ([]store.FieldDifference, error) returns the fields that differ.
 type HistoryChange = history.Change
 
 // HistoryFilter selects changes. The zero value matches every change. Its fields are:

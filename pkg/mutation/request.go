@@ -30,10 +30,14 @@ const (
 // Request is a change as the caller sends it, before the leader fills in defaults and generated
 // values.
 //
-// A request's digest excludes the fields that describe the call itself: ID, AgeUS, NoTime, Seed,
-// SeedKey, DryRun, Again, Differ, Safe and IfUID.
+// Most requests need only Op, Tenant, Name and Patch. A tenant is selected by Name, a client or scope by
+// Tenant and Name, and keys and sessions by Tenant.
+//
+// The cluster remembers a hash of each request, to tell a retry from another change with the same ID. The
+// hash excludes the fields that describe the call itself: ID, AgeUS, NoTime, Seed, SeedKey, DryRun,
+// Again, Differ, Safe and IfUID.
 type Request struct {
-	ID     string `json:"id"`
+	ID     string `json:"id"`                // identifies the request, not the object; Write fills it in
 	AgeUS  int64  `json:"age_us,omitempty"`  // microseconds since the caller's first attempt
 	NoTime bool   `json:"no_time,omitempty"` // the caller chose an ID that is not a UUIDv7, so the age is unknown
 	Seed   []byte `json:"seed,omitempty"`    // 32 random bytes from which a generated client secret is derived

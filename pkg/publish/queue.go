@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -120,6 +121,9 @@ func (p *Publisher) Wait(ctx context.Context, index uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiters = slices.DeleteFunc(p.waiters, func(o *waiter) bool { return o == w })
+	if !p.started {
+		return fmt.Errorf("the publisher has not been started: %w", ctx.Err())
+	}
 	return ctx.Err()
 }
 

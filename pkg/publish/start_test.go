@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -374,5 +375,13 @@ func TestOpenAcceptsAVolumeAccessibleToTheGroup(t *testing.T) {
 		if err == nil {
 			p.Close()
 		}
+	}
+}
+
+func TestWaitReportsAMissingStart(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := open(t, t.TempDir()).Wait(ctx, 1); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "not been started") {
+		t.Errorf("Wait = %v, want the context's error and the reason", err)
 	}
 }

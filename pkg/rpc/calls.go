@@ -23,7 +23,8 @@ import (
 // secret, so every attempt yields the same secret.
 //
 // Write stores the ID and the seed in req, so use a new Request for each change. Sending the same one
-// again counts as a retry: it changes nothing, and returns the first answer with Replayed set.
+// again counts as a retry: if the change was made, it is not made again, and the first answer is returned
+// with Replayed set. Sending it with other content fails with [store.ErrRequestReused].
 func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
 	hasID := req.ID != ""
 	createdAt, noTime := ensureRequestID(&req.ID)

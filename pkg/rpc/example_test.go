@@ -82,7 +82,7 @@ func ExampleNewClient_savedContext() {
 func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io.Writer) error {
 	for {
 		if cursor == "" {
-			state, err := client.State(ctx, cluster.StateRequest{Kinds: []string{"tenant", "client"}})
+			state, err := client.State(ctx, cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}})
 			if err != nil {
 				return err
 			}
@@ -91,7 +91,7 @@ func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io
 		}
 		err := client.Watch(ctx, cluster.WatchRequest{Cursor: cursor}, func(changes []cluster.HistoryChange, next string) error {
 			for _, change := range changes {
-				fmt.Fprintln(out, change.Operation, change.Object)
+				fmt.Fprintln(out, change.Object, "changed by", change.Operation)
 			}
 			cursor = next // save it to resume after a restart
 			return nil

@@ -143,9 +143,9 @@ func TestWatchExampleReloadsAfterAGap(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want("loaded 1 objects\n")
+	want("loaded 7 objects\n")
 	w.write(mutation.OpClientCreate, "acme", "batch", `{"grant_types": ["client_credentials"]}`)
-	want("client.create client/acme/batch\n")
+	want("client/acme/batch changed by client.create\n")
 	cancel()
 	<-done
 }

@@ -51,17 +51,32 @@ func (h *host) Image() *store.Image { return h.fsm.Image() }
 func (h *host) Now() store.Time     { return h.proposer.Now() }
 func (h *host) level() uint32       { return complete.Level(h.Image()) }
 
-func (h *host) SealingKey(*store.Image) (pki.ClusterKey, error) {
-	if h.key == (pki.ClusterKey{}) {
-		return h.key, store.Errorf(store.CodeInvalid, "the cluster key is empty; create one with pki.NewClusterKey")
+// SealingKey refuses a key other than the one that encrypts the first private key in the state.
+// Otherwise no single key could decrypt them all.
+func (h *host) SealingKey(img *store.Image) (pki.ClusterKey, error) {
+	for doc := range img.Scan("keys/") {
+		if _, ok := doc.Head.(*store.KeysetHead); !ok {
+			continue
+		}
+		keyset, err := store.Stored[store.Keyset](doc)
+		if err != nil {
+			return pki.ClusterKey{}, err
+		}
+		for _, key := range keyset.All() {
+			if key.PrivateKey == nil {
+				continue
+			}
+			if id := key.PrivateKey.KeyID; id != h.key.ID() {
+				return pki.ClusterKey{}, store.Errorf(store.CodeIntegrity, "this member has cluster key %s, but the signing keys are encrypted with %s", h.key.ID(), id).
+					WithHint("pass the cluster's original key to leader.Start on every member; nothing was changed")
+			}
+			return h.key, nil
+		}
 	}
 	return h.key, nil
 }
 
-func (h *host) RequestKey(img *store.Image) (pki.RequestKey, error) {
-	key, err := h.SealingKey(img)
-	return key.RequestKey(), err
-}
+func (h *host) RequestKey(*store.Image) (pki.RequestKey, error) { return h.key.RequestKey(), nil }
 
 func (h *host) Authorize(by access.Actor, do access.Action, tenant string) error {
 	return access.Check(by, do, tenant)
@@ -69,8 +84,11 @@ func (h *host) Authorize(by access.Actor, do access.Action, tenant string) error
 
 // Lead returns once this member leads and has applied the entries of all earlier terms.
 func (h *host) Lead(ctx context.Context) (<-chan struct{}, error) {
+	if h.alive.Err() != nil {
+		return nil, propose.NotProposed("the writer is closed")
+	}
 	term := h.raft.CurrentTerm()
-	if h.raft.State() != raft.Leader || h.alive.Err() != nil {
+	if h.raft.State() != raft.Leader {
 		return nil, core.ErrNotLeader
 	}
 	if h.term.Load() < term {

@@ -17,6 +17,14 @@ import (
 // syncDelays are added to each sync. The first must be zero.
 var syncDelays = []time.Duration{0, 150 * time.Millisecond, 250 * time.Millisecond, 600 * time.Millisecond}
 
+const (
+	// timePerLoss limits the duration of a row. A system with longer pauses gets fewer measurements.
+	timePerLoss = 25 * time.Second
+
+	// maxPause is recorded for any pause that lasts as long or longer.
+	maxPause = time.Minute
+)
+
 // restartable is a system whose nodes can run under another program.
 type restartable interface {
 	system
@@ -76,9 +84,6 @@ func (p plan) failover(r *report, base string) error {
 		running.Go(func() { pauses[i], errs[i] = p.measureFailovers(s, delays) })
 	}
 	running.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
 
 	fmt.Fprint(r.w, "pause after the leader is lost\t")
 	for _, s := range systems {
@@ -91,7 +96,7 @@ func (p plan) failover(r *report, base string) error {
 		}
 	}
 	fmt.Fprintln(r.w)
-	return r.w.Flush()
+	return errors.Join(append(errs, r.w.Flush())...)
 }
 
 // foundUpgraded starts a cluster of the other build. If upgrade is not empty, every second node runs
@@ -116,23 +121,36 @@ func (p plan) foundUpgraded(base, upgrade string) (*cpctl, error) {
 	return c, nil
 }
 
-// measureFailovers returns the pauses for each delay.
+// measureFailovers returns the pauses for each delay. An error ends only the row of that delay, because
+// a system may be unable to keep a leader on the slowest disks.
 func (p plan) measureFailovers(s restartable, delays []time.Duration) ([][]time.Duration, error) {
 	pauses := make([][]time.Duration, len(delays))
+	var errs []error
 	last := 0
 	for i, delay := range delays {
-		if err := s.restart(delaySyncs(delay)); err != nil {
-			return nil, fmt.Errorf("restart %s: %w", s.name(), err)
-		}
-		for range p.losses {
-			time.Sleep(settled + 20*delay) // the previous leader catches up
-			pause, err := loseLeader(s, &last)
-			if err != nil {
-				return nil, fmt.Errorf("%s with %s per sync: %w", s.name(), delay, err)
-			}
-			pauses[i] = append(pauses[i], pause.Round(time.Millisecond))
-		}
+		var err error
+		pauses[i], err = p.measurePauses(s, delay, &last)
 		fmt.Fprintf(os.Stderr, "%s with %s per sync: %v\n", s.name(), delay, pauses[i])
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s with %s per sync: %w", s.name(), delay, err))
+		}
+	}
+	return pauses, errors.Join(errs...)
+}
+
+// measurePauses restarts a system with a delay in each sync, and suspends its leader repeatedly.
+func (p plan) measurePauses(s restartable, delay time.Duration, last *int) (pauses []time.Duration, err error) {
+	if err := s.restart(delaySyncs(delay)); err != nil {
+		return nil, fmt.Errorf("restart: %w", err)
+	}
+	limit := time.Duration(p.losses) * timePerLoss
+	for began := time.Now(); len(pauses) < p.losses && time.Since(began) < limit; {
+		time.Sleep(settled + 10*delay) // the previous leader catches up
+		pause, err := loseLeader(s, last)
+		if err != nil {
+			return pauses, err
+		}
+		pauses = append(pauses, pause.Round(time.Millisecond))
 	}
 	return pauses, nil
 }
@@ -152,13 +170,13 @@ func loseLeader(s restartable, last *int) (time.Duration, error) {
 	defer cancel()
 	callers, err := s.callers(ctx, len(s.servers()), "spread")
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("wait for all nodes: %w", err)
 	}
 	for _, c := range callers {
 		defer c.close()
 		*last++
 		if err := c.write(ctx, *last); err != nil {
-			return 0, err
+			return 0, fmt.Errorf("write before the loss: %w", err)
 		}
 	}
 	leader, err := s.leader(ctx)
@@ -166,7 +184,14 @@ func loseLeader(s restartable, last *int) (time.Duration, error) {
 		return 0, err
 	}
 	time.Sleep(settled) // the slower follower stores the last write
-	return pauseWithout(ctx, s.servers()[leader], callers[(leader+1)%len(callers)], last)
+
+	pausing, stop := context.WithTimeout(context.Background(), maxPause)
+	defer stop()
+	pause, err := pauseWithout(pausing, s.servers()[leader], callers[(leader+1)%len(callers)], last)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return maxPause, nil
+	}
+	return pause, err
 }
 
 func (r *report) timesHeader(title string) {
@@ -179,5 +204,8 @@ func (r *report) timesRow(name string, us, them []time.Duration) {
 
 // timeCells returns the table cells for the median and the longest time.
 func timeCells(times []time.Duration) string {
+	if len(times) == 0 {
+		return "\t"
+	}
 	return nodes.MS(nodes.Median(times)) + "\t" + nodes.MS(slices.Max(times))
 }

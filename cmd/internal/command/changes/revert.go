@@ -33,16 +33,16 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 	case len(f.changes) == 0 || len(f.holes) > 0:
 		return errNotInHistory(revision, f.oldest)
 	}
-	if f.changes, err = u.limitToTenant(f.changes); err != nil {
+	later := map[string][]history.Change{}
+	if err := u.findLater(ctx, c, f.changes, later); err != nil {
+		return err
+	}
+	if f.changes, err = u.limitToTenant(f.changes, later); err != nil {
 		return err
 	}
 	u.by = f.changes[0].Actor
 	u.restore = restoreHint(ctx, c, f.changes)
 
-	later := map[string][]history.Change{}
-	if err := u.findLater(ctx, c, f.changes, later); err != nil {
-		return err
-	}
 	ofTenant := map[string][]history.Change{} // changes to each tenant document, from the undone revision on
 	for _, c := range f.changes {
 		if c.Ref().Kind == kinds.Tenant {
@@ -75,51 +75,6 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
 	}
 	return u.noteOverwrites(ctx, c)
-}
-
-// limitToTenant applies -t to the changes of the revision. It runs before any check, so that a conflict in
-// another tenant does not block the undo.
-func (u *undo) limitToTenant(changes []history.Change) ([]history.Change, error) {
-	if u.tenant == "" {
-		return changes, nil
-	}
-	var own []history.Change
-	others := map[string]bool{}
-	for _, c := range changes {
-		switch ref := c.Ref(); {
-		case ref.Tenant == u.tenant:
-			own = append(own, c)
-		case c.Object != "" && ref.Kind != kinds.Keyset: // undo never reverts keys
-			others[ref.Tenant] = true
-		}
-	}
-	u.excluded = slices.Sorted(maps.Keys(others))
-	if len(own) == 0 {
-		return nil, store.Errorf(store.CodeRefused, "revision %d has no changes in tenant %q; nothing was changed", u.args.Undo, u.tenant).
-			WithHint("%s", u.excludedHint())
-	}
-	return own, nil
-}
-
-// excludedHint explains how to revert the tenants that -t excludes. It does not suggest omitting the flag,
-// because an object that a partial undo has deleted or recreated would then be a conflict.
-func (u *undo) excludedHint() string {
-	switch len(u.excluded) {
-	case 0:
-		return "see: cpctl history -t " + store.ShellWord(u.tenant)
-	case 1:
-		return fmt.Sprintf("to revert the changes in %s, run: cpctl undo %d -t %[1]s", store.ShellWord(u.excluded[0]), u.args.Undo)
-	}
-	return fmt.Sprintf("to revert the changes in %s, undo each tenant, starting with: cpctl undo %d -t %s",
-		nameSome(u.excluded), u.args.Undo, store.ShellWord(u.excluded[0]))
-}
-
-// nameSome joins the first few names, and counts the others.
-func nameSome(names []string) string {
-	if more := len(names) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }
 
 // findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
@@ -186,7 +141,9 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 		return nil
 	}
 	if len(patch) == 0 {
-		if len(secretDifference(c)) > 0 {
+		if lost := lostSecrets(c); lost != "" {
+			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored (%s); see: cpctl history %[1]s", store.ShellWord(c.Object), lost))
+		} else if len(secretDifference(c)) > 0 {
 			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored; see: cpctl history %[1]s", store.ShellWord(c.Object)))
 		}
 		return nil // nothing to revert: only the secrets or the owner changed
@@ -206,20 +163,24 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 // noteLater adds notes about the steps that the user must take after the undo.
 func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	ref := c.Ref()
-	var was struct {
-		Secrets []json.RawMessage `json:"secrets"`
+	current := c.After
+	if len(later) > 0 {
+		current = later[len(later)-1].After
 	}
-	if c.After == nil && json.Unmarshal(c.Before, &was) == nil && len(was.Secrets) > 0 {
+	switch lost := lostSecrets(c); {
+	case lost == "":
+	case c.After == nil:
 		u.notes = append(u.notes, fmt.Sprintf("%s has no secret; to generate one: cpctl client secret rotate %s -t %s; to restore the old one from an archive: cpctl restore FILE %[1]s --replace",
 			store.ShellWord(c.Object), store.ShellWord(ref.Name), store.ShellWord(ref.Tenant)))
+	case len(secretStates(current)) == 0:
+		u.notes = append(u.notes, fmt.Sprintf("%s has no secret, because a revoked secret cannot be restored (%s); to generate one: cpctl client secret rotate %s -t %s",
+			c.Object, lost, store.ShellWord(ref.Name), store.ShellWord(ref.Tenant)))
+	default:
+		u.notes = append(u.notes, fmt.Sprintf("%s keeps its current secrets, because a revoked secret cannot be restored (%s)", c.Object, lost))
 	}
 
 	var now struct {
 		Applied *store.Applied `json:"applied"`
-	}
-	current := c.After
-	if len(later) > 0 {
-		current = later[len(later)-1].After
 	}
 	if c.After == nil || json.Unmarshal(current, &now) != nil || now.Applied == nil {
 		return
@@ -233,6 +194,15 @@ func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	if len(fields) > 0 {
 		u.managed = append(u.managed, managedRevert{change: c, later: later, owner: now.Applied.Owner, fields: fields})
 	}
+}
+
+// lostSecrets lists the IDs of the secrets that c removed from a client.
+func lostSecrets(c *history.Change) string {
+	lost := secretStates(c.Before)
+	for id := range secretStates(c.After) {
+		delete(lost, id)
+	}
+	return strings.Join(slices.Sorted(maps.Keys(lost)), ", ")
 }
 
 // managedRevert describes reverted fields that a manifest manages, so the next apply may overwrite them.
@@ -317,6 +287,9 @@ func checkConflict(c *history.Change, later []history.Change) error {
 			WithHint("see: cpctl history %s", store.ShellWord(c.Object))
 	}
 	switch {
+	case now == nil && c.Before == nil && later[len(later)-1].Operation == "undo":
+		return store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
+			WithHint("that revision was an undo, so this object is already reverted; revert any other tenants one by one, with -t")
 	case now == nil && c.After != nil:
 		return store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
 			WithHint("to restore it: cpctl undo %d -t %s", later[len(later)-1].Revision, store.ShellWord(c.Ref().Tenant))
@@ -367,11 +340,11 @@ func reversePatch(c *history.Change) (patch map[string]any, notes []string, err 
 
 	patch = map[string]any{}
 	for _, f := range fields {
-		if bytes.Contains(f.Old, []byte(`{"sealed":true}`)) {
-			if !keepsSecrets(f.Old, f.New) {
-				notes = append(notes, fmt.Sprintf("%s of %s is unchanged: a removed secret cannot be restored", f.Path, c.Object))
-				continue
-			}
+		if removesSecret(f) {
+			notes = append(notes, fmt.Sprintf("%s of %s is unchanged: a removed secret cannot be restored", f.Path, c.Object))
+			continue
+		}
+		if hasSecret(f.Old) {
 			notes = append(notes, fmt.Sprintf("%s of %s keeps its current secret", f.Path, c.Object))
 		}
 		group, key, inGroup := strings.Cut(f.Path, ".")
@@ -391,6 +364,15 @@ func reversePatch(c *history.Change) (patch map[string]any, notes []string, err 
 		members[key] = value
 	}
 	return patch, notes, nil
+}
+
+func hasSecret(setting json.RawMessage) bool {
+	return bytes.Contains(setting, []byte(`{"sealed":true}`))
+}
+
+// removesSecret reports whether a change of a setting has dropped one of its secrets.
+func removesSecret(f store.FieldDifference) bool {
+	return hasSecret(f.Old) && !keepsSecrets(f.Old, f.New)
 }
 
 // keepsSecrets compares two versions of a setting, and reports whether the current version has a

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +28,7 @@ func NewUndo(env *cli.Env) *cobra.Command {
 "cpctl history" to find the revision. The command shows the diff and prompts for confirmation
 unless you pass --yes.
 
-With -t, it reverts only that tenant's part of the revision, and names the other tenants. It exits
+With -t, it reverts only that tenant's part of the revision, and names those that remain. It exits
 with 8 if the revision did not change that tenant. CPCTL_TENANT and a context's tenant do not limit it.
 
 If an affected field was modified later, the command reports the later revision, exits with 5
@@ -81,9 +82,11 @@ type undo struct {
 	// manifestNotes has one note for each object that the next apply may change again.
 	manifestNotes []string
 
-	// tenant is the value of -t, and excluded has the other tenants that the revision changed.
+	// tenant is the value of -t, and excluded has the other tenants in which the revision is still in
+	// effect. next is the one of them to suggest, or "" if none can be reverted.
 	tenant   string
 	excluded []string
+	next     string
 }
 
 func (u *undo) run(ctx context.Context, yes bool) error {
@@ -101,6 +104,10 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 	}
 	err := r.Run(ctx, func(ctx context.Context, c cli.Cluster) ([]plan.Wanted, error) {
 		err := u.prepare(ctx, c)
+		var conflict *store.Error
+		if errors.As(err, &conflict) && conflict.Code == store.CodeConflict && u.next != "" {
+			err = conflict.WithHint("%s", strings.TrimSpace(conflict.Hint+"\n"+u.excludedHint()))
+		}
 		return u.wanted, err
 	})
 	if errors.Is(err, store.ErrInvalid) && errtext.IsUndoUnsupported(err.Error()) {

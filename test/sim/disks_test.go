@@ -3,15 +3,19 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/mixture"
@@ -152,7 +156,8 @@ func TestSlowDisksLeaveNoLongTimeoutAfterAPartition(t *testing.T) {
 }
 
 // The leader's disk is fast, so its Raft gives up on the transfer while the voter writes its term.
-func TestSlowVoterTakesOverAfterTheTransferTimesOut(t *testing.T) {
+// The voter usually takes over, but the old leader may also win a later term.
+func TestSlowTransferDoesNotClaimThatTheLeaderRemains(t *testing.T) {
 	runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
 		leader, target := m.Leader(), m.Followers()[0]
 		defer d.slow(400*time.Millisecond, m.Followers()...)()
@@ -160,9 +165,21 @@ func TestSlowVoterTakesOverAfterTheTransferTimesOut(t *testing.T) {
 		timeWrite(t, leader)
 		time.Sleep(time.Second)
 
-		timeCall(t, leader, (*rpc.Client).Transfer, cluster.TransferRequest{Name: target.Name})
-		if got := m.Leader(); got != target {
-			t.Errorf("%s leads, want %s", got.Name, target.Name)
+		ctx, cancel := context.WithTimeout(t.Context(), live.Patience)
+		defer cancel()
+		client := rpc.NewClient(rpc.Options{Servers: []string{leader.Server()}})
+		defer client.Close()
+		term := m.StatusAt(leader).Term
+		_, err := client.Transfer(ctx, cluster.TransferRequest{Name: target.Name})
+
+		var refusal *store.Error
+		switch {
+		case m.StatusAt(leader).Term == term:
+			t.Errorf("Transfer returned before the election: %v", err)
+		case err == nil && m.Leader() != target:
+			t.Errorf("%s leads, want %s", m.Leader().Name, target.Name)
+		case errors.As(err, &refusal) && strings.Contains(refusal.Hint, "remains the leader"):
+			t.Errorf("Transfer = %v, with the hint %q", err, refusal.Hint)
 		}
 	})
 }

@@ -53,12 +53,24 @@ func (e *Env) checkEmptyPairs(cmd *cobra.Command) error {
 	if isAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
 		return Warn(e, Stop, UnlessQuiet, emptyIssuerWarning, "--set issuer=")
 	}
-	for _, label := range flagValues(cmd, "selector") {
-		if key, value, found := strings.Cut(label, "="); found && key != "" && value == "" {
-			return Warn(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
-		}
+	if label := emptyPair(cmd, "selector"); label != "" {
+		return Warn(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
+	}
+	if label := emptyPair(cmd, "label"); label != "" {
+		return Warn(e, Stop, UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
+			store.ShellWord(label), store.ShellWord("labels."+label))
 	}
 	return nil
+}
+
+// emptyPair returns the first value of a repeatable flag that has the form KEY=, or "".
+func emptyPair(cmd *cobra.Command, flag string) string {
+	for _, pair := range flagValues(cmd, flag) {
+		if key, value, found := strings.Cut(pair, "="); found && key != "" && value == "" {
+			return pair
+		}
+	}
+	return ""
 }
 
 // flagValues returns the values of a repeatable flag, or nil if cmd has no such flag.

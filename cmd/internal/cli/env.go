@@ -39,6 +39,9 @@ type Env struct {
 	Getenv func(string) string // reads an environment variable; if nil, all variables count as unset
 	Now    func() time.Time    // clock for nodes and for ages in output; time.Now if nil
 
+	// lookupEnv tells an empty variable from an unset one; may be nil.
+	lookupEnv func(string) (string, bool)
+
 	// ReadSecret reads a line from the terminal without echo.
 	ReadSecret func() ([]byte, error)
 
@@ -115,6 +118,7 @@ func System() *Env {
 		Rows:        terminalRows,
 		Root:        os.Geteuid() == 0,
 		Getenv:      os.Getenv,
+		lookupEnv:   os.LookupEnv,
 		ReadSecret:  func() ([]byte, error) { return term.ReadPassword(stdin) },
 		Background:  GiveWay,
 		OutLost:     stdoutLostReason,

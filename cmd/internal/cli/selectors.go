@@ -133,6 +133,10 @@ func (e *Env) warnOfSelectors(servers []string) {
 		}
 	}
 
+	if name := e.emptySelector(); name != "" && e.Flags.stopOnWarning { // otherwise, it is a common way to unset the variable
+		Warn(e, Stop, UnlessQuiet, "%s is set but empty, so this command uses %s", name, target.text(0))
+	}
+
 	c, _ := e.contextByFlag() // a command that needs the context reports the error
 	if c == nil {
 		return
@@ -144,4 +148,24 @@ func (e *Env) warnOfSelectors(servers []string) {
 	}
 	compare("server", socketClusterID(servers[0]))
 	compare("data-dir", nodeClusterID(e.Flags.DataDir))
+}
+
+// emptySelector returns a variable that is set but empty, and would otherwise have selected the cluster, or "".
+// An empty CPCTL_SERVER does not count if there is a context, because that is how a job switches to its login.
+func (e *Env) emptySelector() string {
+	isEmpty := func(flag string) bool {
+		value, isSet := e.lookupEnv(EnvVariable(flag))
+		return isSet && value == ""
+	}
+	isGiven := func(flag string) bool { return e.GivenFlag(flag).Value != "" }
+	if e.lookupEnv == nil || isGiven("server") || isGiven("context") || e.GivenFlag("data-dir").Source == FromFlag {
+		return ""
+	}
+	switch {
+	case isEmpty("context"):
+		return EnvVariable("context")
+	case isEmpty("server") && e.serverContext() == nil:
+		return EnvVariable("server")
+	}
+	return ""
 }

@@ -3,6 +3,7 @@ package listing
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (l Layout) Doubt(c Condition) string {
 	case c.pattern.isEmpty():
 		return fmt.Sprintf("%s= has an empty value; check for an unset variable, or write %s to select objects without one", c.Name, missing)
 	case !c.isList && slices.Equal(c.pattern, pattern{"", ""}):
-		return "* also matches a missing value; to require a value, write " + present
+		return fmt.Sprintf("* also matches a missing value, so it selects every object; check for an unset variable, or write %s to require a value", present)
 	case c.Column.Count, c.Column.Rewrite != nil, c.Column.Format != nil: // the schema does not describe such a column
 		return ""
 	}
@@ -58,4 +59,28 @@ func (c Condition) MistakesID(doc json.RawMessage) bool {
 		return false
 	}
 	return text(c.Column.field(members)) != c.pattern[0]
+}
+
+// SimilarLabel is for a condition that selects the objects without some label. If none of docs has that label,
+// it returns a similar one that they have, or else "". A label that is merely not in use yet is no reason for doubt.
+func (c Condition) SimilarLabel(docs []json.RawMessage) string {
+	key, isLabel := strings.CutPrefix(c.Column.Field, "labels.")
+	selectsUnlabeled := c.negated != c.pattern.isEmpty()
+	if !isLabel || !selectsUnlabeled {
+		return ""
+	}
+	used := map[string]string{}
+	for _, doc := range docs {
+		var object struct{ Labels map[string]string }
+		_ = json.Unmarshal(doc, &object) // Matches reports an invalid document
+		maps.Copy(used, object.Labels)
+	}
+	if _, exists := used[key]; exists {
+		return ""
+	}
+	// Short labels, such as pr and os, resemble each other by chance.
+	if near := store.Suggest(key, slices.Sorted(maps.Keys(used))); max(len(key), len(near)) > 3 {
+		return near
+	}
+	return ""
 }

@@ -182,7 +182,7 @@ func readValue(n *yaml.Node) (read *value, wrong string) {
 	isPlain := n.Style == 0
 	switch {
 	case isPlain && n.ShortTag() == "!!null":
-		return nil, `has no value; use "" for an empty string`
+		return nil, `the value is missing; check for an unset variable, or use "" for an empty string`
 	case isPlain && (n.Value == "true" || n.Value == "false" || isJSONNumber(n.Value)):
 		return &value{text: n.Value, json: json.RawMessage(n.Value)}, ""
 	}

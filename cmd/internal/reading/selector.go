@@ -1,6 +1,7 @@
 package reading
 
 import (
+	"encoding/json"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -69,6 +70,9 @@ func (a *ListFlags) filter(e *cli.Env, objects []Listed) ([]Listed, error) {
 	if err := a.warnOfMistakenID(e, objects); err != nil {
 		return nil, err
 	}
+	if err := a.warnOfMisspelledLabel(e, objects); err != nil {
+		return nil, err
+	}
 	// Env.When would make the result depend on the output format.
 	age := func(t store.Time) string { return output.Span(max(e.CurrentTime().Sub(t.Std()), 0)) }
 
@@ -94,6 +98,20 @@ func (a *ListFlags) warnOfMistakenID(e *cli.Env, objects []Listed) error {
 				column = "slug"
 			}
 			return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s; use %s instead", c.Name, objects[i].Name, column)
+		}
+	}
+	return nil
+}
+
+// warnOfMisspelledLabel warns about a term such as labels.kep!=true, which spares no object.
+func (a *ListFlags) warnOfMisspelledLabel(e *cli.Env, objects []Listed) error {
+	docs := make([]json.RawMessage, len(objects))
+	for i, o := range objects {
+		docs[i] = o.Document
+	}
+	for _, c := range a.conditions {
+		if near := c.SimilarLabel(docs); near != "" {
+			return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "no object has %s, so that term selects all of them; did you mean labels.%s?", c.Name, near)
 		}
 	}
 	return nil

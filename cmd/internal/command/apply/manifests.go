@@ -237,29 +237,41 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 	return nil
 }
 
-// warnOfEmptiedTenants warns if --prune deletes from a tenant of which the manifests have only the tenant
-// itself. That usually means that -f names one file instead of the tenant's directory.
+// warnOfEmptiedTenants warns if --prune deletes from a tenant for which the manifests have no client or scope,
+// or deletes several objects of a kind that they lack entirely. That usually means that -f names only a part of
+// the tenant's directory.
 func (m *manifests) warnOfEmptiedTenants(e *cli.Env, result *cluster.Applied) error {
 	if result.Deleted == 0 {
 		return nil
 	}
-	hasContents := map[string]bool{} // has an entry for each tenant that the manifests mention
+	type group struct{ tenant, kind string }
+	given, deleted := map[group]bool{}, map[group]int{}
 	for i := range m.wanted {
-		w := &m.wanted[i]
-		hasContents[w.Tenant] = hasContents[w.Tenant] || w.Kind != kinds.Tenant
+		given[group{m.wanted[i].Tenant, m.wanted[i].Kind}] = true
 	}
-	emptied := map[string]bool{}
 	for _, o := range result.Objects {
-		ref, _ := store.ParseRef(o.Name) // the leader's names are valid
-		if has, mentioned := hasContents[ref.Tenant]; o.Action == plan.Delete && mentioned && !has {
-			emptied[ref.Tenant] = true
+		if ref, _ := store.ParseRef(o.Name); o.Action == plan.Delete { // the leader's names are valid
+			deleted[group{ref.Tenant, ref.Kind}]++
 		}
 	}
-	if len(emptied) == 0 {
-		return nil
+
+	emptied := map[string]map[string]bool{"client or scope": {}, kinds.Client: {}, kinds.Scope: {}} // tenants, by what they lack
+	for g, n := range deleted {
+		hasContents := given[group{g.tenant, kinds.Client}] || given[group{g.tenant, kinds.Scope}]
+		switch {
+		case !hasContents && given[group{g.tenant, kinds.Tenant}]:
+			emptied["client or scope"][g.tenant] = true
+		case hasContents && !given[g] && n > 1: // only clients and scopes are pruned from such a tenant
+			emptied[g.kind][g.tenant] = true
+		}
 	}
-	return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet,
-		"--prune deletes from %s, for which the manifests have no client or scope; check that -f names the whole directory", nameTenants(emptied))
+	for _, lacking := range []string{"client or scope", kinds.Client, kinds.Scope} {
+		if slugs := emptied[lacking]; len(slugs) > 0 {
+			return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet,
+				"--prune deletes from %s, for which the manifests have no %s; check that -f names the whole directory", nameTenants(slugs), lacking)
+		}
+	}
+	return nil
 }
 
 // nameTenants names the first tenant of a set that is not empty, and counts the others.

@@ -2,6 +2,7 @@ package documents
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -72,6 +73,9 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
 				}
+				if ans.Outcome == mutation.Unchanged && ref.Kind != kinds.Tenant {
+					warnOfMissingTenant(ctx, env, c, ref.Tenant)
+				}
 				err = writing.ShowDeleted(env, ans)
 				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
 				if (ref.Kind == kinds.Tenant && deletedNow) || ans.Saved != nil {
@@ -90,6 +94,15 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 		return first
 	}
 	return cmd
+}
+
+// warnOfMissingTenant points out a slug that may be misspelled, which --ignore-not-found would hide. It does not
+// stop the command, because the second run of a teardown finds no tenant either.
+func warnOfMissingTenant(ctx context.Context, e *cli.Env, c cli.Cluster, slug string) {
+	_, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Tenant, Tenant: slug, Name: slug})
+	if errors.Is(err, store.ErrNotFound) {
+		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "tenant %q does not exist", slug)
+	}
 }
 
 // confirmDelete prompts for confirmation. Deleting a tenant also deletes all its objects, so the

@@ -22,7 +22,8 @@ func NewTrust(env *cli.Env) *cobra.Command {
 		Long: "Let CI jobs, mirrors, gates and people log in with a JWT.\n\n" +
 			"A trust exchanges a JWT from an OIDC issuer, such as GitHub Actions, Kubernetes or your SSO,\n" +
 			"for a short-lived certificate that cannot be renewed. The caller needs no stored secret.\n\n" +
-			"To change a trust, delete it and create it again.",
+			"To change a trust, create the new one under another name, switch its callers over, and then\n" +
+			"delete the old one.",
 	}, newTrustCreate(env), newTrustList(env), newTrustGet(env), newTrustDelete(env), newTrustTest(env))
 }
 

@@ -3,7 +3,7 @@
 // supply: the HTTP handlers, the login, and token storage.
 //
 // It serves all tenants, with authorization codes, refresh tokens and JWT access tokens. It enforces the
-// rules in docs/reference/authorization-server.md, with these gaps:
+// rules in docs/servers/authorization-server.md, with these gaps:
 //
 //   - For ID tokens, add fosite's OpenID Connect factories, and add the claims to [Session]. Then also
 //     apply the client's OpenID Connect fields, such as default_max_age.

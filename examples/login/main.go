@@ -19,7 +19,7 @@
 //		--set 'post_logout_redirect_uris=["http://127.0.0.1:8081/"]' --scope openid --scope profile --scope orders:read
 //	go run ./examples/login -data-dir "$PWD/mirror" -keys-dir "$PWD/keys"
 //
-// With -listen, it runs only the provider; see docs/reference/authorization-server.md.
+// With -listen, it runs only the provider; see docs/servers/authorization-server.md.
 //
 //	example -listen 127.0.0.1:8080 -data-dir /var/lib/cpctl-mirror -keys-dir /run/cpctl-mirror/keys \
 //		-redis redis://redis.internal:6379 -secret-key-file secret.key

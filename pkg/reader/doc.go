@@ -19,11 +19,11 @@
 //  5. Sign tokens with [Cache.SigningKey] and [Client.Lifetimes], and serve [Cache.JWKS].
 //
 // The functions authenticate and authorize in test/manual/reader_test.go are short examples.
-// docs/reference/authorization-server.md lists all the rules that a server must enforce.
+// docs/servers/authorization-server.md lists all the rules that a server must enforce.
 //
 // # Guarantees
 //
-// The file format is described in docs/reference/file-format.md, for servers written in other languages. A
+// The file format is described in docs/servers/file-format.md, for servers written in other languages. A
 // server can rely on the following:
 //
 //   - A document is always complete, and never older than in a previous read.

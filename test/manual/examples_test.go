@@ -77,7 +77,7 @@ END
 		{name: "keys", verify: "test -s es256.jwk"},
 		{name: "audit"},
 		{name: "relying-parties", verify: "cpctl client get web -t acme -o json | grep -w groups", skip: []string{"server.py", "mcp:tools"}},
-		{name: "http", verify: "cpctl client get hello -t acme"},
+		{name: "http", verify: "cpctl client get hello -t acme", skip: []string{"chat.example"}}, // see the next test
 		{name: "registration"},
 		{name: "scripts", skip: []string{"pipefail", "${PR:?}", "smoke-test", "drill"}}, // see jobs_test.go
 	}
@@ -120,10 +120,10 @@ func TestWatchExamplePostsToChat(t *testing.T) {
 	if _, err := exec.LookPath("jq"); err != nil {
 		t.Skip(err)
 	}
-	scripts := blocks(t, "docs/reference/history.md", "sh")
+	scripts := blocks(t, "docs/reference/http.md", "sh")
 	i := slices.IndexFunc(scripts, func(b block) bool { return strings.Contains(b.text(), "chat.example") })
 	if i < 0 {
-		t.Fatal("docs/reference/history.md has no chat example")
+		t.Fatal("docs/reference/http.md has no chat example")
 	}
 
 	w := open(t)

@@ -22,7 +22,7 @@ var (
 	link = regexp.MustCompile(`\]\(([^):#]*)(?:#([^):]*))?\)`)
 
 	// pageReference matches a reference to the manual in a file that is not Markdown.
-	pageReference = regexp.MustCompile(`\b(docs/(?:guide/|reference/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
+	pageReference = regexp.MustCompile(`\b(docs/(?:guide/|reference/|servers/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
 
 	// testName matches the name of a test in running text.
 	testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)`")

@@ -199,7 +199,7 @@ func (s *sandbox) hasCopy(name, content string) bool {
 func TestBlocksDeleteNothingAfterASlip(t *testing.T) {
 	t.Parallel()
 	const (
-		recovery, server, backUp = "reference/recovery.md", "reference/authorization-server.md", "guide/6-back-up-and-upgrade.md"
+		recovery, server, backUp = "reference/recovery.md", "servers/authorization-server.md", "guide/6-back-up-and-upgrade.md"
 		hasVolumes               = "test -e volumes/state"
 	)
 	for name, c := range map[string]struct{ page, block, before, after string }{

@@ -23,7 +23,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// These helpers follow docs/reference/files.md as an authorization server in another language
+// These helpers follow docs/servers/files.md as an authorization server in another language
 // would, without calling cpctl's code.
 
 // signingKey decrypts a tenant's active private key.

@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// SocketName is the name of the socket next to data/. docs/reference/file-format.md describes its protocol.
+// SocketName is the name of the socket next to data/. docs/servers/file-format.md describes its protocol.
 const SocketName = "data.usage"
 
 const (

@@ -53,7 +53,7 @@ var clientTexts = []text{
 	{"secrets.id", "ID of the secret, such as s1", "", "", nil},
 	{"secrets.state", "whether the secret is the current one or is being retired", "In both states, the secret is valid until expires_at.", "", nil},
 	{"secrets.hint", "last characters of the secret", "", "", nil},
-	{"secrets.hash", "salted hash that an authorization server uses to verify the secret", "See docs/reference/file-format.md for the format.", "", nil},
+	{"secrets.hash", "salted hash that an authorization server uses to verify the secret", "See docs/servers/file-format.md for the format.", "", nil},
 	{"secrets.mark", "keyed digest that lets the cluster recognize a reused secret", "", "", nil},
 	{"secrets.created_at", "when the secret was created", "", "", nil},
 	{"secrets.expires_at", "when the secret expires", "If null, the secret is valid until it is revoked or replaced.", "", nil},

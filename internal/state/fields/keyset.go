@@ -8,7 +8,7 @@ var keysetTexts = []text{
 	{"keys.state", "lifecycle state of the key",
 		"A key in state next is published but not yet used for signing. The active key signs new tokens. A retiring key only verifies existing tokens. A revoked key is no longer published.", "", []string{"status"}},
 	{"keys.public_jwk", "public key, as it appears in jwks.json", "", "RFC 7517 section 4", nil},
-	{"keys.private_key", "private key, encrypted with the cluster key", "It is erased when the key stops signing. Use cpctl key export to decrypt it. See docs/reference/files.md for the format.", "", nil},
+	{"keys.private_key", "private key, encrypted with the cluster key", "It is erased when the key stops signing. Use cpctl key export to decrypt it. See docs/servers/files.md for the format.", "", nil},
 	{"keys.private_key.enc", "encryption algorithm", "AES-256 in Galois/Counter Mode.", "RFC 7518 section 5.3", nil},
 	{"keys.private_key.key_id", "ID of the cluster key that encrypted the private key", "", "", nil},
 	{"keys.private_key.nonce", "96-bit nonce, in base64url", "", "", nil},

@@ -66,7 +66,7 @@ const groupsStart = `
 ### Groups of client fields
 
 The cluster stores the fields, and your authorization server enforces them. This table shows how ` + "`pkg/provider`" + ` treats each field. Any
-other server must [implement or reject](reference/files.md#requirements-of-a-client) the fields in the last two groups.
+other server must [implement or reject](servers/files.md#requirements-of-a-client) the fields in the last two groups.
 
 | Group | Treatment | Fields |
 |---|---|---|

@@ -150,7 +150,7 @@ func (d *demo) printNextSteps(killing bool) error {
 	}
 	intro := "Try it yourself in a second terminal, in the same directory:"
 	if !killing {
-		intro = "Try it yourself in a second terminal, in the same directory. The last command kills the leader:"
+		intro = "Try it yourself in a second terminal in this directory, and kill the leader:"
 		commands = append(commands, "kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")")
 	}
 	return errors.Join(

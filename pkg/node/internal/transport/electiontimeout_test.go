@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -60,4 +61,24 @@ func TestTimeoutsFollowTheMeasurements(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSlowVotersMissTheLeaderInOrder(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		all := foundThree(t, 0)
+		leaderOf(t, all...)
+		var got []int
+		for _, p := range all {
+			if fast := p.trans.silencePercent(); fast < minSilence || fast >= maxSilence {
+				t.Errorf("%s with a fast disk: silencePercent() = %d", p.name, fast)
+			}
+			p.trans.NoteSync(time.Second)
+			p.trans.NoteSync(time.Second)
+			got = append(got, p.trans.silencePercent())
+		}
+		if want := []int{105, 132, 160}; !slices.Equal(got, want) {
+			t.Errorf("with slow disks, the percentages are %v, want %v", got, want)
+		}
+	})
 }

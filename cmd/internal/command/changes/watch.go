@@ -251,7 +251,7 @@ func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.Histo
 		now, err = &cluster.StateAnswer{ReadInfo: a.ReadInfo}, nil
 	}
 	if err != nil {
-		return fmt.Errorf("--state %s", cli.FileReason(w.stateFile, err))
+		return err
 	}
 	w.query.After, err = history.ParsePoint(now.Cursor)
 	if err != nil {

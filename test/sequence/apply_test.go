@@ -27,9 +27,11 @@ var applySteps = []step{
 			manifest += fmt.Sprintf("client_secret: {file: %s}\n", w.pickSecret().file)
 		}
 		file := w.writeFile("manifest", ".yaml", manifest)
-		if !w.applied(w.write("apply -f %s --yes", file), w.ref()) {
+		r := w.write("apply -f %s --yes -o json", file)
+		if !w.applied(r, w.ref()) {
 			return false
 		}
+		w.checkChangedField(r)
 		w.probe(func() { w.checkDrift(file) })
 		return true
 	}},
@@ -38,7 +40,7 @@ var applySteps = []step{
 		// pruned.
 		manifest := fmt.Sprintf("kind: tenant\nslug: %s\nkey_policy: {alg: ES256}\n", w.tenant)
 		flags := pick(w, "--prune", "--prune --prune-tenants")
-		return w.applied(w.write("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
+		return w.applied(w.writeDoubtful("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
 	}},
 	{"POST /v1/apply", weights{secrets: 2, undo: 1}, (*world).applyOverHTTP},
 	{slowStep, weights{undo: 1}, (*world).applyUnpublished},
@@ -61,6 +63,35 @@ func (w *world) applied(r result, adopted ...clientRef) bool {
 		w.adoptRegistration(ref)
 	}
 	return true
+}
+
+// writeDoubtful is write for a command that may cause a warning. It runs the command with --stop-on-warning,
+// and again without the flag if that stops it.
+func (w *world) writeDoubtful(format string, args ...any) result {
+	return w.mutate(func() result {
+		r := w.read(format+" --stop-on-warning", args...)
+		if r.code != exitRefused || !strings.Contains(r.stderr, "stopped by a warning") {
+			return r
+		}
+		if paths := changedPaths(w.now, w.observe()); len(paths) > 0 || r.stdout != "" {
+			w.violate(stopOnWarning, "the command changed %v, and returned %s", paths, r)
+		}
+		return w.read(format, args...)
+	})
+}
+
+// checkChangedField checks the JSON output of the last write, which was an apply.
+func (w *world) checkChangedField(r result) {
+	applied := decode[struct {
+		Changed  bool
+		Revision uint64
+	}](w, r)
+	if isNew := applied.Revision > w.before.revision; applied.Changed && !isNew {
+		w.violate(changedField, "revision %d existed before the apply, which returned %s", applied.Revision, r)
+	}
+	if _, existed := w.before.clients[w.ref()]; !existed && !applied.Changed {
+		w.violate(changedField, "the apply created %s, but returned %s", w.ref(), r)
+	}
 }
 
 // checkDrift runs diff with the manifest of a client that was just applied. With --strict, the

@@ -32,6 +32,8 @@ const (
 	idempotency       rule = "idempotency"        // every node replays a repeated request
 	staleETag         rule = "stale-etag"         // an ETag matches only the object and version that it came from
 	publishedField    rule = "published-field"    // /v1/apply reports whether the files show the change
+	changedField      rule = "changed-field"      // apply reports "changed" only with a revision that it created
+	stopOnWarning     rule = "stop-on-warning"    // a command that a warning stops changes and prints nothing
 	getRevision       rule = "get-revision"       // get --revision returns the object as it was
 
 	revokedMirrorToken rule = "revoked-mirror-token" // a revoked mirror token never works again
@@ -51,7 +53,7 @@ var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
-	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant,
+	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant, changedField, stopOnWarning,
 }
 
 type violation struct {

@@ -26,6 +26,7 @@ const (
 	exitInternal  = 1
 	exitNotFound  = 3
 	exitConflict  = 5
+	exitRefused   = 8
 	exitDifferent = 20
 )
 

@@ -76,7 +76,7 @@ func TestPlaceholderErrorsHaveFilePositions(t *testing.T) {
 		{"a: 1\nlabels: {a.b: '${X}'}", "HOST: a", `web.yaml:2:15: labels["a.b"]: ${X} is not defined`},
 		{"a: ${X:-1}", "X: 1", "web.yaml:1:4: a: invalid placeholder: use a name in braces"},
 		{"a: x ${", "X: 1", "web.yaml:1:4: a: invalid placeholder: use a name in braces"},
-		{"a: 1", "X: 1\nY:", "values.yaml:2:1: has no value"},
+		{"a: 1", "X: 1\nY:", "values.yaml:2:1: the value is missing"},
 		{"a: 1", "X=1", "values.yaml:1:1: a values file must consist of lines such as HOST: app.example"},
 		{"a: 1", "X: [1]", "values.yaml:1:1: a value must be a string"},
 		{"a: 1", "X: 1\nX: 2", "values.yaml:2:1: X is defined twice"},

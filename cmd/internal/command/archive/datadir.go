@@ -84,8 +84,8 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 			Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 	}
 
-	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
 	e.Note("mirrors and gates get no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir")
+	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
 	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", c.Manifest.CreatedAt)
 	if hasLogin(c.Image) {
 		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all --wait-all",

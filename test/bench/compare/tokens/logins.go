@@ -41,10 +41,15 @@ func (b *bench) startWithSSO(s *subject, flags ...string) (*httptest.Server, err
 		json.NewEncoder(w).Encode(response)
 	}))
 	upstreams := filepath.Join(b.dir, fmt.Sprintf("upstreams-%d.yaml", len(b.processes)))
-	if err := os.WriteFile(upstreams, fmt.Appendf(nil, "%s: {issuer: %q, client_id: cpctl, tenants: [%s]}", upstream, sso.URL, t.slug), 0o600); err != nil {
-		return sso, err
+	err := os.WriteFile(upstreams, fmt.Appendf(nil, "%s: {issuer: %q, client_id: cpctl, tenants: [%s]}", upstream, sso.URL, t.slug), 0o600)
+	if err == nil {
+		err = b.providerServer(append([]string{"--upstreams", upstreams, "--login-rate", "0"}, flags...)...)(s)
 	}
-	return sso, b.providerServer(append([]string{"--upstreams", upstreams, "--login-rate", "0"}, flags...)...)(s)
+	if err != nil {
+		sso.Close()
+		return nil, err
+	}
+	return sso, nil
 }
 
 // verifier is the PKCE verifier of every login.
@@ -101,10 +106,10 @@ func (s *subject) browse(location, target string, cookies map[string]*http.Cooki
 func (b *bench) refreshServer(flags ...string) func(*subject) error {
 	return func(s *subject) error {
 		sso, err := b.startWithSSO(s, flags...)
-		defer sso.Close()
 		if err != nil {
 			return err
 		}
+		defer sso.Close()
 		cookies := map[string]*http.Cookie{}
 		query, err := s.browse(s.tenant.authorizeURL("state"), sso.URL, cookies)
 		if err != nil {
@@ -132,10 +137,10 @@ func (b *bench) measureLogins() error {
 	for _, stateSize := range []int{32, 8000} { // the provider accepts 8 KiB of parameters
 		s := &subject{name: nameProvider, tenant: t}
 		sso, err := b.startWithSSO(s)
-		defer sso.Close()
 		if err != nil {
 			return err
 		}
+		defer sso.Close()
 		authorize := t.authorizeURL(strings.Repeat("s", stateSize))
 		startLogin := func() error {
 			_, err := s.browse(authorize, sso.URL, map[string]*http.Cookie{})

@@ -89,7 +89,7 @@ const exampleDir = "../../../examples/oidc-provider"
 // findLibrary returns the path of oidc-provider's main file.
 func findLibrary() (string, error) {
 	if _, err := exec.LookPath(*node); err != nil {
-		return "", fmt.Errorf("Node.js is %w; see -node", errMissing)
+		return "", fmt.Errorf("the program node is %w; see -node", errMissing)
 	}
 	path := filepath.Join(exampleDir, "node_modules/oidc-provider/lib/index.js")
 	if _, err := os.Stat(path); err != nil {

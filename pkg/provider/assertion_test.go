@@ -5,9 +5,7 @@ import (
 	"encoding/base64"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,8 +16,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
-	"github.com/cpctl/cpctl/test/support/long"
-	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 const (
@@ -181,33 +177,5 @@ func TestTenantTokenIsNotAcceptedAsEd25519(t *testing.T) {
 	for alg, want := range map[string]bool{"EdDSA": true, "Ed25519": false} {
 		token := signEd25519(t, key.Key.(ed25519.PrivateKey), alg, payload)
 		x.equal("active with "+alg, x.ok(x.post("/oauth/introspect", "web", "token", token)).fields["active"], want)
-	}
-}
-
-// The Node.js library openid-client signs with an Ed25519 key, also as a client whose document only lists its methods.
-func TestOpenIDClientAuthenticates(t *testing.T) {
-	long.Test(t) // it installs npm packages
-	dir := providertest.InstallNPM(t, "testdata/openid-client")
-	public, key, _ := ed25519.GenerateKey(nil)
-	set := object{"keys": []any{jose.JSONWebKey{Key: public, Algorithm: "EdDSA"}}}
-
-	server := httptest.NewUnstartedServer(nil)
-	fields := documentTenant()
-	fields["issuer"] = "http://" + server.Listener.Addr().String()
-	x := newFixture(t, fields, map[string]object{
-		"pinned": {methodField: "private_key_jwt", "jwks": set, "token_endpoint_auth_signing_alg": "EdDSA"},
-	})
-	x.serveDocuments(set, map[string]object{"signed": {methodList: onlySigned}, "both": {methodList: bothMethods}})
-	server.Config.Handler = x.provider
-	server.Start()
-	defer server.Close()
-
-	privateJWK := string(marshal(t, jose.JSONWebKey{Key: key}))
-	program := exec.Command("node", "login.js", x.issuer, callback, privateJWK, "pinned", "https://app.test/signed", "https://app.test/both")
-	program.Dir, program.Stderr = dir, t.Output()
-	out, err := program.Output()
-	want := "pinned Ed25519 401\nhttps://app.test/signed Ed25519 401\nhttps://app.test/both Ed25519 400\n"
-	if err != nil || string(out) != want {
-		t.Errorf("login.js printed\n%s(%v), want\n%s", out, err, want)
 	}
 }

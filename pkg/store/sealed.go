@@ -22,70 +22,6 @@ func SealedIn(path string, doc []byte) []Sealed {
 	return findSealed(root, system, system, nil)
 }
 
-// A Lookalike is a value that [SealedIn] reports, although the cluster did not encrypt it, such as an extra
-// parameter of a client's public key. Versions before 1.2.0 accepted such values. SealedIn must keep reporting
-// them, because the effect of log entries and the manifest of an archive depend on its result.
-type Lookalike struct {
-	Path  string // such as jwks.keys[0].private_key
-	Value Sealed
-}
-
-// Lookalikes returns the lookalikes of encrypted values in the document at path. Only tenants and clients
-// can have any, because other documents hold no JSON that a caller has supplied.
-func Lookalikes(path string, doc []byte) (found []Lookalike) {
-	if !strings.HasPrefix(path, "tenants/") || !hasText(doc, `"ciphertext"`, 'x') {
-		return nil
-	}
-	root, _ := jsontree.Parse(doc)
-	eachLookalike(root, nil, func(at jsontree.Path, n *jsontree.Node) {
-		value, _ := asSealed(n)
-		found = append(found, Lookalike{at.String(), value})
-	})
-	return found
-}
-
-// RelabelLookalikes returns a copy of a canonical tenant or client in which every [Lookalike] has the given key_id.
-// The copy's revisions are 0, so that it can be the payload of an update.
-func RelabelLookalikes(doc []byte, keyID string) ([]byte, error) {
-	var errs fieldErrors
-	root := parse(doc, len(doc), &errs)
-	if err := errs.asError("document"); err != nil {
-		return nil, err
-	}
-	eachLookalike(root, nil, func(_ jsontree.Path, n *jsontree.Node) { *n.Get("key_id") = *jsontree.NewString(keyID) })
-	for _, m := range root.Members {
-		if m.Name == "revision" || m.Name == "create_revision" {
-			m.Value.Text = "0"
-		}
-	}
-	return append(root.Append(nil, 0), '\n'), nil
-}
-
-// eachLookalike calls f for each lookalike in n, which is at the given path of a tenant or client.
-func eachLookalike(n *jsontree.Node, at jsontree.Path, f func(jsontree.Path, *jsontree.Node)) {
-	if n == nil {
-		return
-	}
-	for i, item := range n.Items {
-		at.PushIndex(i)
-		eachLookalike(item, at, f)
-		at.Pop()
-	}
-	for _, m := range n.Members {
-		at.PushMember(m.Name)
-		_, hasShape := asSealed(m.Value)
-		isSecretSetting := m.Name == sealedMember && at.First() == "settings"
-		if hasShape && mayHoldSealed(m.Name) && !isSecretSetting {
-			f(at, m.Value)
-		}
-		eachLookalike(m.Value, at, f)
-		at.Pop()
-	}
-}
-
-// mayHoldSealed reports whether a field of a published document has a name under which [SealedIn] looks.
-func mayHoldSealed(name string) bool { return name == sealedMember || name == "private_key" }
-
 // findSealed appends the encrypted values in the JSON value n to the slice found. n itself is
 // considered only if mayBeSealed is true. If childrenMayBeSealed is true, every value nested in n
 // is considered, regardless of its field name.
@@ -102,7 +38,7 @@ func findSealed(n *jsontree.Node, mayBeSealed, childrenMayBeSealed bool, found [
 		found = findSealed(item, childrenMayBeSealed, childrenMayBeSealed, found)
 	}
 	for _, m := range n.Members {
-		mayBeSealed := childrenMayBeSealed || mayHoldSealed(m.Name)
+		mayBeSealed := childrenMayBeSealed || m.Name == sealedMember || m.Name == "private_key"
 		found = findSealed(m.Value, mayBeSealed, childrenMayBeSealed, found)
 	}
 	return found

@@ -82,8 +82,12 @@ func (h *host) Authorize(by access.Actor, do access.Action, tenant string) error
 	return access.Check(by, do, tenant)
 }
 
-// Lead returns once this member leads and has applied the entries of all earlier terms.
+// Lead returns once this member leads and has applied the entries of all earlier terms. Both requests and
+// the periodic work begin with it.
 func (h *host) Lead(ctx context.Context) (<-chan struct{}, error) {
+	if h.key == (pki.ClusterKey{}) {
+		return nil, store.Errorf(store.CodeInvalid, "the cluster key is empty; create one with pki.NewClusterKey")
+	}
 	if h.alive.Err() != nil {
 		return nil, propose.NotProposed("the writer is closed")
 	}

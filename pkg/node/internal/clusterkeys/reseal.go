@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/state/lookalike"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -73,9 +74,9 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 	}
 
 	keyID, relabeled := records.Found(img).KeyID, false
-	namesAnotherKey := func(l store.Lookalike) bool { return l.Value.KeyID != keyID }
+	namesAnotherKey := func(l lookalike.Field) bool { return l.Value.KeyID != keyID }
 	for doc := range img.Scan("tenants/") {
-		if !slices.ContainsFunc(store.Lookalikes(doc.Path, doc.Bytes), namesAnotherKey) {
+		if !slices.ContainsFunc(lookalike.Find(doc.Path, doc.Bytes), namesAnotherKey) {
 			continue
 		}
 		if err := c.relabelLookalikes(ctx, doc, keyID); err != nil || c.late() {
@@ -113,7 +114,7 @@ func (c *Call) relabelLookalikes(ctx context.Context, doc *store.Doc, keyID stri
 	if err != nil {
 		return err
 	}
-	payload, err := store.RelabelLookalikes(doc.Bytes, keyID)
+	payload, err := lookalike.Relabel(doc.Bytes, keyID)
 	if err != nil {
 		return err
 	}
@@ -197,9 +198,9 @@ func (k *Keys) Reseal(img *store.Image, state *mutation.Rollover, sealingKey pki
 func (k *Keys) resealDoc(img *store.Image, doc *store.Doc, oldKey string, sealingKey pki.ClusterKey) (out mutation.RewrapDoc, cost int, err error) {
 	out = mutation.RewrapDoc{Path: doc.Path, Base: doc.Sum.String()}
 	cost = len(doc.Path) + 200
-	lookalikes := store.Lookalikes(doc.Path, doc.Bytes)
+	lookalikes := lookalike.Find(doc.Path, doc.Bytes)
 	for _, value := range store.SealedIn(doc.Path, doc.Bytes) {
-		isLookalike := slices.ContainsFunc(lookalikes, func(l store.Lookalike) bool { return l.Value == value })
+		isLookalike := slices.ContainsFunc(lookalikes, func(l lookalike.Field) bool { return l.Value == value })
 		if value.KeyID != oldKey || isLookalike {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/state/lookalike"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -11,22 +12,22 @@ import (
 
 // outdatedLookalike returns the ID of the current cluster key, and a function that reports whether a lookalike of
 // an encrypted value names another. The applier rejects a document with such a value, but only after the first rekey.
-func outdatedLookalike(img *store.Image) (keyID string, isOutdated func(store.Lookalike) bool) {
+func outdatedLookalike(img *store.Image) (keyID string, isOutdated func(lookalike.Field) bool) {
 	var found mutation.Found
 	everRotated := img.Get(applier.RekeyPath) != nil && img.System(applier.ClusterPath, &found)
-	return found.KeyID, func(l store.Lookalike) bool { return everRotated && l.Value.KeyID != found.KeyID }
+	return found.KeyID, func(l lookalike.Field) bool { return everRotated && l.Value.KeyID != found.KeyID }
 }
 
 // lookalikeErrors reports the lookalikes of encrypted values that document b adds to its stored version, was. Each
 // would add its key_id to the manifest of every archive. It also reports stored ones that the applier would reject.
 func lookalikeErrors(img *store.Image, path string, was, b []byte) (errs []store.Field) {
-	lookalikes := store.Lookalikes(path, b)
+	lookalikes := lookalike.Find(path, b)
 	if len(lookalikes) == 0 {
 		return nil
 	}
 
 	stored := map[store.Sealed]bool{}
-	for _, l := range store.Lookalikes(path, was) {
+	for _, l := range lookalike.Find(path, was) {
 		stored[l.Value] = true
 	}
 	_, isOutdated := outdatedLookalike(img)
@@ -51,7 +52,7 @@ func checkRevokedClaims(claims map[string]string) error {
 // RelabelArchived returns an archived document in which the lookalikes of encrypted values name the current cluster
 // key, as they would after a rekey. It returns nil if the applier accepts the document as it is.
 func RelabelArchived(img *store.Image, path string, doc []byte) ([]byte, error) {
-	lookalikes := store.Lookalikes(path, doc)
+	lookalikes := lookalike.Find(path, doc)
 	if len(lookalikes) == 0 {
 		return nil, nil
 	}
@@ -64,7 +65,7 @@ func RelabelArchived(img *store.Image, path string, doc []byte) ([]byte, error) 
 	if err := json.Unmarshal(doc, &meta); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "%s: %v", path, err)
 	}
-	payload, err := store.RelabelLookalikes(doc, keyID)
+	payload, err := lookalike.Relabel(doc, keyID)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cpctl/cpctl/internal/state/lookalike"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -178,7 +179,7 @@ func TestPartialRestoreAfterARekeyRelabelsLookalikes(t *testing.T) {
 		t.Fatal(err)
 	}
 	doc := leader.Image().Get(store.TenantPath("acme"))
-	if got := store.Lookalikes(doc.Path, doc.Bytes); len(got) != 1 || got[0].Value.KeyID != leader.Keys.First().ID() {
+	if got := lookalike.Find(doc.Path, doc.Bytes); len(got) != 1 || got[0].Value.KeyID != leader.Keys.First().ID() {
 		t.Errorf("the restored tenant has %+v, want one lookalike with the current key ID", got)
 	}
 }

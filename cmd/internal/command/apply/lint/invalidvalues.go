@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/state/lookalike"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -66,11 +67,11 @@ func (c *check) refusedSecrets() {
 	}
 }
 
-// encryptedLookalikes finds the values that are mistaken for encrypted ones; see [store.Lookalike].
+// encryptedLookalikes finds the values that are mistaken for encrypted ones; see package [lookalike].
 func encryptedLookalikes(c *check) {
 	find := func(object store.Ref, document any) {
 		doc, _ := json.Marshal(document) // cannot fail: it was decoded from JSON
-		for _, l := range store.Lookalikes(object.Path(), doc) {
+		for _, l := range lookalike.Find(object.Path(), doc) {
 			c.add(object, fmt.Sprintf("Remove %s, because it looks like a value that the cluster has encrypted, and can make backups and restores fail.", l.Path))
 		}
 	}

@@ -43,3 +43,24 @@ func TestDocumentedBuildIsStatic(t *testing.T) {
 		}
 	}
 }
+
+// The example imports hashicorp/raft itself. Unless its module requires cpctl first, Go picks the newest Raft.
+func TestDocumentedModuleSetupBuildsTheRaftExample(t *testing.T) {
+	long.Soak(t) // it downloads modules, and compiles cpctl as a dependency
+	t.Parallel()
+	clone, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	module := t.TempDir()
+	if err := os.CopyFS(module, os.DirFS(filepath.Join(clone, "examples/ownraft"))); err != nil {
+		t.Fatal(err)
+	}
+
+	setup := strings.Replace(shellBlock(t, "docs/reference/go.md", "go mod edit"), "../cpctl", `"$0"`, 1)
+	build := exec.Command("sh", "-ec", "go mod init example.com/server\n"+setup+"go build", clone)
+	build.Dir = module
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}

@@ -177,6 +177,31 @@ func TestWaitFlagOutput(t *testing.T) {
 	}
 }
 
+// The change is committed, so a script needs its revision, and the user needs its warnings.
+func TestWaitFailureKeepsTheResultOfAnApply(t *testing.T) {
+	for _, flags := range []string{"-o table", "-o json", "-o json --prune --yes"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := clitest.NewWorld()
+			w.Stdin, w.Applied = `{"kind":"tenant","slug":"acme"}`, cluster.Applied{Updated: 1, Revision: 7, Index: 30}
+			w.Applied.Warnings = []string{"tenant/acme: loses its issuer"}
+			w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
+			args := strings.Fields("apply -f - " + flags)
+			want := w.Run(args...).Out
+
+			r := w.Run(append(args, "--wait")...)
+			if r.Code != 10 || r.Out == "" || r.Out != want {
+				t.Errorf("%s: exit %d with %q, want 10 with %q", flags, r.Code, r.Out, want)
+			}
+			if !strings.Contains(r.Err, "loses its issuer") {
+				t.Errorf("%s: stderr lacks the warning:\n%s", flags, r.Err)
+			}
+			if strings.Contains(flags, "json") && !json.Valid([]byte(r.Err)) {
+				t.Errorf("%s: stderr is not one JSON error:\n%s", flags, r.Err)
+			}
+		})
+	}
+}
+
 func TestWaitAllFailsUnlessAllNodesAndMirrorsConfirm(t *testing.T) {
 	one, absent := cluster.Tally{Confirmed: 1}, cluster.Tally{Confirmed: 1, Absent: 1}
 	for name, tt := range map[string]struct {

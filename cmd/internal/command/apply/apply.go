@@ -238,20 +238,23 @@ func (a *applyFlags) withTimeout(ctx context.Context) (context.Context, context.
 	return context.WithTimeout(ctx, a.limit)
 }
 
-// finish waits for the published files if --wait is set, and then prints the result.
+// finish waits for the published files if --wait is set, and then prints the result. It does so even
+// if the wait fails, because the change is committed.
 func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, wanted *manifests, applied *cluster.Applied) error {
+	var waitErr error
 	if a.wait.On() && (applied.Changes() || applied.Replayed) {
 		a.wait.EveryNode = true // without mirrors, servers read the files of the nodes
-		if err := a.wait.Confirm(ctx, c); err != nil {
-			return err
+		if waitErr = a.wait.Confirm(ctx, c); waitErr == nil {
+			applied.Published = true
 		}
-		applied.Published = true
-	}
-	if applied.Changes() && !applied.Published {
+	} else if applied.Changes() && !applied.Published {
 		a.env.Note("the change is committed, but is not yet in this node's published files")
 	}
 	err := writing.ShowObjects(a.env, applied, func() error { return a.show(applied) })
 	noteDeletedTenants(a.env, applied)
+	if waitErr != nil {
+		return waitErr
+	}
 	a.wait.CheckKeys(ctx, a.env, c, tenantsWith(applied, plan.Create, plan.Update))
 	a.wait.WarnUnmirrored(ctx, a.env, c, tenantsWith(applied, plan.Create))
 	writing.WarnRejectedClients(ctx, a.env, c, writtenClients(wanted, applied))

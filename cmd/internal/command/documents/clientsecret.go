@@ -65,7 +65,10 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 				return err
 			}
 			defer out.discard()
-			ans, err := sendWithSecret(ctx, env, c, req)
+			if err := checkImportedSecret(ctx, env, c, req); err != nil {
+				return reading.Suggest(ctx, c, ref, err)
+			}
+			ans, err := writing.Send(ctx, env, c, req)
 			if err != nil {
 				return reading.Suggest(ctx, c, ref, err)
 			}

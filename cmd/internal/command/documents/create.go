@@ -131,9 +131,16 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 		return err
 	}
 	defer out.discard()
-	ans, err := sendWithSecret(ctx, e, c, req)
-	if err != nil {
+
+	annotate := func(err error) error {
 		return s.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
+	}
+	if err := checkImportedSecret(ctx, e, c, req); err != nil {
+		return annotate(err)
+	}
+	ans, err := writing.Send(ctx, e, c, req)
+	if err != nil {
+		return annotate(err)
 	}
 	defer writing.WarnRejectedClient(ctx, e, c, ans)
 	return out.deliver(ctx, e, c, ans)

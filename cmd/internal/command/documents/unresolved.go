@@ -7,7 +7,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
-	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -15,23 +14,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// sendWithSecret is [writing.Send] for a request that may import a secret. It refuses to make an unresolved
-// reference the active secret.
-func sendWithSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*mutation.Answer, error) {
-	if hasSuspectSecret(req) {
-		isNew, err := activatesSecret(ctx, c, *req)
-		if err != nil {
-			return nil, err
-		}
-		if err := checkSuspectSecret(e, req, isNew); err != nil {
-			return nil, err
-		}
+// checkImportedSecret refuses a request that would make an unresolved reference the active secret.
+func checkImportedSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) error {
+	if !hasSuspectSecret(req) {
+		return nil
 	}
-	return writing.Send(ctx, e, c, req)
+	isNew, err := activatesSecret(ctx, c, *req)
+	if err != nil {
+		return err
+	}
+	return checkSuspectSecret(e, req, isNew)
 }
 
 // checkSecretsFirst checks the secrets of several new clients before the first is created. It leaves
-// warnings and the leader's errors to [sendWithSecret], because those do not affect the other clients.
+// warnings and the leader's errors to [checkImportedSecret], because those do not affect the other clients.
 func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Subject) error {
 	if len(all) < 2 {
 		return nil

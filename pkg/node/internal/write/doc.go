@@ -2,5 +2,8 @@
 // the command and returns the result.
 //
 // Start reading at [Writer.Write]. Package complete builds the commands, and package propose
-// appends them to the log. [Upkeep] makes the leader's automatic changes to keysets and sessions.
+// appends them to the log. The node's Propose method connects the two through
+// [Writer.ProposeRecordingMaxAge], so that applies and restores take that step too.
+//
+// [Upkeep] makes the leader's automatic changes to keysets and sessions.
 package write

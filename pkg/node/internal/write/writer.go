@@ -143,44 +143,31 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		return nil, true, nil
 	}
 
-	// 4. Propose the command. It is rebuilt with a new timestamp if a later command overtakes it.
+	// 4. Propose the command.
+	return w.commit(ctx, pending, completed, img)
+}
+
+// commit proposes a command that was validated in state img, and turns the outcome into a response. Its
+// results are those of [Writer.tryWrite].
+func (w *Writer) commit(ctx context.Context, pending *complete.PendingRequest, completed *complete.Completion,
+	img *store.Image) (answer *mutation.Answer, stale bool, err error) {
 	saved, notSaved := w.Deletions.Save(img, pending.Request.ID, deletedTenants(pending.Request))
-	checked, slug := completed.Command, completed.Ref.Tenant
 	addresses := completed.Issuers().Addresses()
-	if len(addresses) > 0 {
-		checked = nil // rebuild the command, so that its issuer is checked again after being reserved
+	builder := &commandBuilder{
+		node:      w.Node,
+		pending:   pending,
+		completed: completed,
+		tenantUID: img.TenantUID(completed.Ref.Tenant),
+		reusable:  len(addresses) == 0, // an issuer is checked again after the gate has reserved it
 	}
-	var refused error // set if rebuilding the command fails
-	build := func(now store.Time) (*mutation.Command, error) {
-		newest := w.Node.Image()
-		if newest.TenantUID(slug) != img.TenantUID(slug) {
-			checked = nil // a restore replaced the tenant while this request waited, so rebuild the command
-		}
-		if checked != nil {
-			command := checked
-			checked = nil
-			return command, nil
-		}
+	outcome := w.Gate.Pass(ctx, addresses, func(ctx context.Context) propose.Outcome {
+		return w.Node.Propose(ctx, builder.build) // continues in ProposeRecordingMaxAge
+	})
 
-		completed, refused = pending.Rebuild(newest, now)
-		if refused == nil && completed.Command == nil {
-			refused = errNothingLeft
-		}
-		if refused == nil && completed.Command.Level > complete.Level(newest) {
-			refused = errHigherLevel
-		}
-		if refused != nil {
-			return nil, refused
-		}
-		return completed.Command, nil
-	}
-	outcome := w.Gate.Pass(ctx, addresses, func(ctx context.Context) propose.Outcome { return w.Node.Propose(ctx, build) })
-
-	// 5. Build the response.
 	switch {
-	case refused == errHigherLevel:
+	case builder.err == errHigherLevel:
 		return nil, true, nil
-	case refused != nil:
+	case builder.err != nil:
 		answer, err = w.answerUnproposed(ctx, pending)
 	case outcome.Err != nil:
 		err = outcome.Err
@@ -191,7 +178,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	case outcome.Result.Refusal != nil:
 		err = outcome.Result.Refusal
 	default:
-		answer, err = completed.Answer(w.Node.Image(), outcome.Index, outcome.Result)
+		answer, err = builder.completed.Answer(w.Node.Image(), outcome.Index, outcome.Result)
 		if err == nil {
 			answer.Saved, answer.NotSaved = (*mutation.Saved)(saved), notSaved
 			noteLevel(answer, pending)
@@ -199,6 +186,46 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	}
 
 	return answer, false, err
+}
+
+// commandBuilder supplies a request's command to the proposer, which calls build again with a new
+// timestamp if a later command overtakes it.
+type commandBuilder struct {
+	node      Node
+	pending   *complete.PendingRequest
+	completed *complete.Completion // the latest command
+	err       error                // why the latest rebuild failed
+
+	// If reusable is set, the first call of build returns the validated command as it is, provided
+	// that its tenant still has tenantUID. A restore may replace the tenant while the request waits.
+	reusable  bool
+	tenantUID string
+}
+
+func (b *commandBuilder) build(now store.Time) (*mutation.Command, error) {
+	img := b.node.Image()
+	reuse := b.reusable && img.TenantUID(b.completed.Ref.Tenant) == b.tenantUID
+	b.reusable = false
+	if !reuse {
+		if b.completed, b.err = rebuild(b.pending, img, now); b.err != nil {
+			return nil, b.err
+		}
+	}
+	return b.completed.Command, nil
+}
+
+// rebuild builds a request's command again. It fails unless the result can be proposed in state img.
+func rebuild(pending *complete.PendingRequest, img *store.Image, now store.Time) (*complete.Completion, error) {
+	completed, err := pending.Rebuild(img, now)
+	switch {
+	case err != nil:
+		return nil, err
+	case completed.Command == nil:
+		return nil, errNothingLeft
+	case completed.Command.Level > complete.Level(img):
+		return nil, errHigherLevel
+	}
+	return completed, nil
 }
 
 // deletedTenants returns the slugs of the tenants that a request deletes.

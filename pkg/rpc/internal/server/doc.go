@@ -9,9 +9,10 @@
 //  1. server.go accepts the connection and authenticates the caller.
 //  2. serve.go looks up the call, checks the caller's role, and runs it with the caller's timeout.
 //  3. record.go writes to the audit log before and after the call.
-//  4. The handler calls the node, or forwards the call to the leader; see onLeader in cluster.go.
+//  4. The handler calls the node, or forwards the call to the leader; see onLeader in forward.go.
 //
-// Handlers are grouped by subject: documents in read.go, members in members.go, and so on.
+// Handlers are grouped by subject: reads in read.go, writes in write.go, members in members.go, and
+// so on.
 //
 // # Limits
 //

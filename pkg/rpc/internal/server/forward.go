@@ -1,85 +1,99 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// streamDialer opens a stream to the leader.
-type streamDialer func(ctx context.Context) (net.Conn, error)
+// onLeader runs the part of a call that must run on the leader. It first tries the handler on this
+// node. If that returns CodeUnavailable, nothing was proposed to Raft, and onLeader forwards the call
+// to the leader. A call is forwarded at most once.
+func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method *Method[A, R], args A) (R, error) {
+	v, err := method.handle(s, ctx, by, args)
+	if !errors.Is(err, store.ErrUnavailable) {
+		return v, err
+	}
 
-// forwardArchive forwards an archive to the leader and returns the leader's response.
-func forwardArchive(ctx context.Context, dial streamDialer, archive io.Reader, req wire.StreamRequest,
-	by access.Actor) (*cluster.RestoreAnswer, error) {
-	return forwardStream(ctx, dial, "archive", req, by, func(conn net.Conn) (answer *cluster.RestoreAnswer, sent bool, err error) {
-		sent, err = wire.SendArchive(wire.DeadlineConn{Conn: conn}, archive, req.Restore.WithoutKeys)
-		if err != nil {
-			return nil, sent, err
-		}
+	m, known := s.node.Leader()
+	if !known {
+		return v, s.noLeaderError()
+	}
+	if m.ID == s.node.ID() {
+		return v, err
+	}
 
-		var reply wire.StreamReply
-		if err := wire.ReadStreamReply(ctx, conn, &reply); err != nil {
-			return nil, true, err
-		}
-		return reply.Restored, true, reply.Failure()
-	})
+	ctx, end := whileLeading(ctx, m, s.node.Leader)
+	defer end()
+	v, err = callPeer(ctx, s.peers, m, method, &by.Actor, args)
+	if wire.IsUnknownMethod(err, method.Name) {
+		return v, store.Errorf(store.CodeRefused, "the leader runs an earlier version of cpctl that %s",
+			cmp.Or(method.olderLeader, "does not support this command")).
+			WithHint("upgrade every node first; see: cpctl cluster status")
+	}
+	if report, ok := s.node.LastHeard(m.ID); ok && err != nil {
+		err = mentionOldLeader(err, report)
+	}
+	return v, err
 }
 
-// forwardManifests forwards manifests to the leader and returns the leader's response.
-func forwardManifests(ctx context.Context, dial streamDialer, wanted []plan.Wanted, req wire.StreamRequest,
-	by access.Actor) (*cluster.Applied, error) {
-	return forwardStream(ctx, dial, "manifests", req, by, func(conn net.Conn) (applied *cluster.Applied, sent bool, err error) {
-		sent, err = wire.SendManifests(wire.DeadlineConn{Conn: conn}, req.Apply, wanted)
-		if err == nil {
-			applied, err = wire.ReadApplied(ctx, conn)
-		}
-		return applied, sent, err
-	})
+// noLeaderError returns the error for a node that has no known leader.
+func (s *Server) noLeaderError() *store.Error {
+	name, since, disks := s.node.Name(), s.node.SinceContact(), s.describeFullDisks()
+	if since < 0 && len(s.node.Members()) == 0 { // omit errtext.NoLeader, for which clients suggest a recovery
+		return store.Errorf(store.CodeUnavailable,
+			"node %q has not joined its cluster yet; check its log, and that the members can reach its --listen or --advertise address",
+			name)
+	}
+	if since < 0 {
+		return store.Errorf(store.CodeUnavailable,
+			"node %q %s and has had no contact with a leader since it started%s", name, errtext.NoLeader, disks)
+	}
+	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with a leader was %s ago%s",
+		name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
 }
 
-// forwardStream sends req to the leader on behalf of an actor, and then calls transfer to send the
-// payload. transfer returns the leader's response and whether the leader may have received the
-// whole payload. A [*store.Error] from transfer is a rejection by the leader.
-func forwardStream[R any](ctx context.Context, dial streamDialer, payload string, req wire.StreamRequest, by access.Actor,
-	transfer func(net.Conn) (answer R, sent bool, err error)) (answer R, err error) {
-	fail := func(code store.Code, err error) (R, error) {
-		return answer, store.Errorf(code, "cannot forward the %s to the leader: %v", payload, err)
-	}
-	conn, err := dial(ctx)
-	if err != nil {
-		return fail(store.CodeUnavailable, err)
-	}
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	defer stop()
+// recentReport is the maximum age of the progress reports that describeFullDisks uses. Without a
+// leader, members poll each other every few seconds.
+const recentReport = 10 * time.Second
 
-	req.From = &by
-	req.TimeoutMS = wire.ServerTime(ctx, wire.StreamAnswerTime)
-	if err := wire.WriteJSON(wire.DeadlineConn{Conn: conn}, req); err != nil {
-		return fail(store.CodeUnavailable, err)
+// describeFullDisks explains when full disks are the reason that there is no leader: a majority of
+// the voters is reachable, but too few of them have disk space. It returns a message suffix that
+// names the voters with full disks, or "" if that is not the reason.
+func (s *Server) describeFullDisks() string {
+	voters, healthy := 0, 0
+	var full []string
+	for _, m := range s.node.Members() {
+		if !m.Voter {
+			continue
+		}
+
+		voters++
+		p, heard := s.node.LastHeard(m.ID)
+		switch {
+		case !heard || time.Since(p.Seen) > recentReport:
+		case p.Short:
+			full = append(full, fmt.Sprintf("%s (%.1f MiB free at %s)", m.Name, float64(p.LogFree)/(1<<20), p.LogDir))
+		default:
+			healthy++
+		}
 	}
-	answer, sent, err := transfer(conn)
-	switch {
-	case err == nil, errors.As(err, new(*store.Error)):
-		return answer, err
-	case sent:
-		return fail(store.CodeUnknown, err)
+
+	majority := voters/2 + 1
+	if healthy >= majority || healthy+len(full) < majority {
+		return ""
 	}
-	return fail(store.CodeUnavailable, err) // the leader did not receive the whole payload
+	return "; " + errtext.TooLittleSpace + " on " + strings.Join(full, " and ")
 }
 
 // While a node waits for the leader's response, it polls whether that member is still the leader.

@@ -38,11 +38,11 @@ const (
 	// to a third of a CPU when thousands of keysets need changes at once.
 	tendPause = 2
 
-	// tendSlowTimeout replaces tendTimeout for RSA keys. A busy machine would otherwise discard the keys
-	// that it has just generated, and leave a new tenant without any for tendBackoff.
-	tendSlowTimeout = 45 * time.Second
+	// maxPause limits the delays that follow from scanShare and tendPause. Both multiply elapsed time,
+	// which an overloaded machine spends mostly waiting for a CPU.
+	maxPause = 5 * time.Second
 
-	tendTimeout = 10 * time.Second // timeout for updating one keyset
+	tendTimeout = 10 * time.Second // timeout for updating one keyset, not counting RSA key generation
 	tendBackoff = time.Minute      // delay before retrying a keyset after a failure
 )
 
@@ -87,16 +87,11 @@ func (k *KeyKeeper) Tend() {
 		return
 	}
 
-	begun, slow, timeout := time.Now(), batch[len(batch)-1].slow, tendTimeout
-	if slow {
-		timeout = tendSlowTimeout
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+	begun := time.Now()
 	errs := make([]error, len(batch))
 	var changes sync.WaitGroup
 	for i, keyset := range batch {
-		changes.Go(func() { errs[i] = k.writer.tendKeysOf(ctx, keyset.owner) })
+		changes.Go(func() { errs[i] = k.writer.tendKeyset(keyset) })
 	}
 	changes.Wait()
 	for i, err := range errs {
@@ -105,8 +100,9 @@ func (k *KeyKeeper) Tend() {
 			k.failed[batch[i].owner] = now
 		}
 	}
-	if slow { // for other keys, the size of a batch is limit enough
-		k.nextChange = now.Add((1 + tendPause) * time.Since(begun))
+	if batch[len(batch)-1].slow { // for other keys, the size of a batch is limit enough
+		elapsed := time.Since(begun)
+		k.nextChange = now.Add(elapsed + min(tendPause*elapsed, maxPause))
 	}
 }
 
@@ -161,7 +157,7 @@ func (k *KeyKeeper) findDue(now time.Time) {
 		check(slug, doc.Head.(*store.Tenant))
 	}
 	slices.SortStableFunc(k.due, func(a, b dueKeyset) int { return cmp.Compare(b.created, a.created) })
-	k.nextScan = now.Add(max(scanInterval, scanShare*time.Since(begun)))
+	k.nextScan = now.Add(max(scanInterval, min(scanShare*time.Since(begun), maxPause)))
 }
 
 // mayUseRSA reports whether a change of a keyset may generate an RSA key, which takes a thousand times
@@ -174,9 +170,10 @@ func mayUseRSA(tenant *store.Tenant, keys *store.KeysetHead) bool {
 	return isRSA(tenant.KeyPolicy.Alg) || slices.ContainsFunc(tenant.MoreKeyAlgs, isRSA) || (keys != nil && isRSA(keys.Alg))
 }
 
-// tendKeysOf updates a keyset that is due. The change applies only to the revision that it was
+// tendKeyset updates a keyset that is due. The change applies only to the revision that it was
 // computed from, so a rotation proposed by the previous leader is not repeated.
-func (w *Writer) tendKeysOf(ctx context.Context, owner string) error {
+func (w *Writer) tendKeyset(keyset dueKeyset) error {
+	owner := keyset.owner
 	if err := w.HasRoom(); err != nil {
 		return err
 	}
@@ -186,6 +183,14 @@ func (w *Writer) tendKeysOf(ctx context.Context, owner string) error {
 		return err
 	}
 
+	if keyset.slow {
+		// Generate the keys before the timeout starts, or a busy machine would discard them and try
+		// again only after tendBackoff. pending keeps them for tryWrite, which also reports any error.
+		_, _ = pending.Complete(w.Node.Image(), w.Node.Now())
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), tendTimeout)
+	defer cancel()
 	for range maxCompletions {
 		answer, stale, err := w.tryWrite(ctx, pending)
 		if stale {

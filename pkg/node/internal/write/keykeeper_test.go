@@ -2,9 +2,13 @@ package write
 
 import (
 	"fmt"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -47,6 +51,39 @@ func TestKeyMaintenanceGeneratesOneRSAKeysetAtATime(t *testing.T) {
 			t.Errorf("got the batch %+v, want %d keysets", batch, want)
 		}
 	}
+}
+
+// stalledKeys delays the first completion of a request by a minute, as generating its RSA keys does on an
+// overloaded machine.
+type stalledKeys struct {
+	complete.Keys
+	once sync.Once
+}
+
+func (k *stalledKeys) SealingKey(img *store.Image) (pki.ClusterKey, error) {
+	k.once.Do(func() { time.Sleep(time.Minute) })
+	return k.Keys.SealingKey(img)
+}
+
+func TestKeyMaintenanceContinuesAfterSlowKeyGeneration(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newWorld(t)
+		c.addRotatingTenant("acme", "RS256")
+		c.Keys = &stalledKeys{Keys: c.Keys}
+		keeper := c.KeyKeeper()
+		keeper.Tend()
+		if c.leader.Image().Get(store.KeysetPath("acme")) == nil {
+			t.Error("keys that took a minute to generate were discarded")
+		}
+
+		c.addRotatingTenant("globex", "ES256")
+		time.Sleep(10 * time.Second)
+		keeper.Tend()
+		if c.leader.Image().Get(store.KeysetPath("globex")) == nil {
+			t.Error("the next tenant has no keys after ten seconds")
+		}
+	})
 }
 
 func TestKeyMaintenanceSkipsAnUnchangedState(t *testing.T) {

@@ -3,10 +3,6 @@ package applier
 import (
 	"encoding/json"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"io/fs"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -16,75 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Replicated stores of this kind have had the bugs below. Each is listed with the
-// tests that guard against it:
-//
-//	the FSM's response was never read                       pkg/node     TestRestoreIsAtomicAndDoesNotFailWriters, TestConcurrentUpdatesAreAllKept
-//	unknown mutation types were ignored                     pkg/mutation TestDecodeEntryNamesWhatIsUnsupported; pkg/fsm TestUnreadableEntryStopsTheFSM; pkg/node
-//	the applier read the clock                              test/layers  TestPurePackagesAreDeterministic; pkg/fsm TestSameLogGivesIdenticalOutput
-//	an update deadlocked on its own lock, and after restart here         TestUpdatesReplayIdenticallyAfterARestart
-//	client secrets and several fields were not stored       here         TestEveryFieldOfADocumentIsStored
-//	tenant.delete with an empty slug removed every tenant   here         TestMutationsRejectUnsafeNames
-//	names were not checked in paths                         here         TestMutationsRejectUnsafeNames
-//	a file was deleted before its rename                    pkg/publish  TestReadersNeverSeeTornOrOlderDocuments
-//	a second rotation dropped the first one's key           here         TestSecondRotationKeepsEarlierRetiringKeys
-//	a grace of zero published the old key forever           here         TestKeyWithZeroGraceExpiresImmediately
-//	a deleted tenant left its keys for the next one         here         TestRecreatedTenantInheritsNothing; pkg/publish
-//	create overwrote an existing object                     here         TestCreateNeverOverwrites
-//	the snapshot walked live files                          pkg/fsm      TestPersistIsUnaffectedByConcurrentApplies; pkg/snapshot
-//	an empty or foreign archive was restored                pkg/node     TestRestoreRejectsForeignAndDamagedArchives; pkg/fsm; pkg/snapshot
-//	modes came from the archive                             pkg/snapshot TestReadRejectsUnexpectedTarHeaders; pkg/publish
-//	two directories were swapped one after the other        pkg/publish  TestLargeChangeIsPublishedAtomically
-//	nothing cleaned up after a crash                        pkg/publish  TestOpenRemovesLeftovers, TestPublishSurvivesAKillAtEveryStep
-//	http://localhost.attacker.example passed for loopback   pkg/store    TestRedirectURIValidation
-//	any certificate from the CA passed for any node         pkg/pki      TestHandshakeRefused; pkg/node TestStreamLayerVerifiesTheDialedNode
-//	AddVoter with a typo lost the quorum                    pkg/node     TestJoinIsRefusedForAnUnreachableAddress
-//
-// TestRegressionTestsExist checks that these tests still exist.
-var regressionTests = map[string][]string{
-	"pkg/node": {"TestRestoreIsAtomicAndDoesNotFailWriters", "TestConcurrentUpdatesAreAllKept", "TestUnreadableEntryStopsTheNode",
-		"TestRestoreRejectsForeignAndDamagedArchives", "TestStreamLayerVerifiesTheDialedNode", "TestJoinIsRefusedForAnUnreachableAddress"},
-	"pkg/mutation": {"TestDecodeEntryNamesWhatIsUnsupported"},
-	"pkg/fsm": {"TestUnreadableEntryStopsTheFSM", "TestSameLogGivesIdenticalOutput", "TestPersistIsUnaffectedByConcurrentApplies",
-		"TestRestoreOfADamagedArchiveChangesNothing"},
-	"pkg/publish": {"TestReadersNeverSeeTornOrOlderDocuments", "TestRecreatedTenantNeverShowsOldDocuments", "TestModesDoNotDependOnTheUmask",
-		"TestLargeChangeIsPublishedAtomically", "TestOpenRemovesLeftovers", "TestPublishSurvivesAKillAtEveryStep"},
-	"pkg/snapshot": {"TestWriteIsUnaffectedByConcurrentChanges", "TestReadRejectsUnexpectedTarHeaders", "TestReadRejectsUnexpectedFiles"},
-	"pkg/store":    {"TestRedirectURIValidation"},
-	"pkg/pki":      {"TestHandshakeRefused"},
-	"test/layers":  {"TestPurePackagesAreDeterministic"},
-	"pkg/applier": {"TestUpdatesReplayIdenticallyAfterARestart", "TestEveryFieldOfADocumentIsStored", "TestMutationsRejectUnsafeNames",
-		"TestSecondRotationKeepsEarlierRetiringKeys", "TestKeyWithZeroGraceExpiresImmediately", "TestRecreatedTenantInheritsNothing", "TestCreateNeverOverwrites"},
-}
-
-func TestRegressionTestsExist(t *testing.T) {
-	for dir, names := range regressionTests {
-		there := map[string]bool{}
-		err := filepath.WalkDir(filepath.Join("../..", dir), func(file string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(file, "_test.go") {
-				return err
-			}
-			f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
-			if err != nil {
-				return err
-			}
-			for _, d := range f.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil {
-					there[fn.Name.Name] = true
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if !there[name] {
-				t.Errorf("%s has no %s", dir, name)
-			}
-		}
-	}
-}
+// These tests guard against the applier's share of the common mistakes that test/README.md lists.
 
 // No mutation accepts a name that could reach another object's file, and an empty name
 // never acts as a wildcard.

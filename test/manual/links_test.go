@@ -24,8 +24,8 @@ var (
 	// pageReference matches a reference to the manual in a file that is not Markdown.
 	pageReference = regexp.MustCompile(`\b(docs/(?:guide/|reference/|servers/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
 
-	// testName matches the name of a test in running text.
-	testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)`")
+	// testName matches the name of a test in running text, and the Go file that it links to, if any.
+	testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)`" + `(?:\]\(([^)]+\.go)\))?`)
 
 	fencedBlock       = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	headingLine       = regexp.MustCompile(`(?m)^#+ (.*)$`)
@@ -146,8 +146,13 @@ func TestTestsNamedInMarkdownExist(t *testing.T) {
 	for _, page := range pages {
 		for _, m := range testName.FindAllStringSubmatch(read(t, page), -1) {
 			count++
-			if !strings.Contains(tests.String(), "\nfunc "+m[1]+"(t *testing.T)") {
-				t.Errorf("%s names %s, which does not exist", page, m[1])
+			where, source := "the repository", tests.String()
+			if m[2] != "" {
+				where = path.Join(path.Dir(page), m[2])
+				source = read(t, where)
+			}
+			if !strings.Contains(source, "\nfunc "+m[1]+"(t *testing.T)") {
+				t.Errorf("%s names %s, which is not in %s", page, m[1], where)
 			}
 		}
 	}

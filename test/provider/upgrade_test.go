@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -240,6 +241,12 @@ func TestUpgradeFrom110InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "d909d66f", 8, true)
 }
 
+func TestUpgradeFrom120UnderLoad(t *testing.T) { testUpgradeWithGates(t, "3bf8f764", 8, false) }
+
+func TestUpgradeFrom120InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "3bf8f764", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {
@@ -249,8 +256,8 @@ func (w *world) useKeycloakModeWithRoles() {
 	w.cpctl("client", "update", "batch", "-t", "acme", "--set", "settings.cpctl/role-audiences=true")
 }
 
-// testUpgradeWithGates checks that an upgrade in the order of docs/upgrades.md fails no request, at the providers
-// or behind the gates' load balancer. oldLevel is the highest level of the commit.
+// testUpgradeWithGates checks that an upgrade in the order of docs/upgrades.md fails no request, at the nodes, at the
+// providers or behind the gates' load balancer. oldLevel is the highest level of the commit.
 func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloakMode bool) {
 	long.Test(t)
 	t.Parallel()
@@ -282,6 +289,11 @@ func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloak
 		}
 	}
 
+	var writers *load.Writers
+	if commit == earlier.Previous {
+		writers = d.startWriter("busy", 50*time.Millisecond)
+	}
+
 	// The pipeline already has the new cpctl, and keeps running while the nodes are upgraded, the leader last.
 	for _, n := range append(d.Followers(), d.Leader()) {
 		d.confirm(applyGuarded(appCallback, lostCallback))
@@ -289,6 +301,10 @@ func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloak
 		d.restartNode(n)
 		d.awaitMirrors()
 		tr.awaitRounds()
+	}
+	if writers != nil {
+		writers.More(t, 1)
+		writers.Stop()
 	}
 	d.confirm(applyGuarded(appCallback, lostCallback))
 	wantLevel(8)
@@ -338,23 +354,29 @@ func testUpgradeWithGates(t *testing.T, commit string, oldLevel uint32, keycloak
 	}
 }
 
+// startWriter creates a tenant, and then keeps creating clients in it, at most one per pace. A failed write fails the test.
+func (d *deployment) startWriter(tenant string, pace time.Duration) *load.Writers {
+	d.cpctl("tenant", "create", tenant)
+	writers := load.NewWriters(d.t, load.Open(d.t, d.Cluster))
+	writers.Go(load.Writer{
+		Name:   tenant,
+		Pace:   pace,
+		Client: rpc.NewClient(rpc.Options{Servers: strings.Split(d.Servers(0), ",")}),
+		Next: func(n int) *mutation.Request {
+			patch := json.RawMessage(`{"redirect_uris":["https://a.example/cb"],"token_endpoint_auth_method":"none"}`)
+			return &mutation.Request{Op: mutation.OpClientCreate, Tenant: tenant, Name: fmt.Sprint("c", n), Patch: patch}
+		},
+	})
+	writers.More(d.t, 20)
+	return writers
+}
+
 // killAndDowngradeLeader kills the leader during writes, restarts it with an earlier version, and checks that every
 // acknowledged write is still there.
 func (d *deployment) killAndDowngradeLeader(oldCpctl []string) {
 	t := d.t
 	defer d.traffic.begin(0, anyChange)()
-	d.cpctl("tenant", "create", "work")
-	ledger := load.Open(t, d.Cluster)
-	writers := load.NewWriters(t, ledger)
-	writers.Go(load.Writer{
-		Name:   "writer",
-		Client: rpc.NewClient(rpc.Options{Servers: strings.Split(d.Servers(0), ",")}),
-		Next: func(n int) *mutation.Request {
-			patch := json.RawMessage(`{"redirect_uris":["https://a.example/cb"],"token_endpoint_auth_method":"none"}`)
-			return &mutation.Request{Op: mutation.OpClientCreate, Tenant: "work", Name: fmt.Sprint("c", n), Patch: patch}
-		},
-	})
-	writers.More(t, 20)
+	writers := d.startWriter("work", 0)
 
 	leader := d.Leader()
 	leader.Kill()
@@ -363,6 +385,6 @@ func (d *deployment) killAndDowngradeLeader(oldCpctl []string) {
 	d.Must(leader.Server(), "cluster", "health", "--wait", "--can-lose", "1")
 	writers.More(t, 20)
 	writers.Stop()
-	ledger.Check(t, d.Cluster)
+	writers.Check(t, d.Cluster)
 	d.awaitMirrors()
 }

@@ -23,7 +23,6 @@ var updatePicture = flag.Bool("update", false, "regenerate the pictures")
 const (
 	picturePath    = "docs/terminal.svg"
 	devPicturePath = "docs/dev.svg"
-	devCommand     = "cpctl dev"
 )
 
 // pictureSetup starts three nodes, and edits a folder of manifests after applying it.
@@ -80,10 +79,11 @@ func TestManualPictureShowsCurrentOutput(t *testing.T) {
 	}
 }
 
-// The README's last two commands get a token, and its picture shows the output of the first.
-func TestReadmeGetsATokenAsInItsPicture(t *testing.T) {
+// The first two commands of dev.md get a token, and its picture shows the output of the first.
+func TestDevPageGetsATokenAsInItsPicture(t *testing.T) {
 	t.Parallel()
-	_, request := readmeTranscripts(t)
+	const page = "docs/reference/dev.md"
+	devCommand, request := blocks(t, page, "sh")[0].lines[0], blocks(t, page, "console")[0]
 	for _, program := range []string{"script", "curl"} {
 		if _, err := exec.LookPath(program); err != nil {
 			markAsRun([]block{request})

@@ -9,18 +9,10 @@ import (
 	"testing"
 )
 
-// readmeTranscripts returns the README's console blocks: those that run a cluster, and the token
-// request that follows them.
-func readmeTranscripts(t *testing.T) (cluster []block, request block) {
-	t.Helper()
-	all := blocks(t, "README.md", "console")
-	return all[:len(all)-1], all[len(all)-1]
-}
-
 // The README's cluster commands work as printed, and leave the shell as they found it.
 func TestReadmeRunsACluster(t *testing.T) {
 	t.Parallel()
-	cluster, _ := readmeTranscripts(t)
+	cluster := blocks(t, "README.md", "console")
 	if _, err := exec.LookPath("script"); err != nil {
 		markAsRun(cluster)
 		t.Skip(err)

@@ -155,7 +155,7 @@ type Answer struct {
 	DryRun       bool            `json:"dry_run,omitempty"`       // validated but not committed
 	Changed      bool            `json:"changed,omitempty"`       // the object was changed or deleted after the original request; set only if Replayed is true
 
-	Warnings []string `json:"warnings,omitempty"` // how the change affects access; Note has them too
+	Warnings []string `json:"warnings,omitempty"` // how the change affects access, and ignored fields of the request; Note has them too
 
 	Difference []store.FieldDifference `json:"difference,omitempty"` // set if Request.Differ is true
 

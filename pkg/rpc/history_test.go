@@ -78,3 +78,32 @@ func TestWatchLimitIsPerCaller(t *testing.T) {
 		}
 	})
 }
+
+// changeInAcme is a history in which only the watchers of acme need not wait.
+type changeInAcme struct{ noChanges }
+
+func (h changeInAcme) Page(ctx context.Context, q history.Query) (*history.Page, error) {
+	if q.Tenant == "acme" {
+		return h.oneChange.Page(ctx, q)
+	}
+	return h.noChanges.Page(ctx, q)
+}
+
+func TestWatchLimitDoesNotDelayChanges(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, changes: changeInAcme{}}
+		serveFake(t, f)
+		watch := func(tenant string) (*cluster.HistoryAnswer, error) {
+			args := cluster.HistoryRequest{WaitMS: 30_000}
+			args.Tenant = tenant
+			return server.ClusterHistory.Do(t.Context(), f.server, server.Caller{Actor: access.Local("0")}, args)
+		}
+		for range 64 {
+			go watch("idle")
+		}
+		synctest.Wait()
+		if answer, err := watch("acme"); err != nil || len(answer.Changes) != 1 {
+			t.Errorf("the 65th watcher got %v, %v, want its change", answer, err)
+		}
+	})
+}

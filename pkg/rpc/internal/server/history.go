@@ -36,14 +36,6 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		return nil, store.Errorf(store.CodeUnavailable, "history is disabled on node %q (--history-keep 0)",
 			s.node.Name())
 	}
-	if a.WaitMS > 0 {
-		if !s.watchers.Take(by.Actor) {
-			return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers",
-				s.node.Name(), maxWatchers).
-				WithHint("try another member with --server")
-		}
-		defer s.watchers.Give(by.Actor)
-	}
 
 	img, info, err := s.image(ctx, by.Actor, a.Read)
 	if err != nil {
@@ -56,6 +48,7 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 
 	wait, cancel := context.WithTimeout(ctx, min(time.Duration(a.WaitMS)*time.Millisecond, maxHistoryWait))
 	defer cancel()
+	hasSlot := false
 	for {
 		img = s.node.Image()
 		answer, err := s.historyAt(ctx, img, a.Query)
@@ -75,8 +68,16 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 				s.node.Name(), answer.Next.Revision)
 		}
 		hasNews := len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More
-		stopWaiting := a.Last > 0 || wait.Err() != nil
-		if hasNews || stopWaiting {
+		mustWait := watching && !hasNews && a.Last <= 0
+		if mustWait && !hasSlot { // the limit does not apply to an answer that is ready
+			if hasSlot = s.watchers.Take(by.Actor); !hasSlot {
+				return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers",
+					s.node.Name(), maxWatchers).
+					WithHint("use one watcher for all tenants, or try another member with --server")
+			}
+			defer s.watchers.Give(by.Actor)
+		}
+		if !mustWait || wait.Err() != nil {
 			info.Index, info.Revision, info.Cursor = img.Index, img.Revision(), history.PointOf(img).String()
 			return &cluster.HistoryAnswer{Page: *answer, ReadInfo: info, Tenant: a.Tenant}, nil
 		}

@@ -66,6 +66,9 @@ func open(root, name, clusterID string, key pki.ClusterKey) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Raft's own heartbeat handler can change the term in the middle of a write, after which the members
+	// diverge (hashicorp/raft issue 695). Without it, Raft's main loop handles the heartbeats.
+	transport.SetHeartbeatHandler(nil)
 
 	return &member{
 		server: raft.Server{ID: config.LocalID, Address: transport.LocalAddr()},

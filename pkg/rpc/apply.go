@@ -15,7 +15,8 @@ import (
 
 // Apply sends manifests and waits until they are applied. With args.DryRun it only returns the
 // planned changes. A request ID takes effect at most once, so Apply retries after temporary errors.
-func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (_ *cluster.Applied, err error) {
+	defer matchContext(ctx, &err)
 	createdAt, noTime := ensureRequestID(&args.RequestID)
 	args.NoTime = noTime
 	pause := firstPause
@@ -49,9 +50,13 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 				"it is not known whether the manifests were applied (request ID %s): %v", args.RequestID, err).
 				WithHint("run the same command again; changes that were already applied are not repeated")
 		case lastErr != nil && retryable:
-			return nil, suggestStatus(lastErr)
+			err = lastErr
 		}
-		return nil, suggestStatus(convertReadError(err)) // a broken connection reaches this point only in a dry run
+		err = convertReadError(err)    // a broken connection reaches this point only in a dry run
+		if retryable && !worthTrying { // the deadline is too close for another attempt
+			err = withCause(err, context.DeadlineExceeded)
+		}
+		return nil, suggestStatus(err)
 	}
 }
 

@@ -25,6 +25,8 @@ import (
 // Write stores the ID and the seed in req, so use a new Request for each change. Sending the same one
 // again counts as a retry: if the change was made, it is not made again, and the first answer is returned
 // with Replayed set. Sending it with other content fails with [store.ErrRequestReused].
+//
+// Read the answer's Warnings. A request succeeds even if it has a Secret or Patch that its operation ignores.
 func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
 	hasID := req.ID != ""
 	createdAt, noTime := ensureRequestID(&req.ID)
@@ -272,10 +274,11 @@ func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*c
 				continue
 			}
 			err = store.Errorf(store.CodeUnavailable, "timed out")
+			matchContext(ctx, &err)
 		}
 
 		if last != nil && isTransient(err) { // the rotation has begun and can be resumed
-			return nil, rekeyUnfinished(last, err)
+			return nil, withCause(rekeyUnfinished(last, err), contextError(ctx))
 		}
 		return nil, err
 	}

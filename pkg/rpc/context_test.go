@@ -1,0 +1,138 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
+)
+
+// everyLoop has a call for each of the client's loops over attempts.
+var everyLoop = map[string]func(context.Context, *Client) error{
+	"Write": func(ctx context.Context, c *Client) error {
+		return errorOnly(c.Write(ctx, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}))
+	},
+	"List": func(ctx context.Context, c *Client) error {
+		return errorOnly(c.List(ctx, cluster.ListRequest{Kind: "tenant"}))
+	},
+	"Snapshot": func(ctx context.Context, c *Client) error {
+		return errorOnly(c.Snapshot(ctx, io.Discard))
+	},
+	"Restore": func(ctx context.Context, c *Client) error {
+		return errorOnly(c.Restore(ctx, strings.NewReader("archive"), cluster.RestoreRequest{}))
+	},
+	"Apply": func(ctx context.Context, c *Client) error {
+		return errorOnly(c.Apply(ctx, nil, cluster.ApplyRequest{}))
+	},
+}
+
+func errorOnly[T any](_ T, err error) error { return err }
+
+// endingWith returns a context that ends with the given error after ten seconds.
+func endingWith(t *testing.T, cause error) context.Context {
+	const delay = 10 * time.Second
+	if cause == context.DeadlineExceeded {
+		return within(t, delay)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(delay, cancel)
+	return ctx
+}
+
+func TestContextErrorIsMatchedByEveryCall(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		notLeader := store.Errorf(store.CodeUnavailable, "not the leader")
+		leaderless, _ := serveFake(t, &fake{
+			write:   func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, notLeader },
+			restore: func(io.Reader) (*cluster.Restored, error) { return nil, notLeader },
+			apply:   func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) { return nil, notLeader },
+		})
+		down := NewClient(Options{Servers: []string{"unix:" + socketPath(t)}})
+		for state, c := range map[string]*Client{"leaderless": leaderless, "down": down} {
+			for name, call := range everyLoop {
+				for _, cause := range []error{context.Canceled, context.DeadlineExceeded} {
+					err := call(endingWith(t, cause), c)
+					if _, typed := err.(*store.Error); !typed || !isTransient(err) || !errors.Is(err, cause) {
+						t.Errorf("%s at a node that is %s = %#v, want a *store.Error that matches %v", name, state, err, cause)
+					} else if strings.Contains(err.Error(), "interrupted") != (cause == context.Canceled) {
+						t.Errorf("%s at a node that is %s = %q after %v", name, state, err, cause)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestContextErrorIsMatchedByEnrolHealthAndRekey(t *testing.T) {
+	t.Parallel()
+	f := &fake{leads: true, rekey: func(string) (*cluster.Rekeyed, error) { return new(cluster.Rekeyed), nil }}
+	c, _ := serveFake(t, f)
+	ctx, cancel := context.WithCancel(soon(t))
+	defer cancel()
+	if _, err := c.Rekey(ctx, func(*cluster.Rekeyed) { cancel() }); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has not finished") {
+		t.Errorf("Rekey = %v, want an unfinished rotation that matches context.Canceled", err)
+	}
+	c.Close()
+	if _, err := c.Health(ctx, false); !errors.Is(err, context.Canceled) {
+		t.Errorf("Health = %v, want context.Canceled", err)
+	}
+	if _, err := Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{}); !errors.Is(err, context.Canceled) {
+		t.Errorf("Enrol = %v, want context.Canceled", err)
+	}
+}
+
+func TestContextErrorIsNotMatchedAfterTheTimeoutOfWatch(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		c := NewClient(Options{Servers: []string{"unix:" + socketPath(t)}})
+		err := c.Watch(t.Context(), cluster.WatchRequest{}, nil)
+		if !errors.Is(err, store.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Watch = %#v, want only ErrUnavailable", err)
+		}
+	})
+}
+
+func TestCanceledWriteDoesNotBlameTheNode(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true, write: func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}})
+		err := everyLoop["Write"](endingWith(t, context.Canceled), c)
+		if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || errors.Is(err, store.ErrUnavailable) {
+			t.Fatalf("Write = %#v, want only ErrUnknown and context.Canceled", err)
+		}
+		if e := err.(*store.Error); !strings.HasPrefix(e.Message, "interrupted: it is not known") || e.Hint != "" {
+			t.Errorf("Write = %q with the hint %q, want an interruption and no diagnosis", e.Message, e.Hint)
+		}
+	})
+}
+
+func TestTimeoutDiagnosisIgnoresNamesAndPaths(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]bool{
+		`node NAME has applied index 5 but has not reached 9 yet`:                        false,
+		`node "NAME" has reached its limit of 64 watchers`:                               false,
+		`node "n2" is unreachable at NAME.example:7700: connection refused`:              false,
+		`node "n1" has too little disk space left for its log (1 MiB free at /srv/NAME)`: false,
+		`node NAME was just elected and is not ready yet`:                                true,
+		`node "NAME" knows of no leader`:                                                 true,
+		`leadership is being transferred to node NAME`:                                   true,
+		`this node is not the leader`:                                                    true,
+	} {
+		for _, name := range []string{"n1", "leader", "selected"} {
+			address, why := "unix:/"+name+"/cpctl.sock", strings.ReplaceAll(reason, "NAME", name)
+			err := NewClient(Options{Servers: []string{address}}).timedOut(map[string]string{address: why}, time.Second)
+			if errors.Is(err, errNoLeader) != want {
+				t.Errorf("the diagnosis of %q is %q, want a missing leader: %t", why, err, want)
+			}
+		}
+	}
+}

@@ -4,20 +4,22 @@ package embedded_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // The manual quotes the functions of this file.
@@ -62,20 +64,59 @@ func Example() {
 	// Output: client/acme/batch created true
 }
 
-// createJoinToken does what "cpctl token create --role node --name NAME" does.
-func createJoinToken(ctx context.Context, m *embedded.Member, name string) ([]byte, error) {
-	token, err := pki.NewToken()
+// This example issues a service's token in the member's own process.
+func ExampleMember_SigningKey() {
+	dir, err := os.MkdirTemp("/tmp", "cpctl")
 	if err != nil {
-		return nil, err
+		log.Fatal(err)
 	}
-	created, err := m.Client().CreateToken(ctx, cluster.TokenRequest{
-		ID: token.ID, Hash: token.Hash(), Role: "node", Name: name, TTL: store.Duration(time.Hour),
+	defer os.RemoveAll(dir)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	m, err := embedded.Start(ctx, embedded.Config{Dir: dir, Name: "a", Listen: "127.0.0.1:0"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer m.Close()
+	files, err := reader.Open(dir)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	var secretKey [32]byte
+	rand.Read(secretKey[:])
+	tokens, err := provider.New(files, provider.Options{
+		SecretKey:         secretKey, // 32 random bytes, the same on all replicas
+		SigningKey:        m.SigningKey,
+		Store:             provider.NewBoundedMemory(),
+		Strict:            true,
+		TypedAccessTokens: true,
+		Pages:             http.NotFoundHandler(), // people cannot log in
+		Claims:            func(context.Context, string, string) (map[string]any, error) { return nil, provider.ErrNoUser },
 	})
 	if err != nil {
-		return nil, err
+		log.Fatal(err)
 	}
-	token.CA, err = pki.Fingerprint([]byte(created.CA))
-	return token.Encode(), err
+
+	var answer *mutation.Answer
+	for _, req := range []*mutation.Request{
+		{Op: mutation.OpTenantCreate, Name: "acme", Patch: []byte(`{"issuer": "https://id.example/acme", "gated": true}`)},
+		{Op: mutation.OpKeyRotate, Tenant: "acme", Safe: true},
+		{Op: mutation.OpClientCreate, Tenant: "acme", Name: "batch",
+			Patch: []byte(`{"grant_types": ["client_credentials"], "audience": ["https://api.example"]}`)},
+	} {
+		if answer, err = m.Client().Write(ctx, req); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	r := httptest.NewRequest("POST", "https://id.example/acme/oauth/token", strings.NewReader("grant_type=client_credentials"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.SetBasicAuth("batch", answer.Secret)
+	w := httptest.NewRecorder()
+	tokens.ServeHTTP(w, r)
+	fmt.Println(w.Code)
+	// Output: 200
 }
 
 // This example forms a cluster of three members. Each would normally run on its own machine.
@@ -94,7 +135,7 @@ func ExampleStart_join() {
 	defer first.Close()
 
 	for _, name := range []string{"b", "c"} {
-		token, err := createJoinToken(ctx, first, name)
+		token, err := first.JoinToken(ctx, name)
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -30,6 +30,9 @@
 // RefreshGracePeriod. Call [Provider.FlushUseReports] after your HTTP server has shut down. The directory
 // examples/login contains a complete program.
 //
+// A program that embeds a cluster member needs no mirror, and sets [Options.SigningKey] instead of KeyDir.
+// See examples/embedded.
+//
 // # Endpoints
 //
 // Each issuer has these endpoints: /authorize, /oauth/token, /oauth/introspect, /userinfo, /revoke,

@@ -1,10 +1,15 @@
 package provider_test
 
 import (
+	"context"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/pkg/provider"
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 // The key file lags behind the revocation, as it does on a mirror.
@@ -40,4 +45,25 @@ func TestServiceGetsNoTokenWithoutAKeyFile(t *testing.T) {
 	}
 	defer x.export()
 	x.equal("the error", x.machineToken("job").get("error"), "temporarily_unavailable")
+}
+
+func TestNewNeedsExactlyOneSourceOfKeys(t *testing.T) {
+	x := newFixture(t, nil, nil)
+	fetch := func(string, string) (*reader.SigningKey, error) { return nil, reader.ErrNotFound }
+	for name, c := range map[string]struct {
+		options provider.Options
+		valid   bool
+	}{
+		"neither":    {},
+		"KeyDir":     {provider.Options{KeyDir: "keys"}, true},
+		"SigningKey": {provider.Options{SigningKey: fetch}, true},
+		"both":       {provider.Options{KeyDir: "keys", SigningKey: fetch}, false},
+	} {
+		o := c.options
+		o.SecretKey, o.Store, o.Pages = [32]byte{1}, provider.NewMemory(), http.NotFoundHandler()
+		o.Claims = func(context.Context, string, string) (map[string]any, error) { return nil, provider.ErrNoUser }
+		if _, err := provider.New(x.files, o); (err == nil) != c.valid {
+			t.Errorf("New with %s = %v, want success: %t", name, err, c.valid)
+		}
+	}
 }

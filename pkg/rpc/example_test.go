@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"os"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -41,32 +38,17 @@ func ExampleClient_Write() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		fmt.Println(answer.Name, answer.Outcome)
+		fmt.Println(answer.Name, answer.Outcome, answer.Warnings)
 	}
 }
 
-// connect returns a client for the current context of a file that "cpctl login" has saved.
-func connect(path string) (*rpc.Client, error) {
-	file, err := config.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	saved := file.Find(file.Current)
-	if saved == nil {
-		return nil, errors.New("no current context: run cpctl login")
-	}
-	return rpc.NewClient(rpc.Options{
-		Servers:     saved.Servers,
-		Credentials: &pki.Credentials{CAPEM: []byte(saved.CA), CertPEM: []byte(saved.Certificate), KeyPEM: []byte(saved.Key)},
-	}), nil
-}
-
-// This example connects with a saved context. Nothing here renews its certificate; only cpctl commands do.
-func ExampleNewClient_savedContext() {
-	client, err := connect(os.ExpandEnv("$HOME/.config/cpctl/config.yaml"))
+// This example connects with the context that the cpctl command would use.
+func ExampleSavedOptions() {
+	options, err := rpc.SavedOptions("", "")
 	if err != nil {
 		log.Fatal(err)
 	}
+	client := rpc.NewClient(options)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -101,6 +83,7 @@ func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io
 		} else if !errors.Is(err, store.ErrUnavailable) {
 			return err
 		}
+		log.Print("watching again after: ", err)
 	}
 }
 

@@ -44,6 +44,7 @@ var needNoQuotes = map[string][]string{
 
 	// These are published slugs and algorithms, which need no quotes. The packages do not import pkg/store.
 	"internal/ssoprovider": {"t.Slug", "alg", "slug"},
+	"pkg/provider":         {"tenant"},
 	"pkg/reader":           {"tenant"},
 }
 

@@ -2,7 +2,7 @@ package archive
 
 import (
 	"cmp"
-	"maps"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -31,16 +32,17 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 		return "", err
 	}
 	rank := rankClusters(files)
-	if len(rank) > 1 {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s has archives of several clusters (%s); to choose one, pass its file",
-			dir, strings.Join(slices.Sorted(maps.Keys(rank)), ", "))
-	}
-
 	newestFirst := func(a, b candidate) int {
 		emptyLast := cmp.Compare(min(b.Revision, 1), min(a.Revision, 1))
 		return cmp.Or(emptyLast, cmp.Compare(rank[a.ClusterID], rank[b.ClusterID]), cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.Revision, a.Revision))
 	}
 	slices.SortFunc(files, func(a, b candidate) int { return cmp.Or(newestFirst(a, b), b.modified.Compare(a.modified)) })
+	if len(rank) > 1 {
+		err := cli.Warn(e, cli.Stop, cli.EvenIfQuiet, "%s has archives of several clusters; to choose one, pass its newest file: %s", dir, describeClusters(files))
+		if err != nil {
+			return "", err
+		}
+	}
 	chosen := slices.IndexFunc(files, func(file candidate) bool { return verifyOrWarn(e, file.path) })
 
 	if len(misnamed) > 0 {
@@ -52,6 +54,29 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 		return "", store.Errorf(store.CodeNotFound, "%s contains no intact archive named *.tgz", dir)
 	}
 	return files[chosen].path, nil
+}
+
+// describeClusters names the newest intact archive of each cluster, because a file's name need not show its
+// cluster. The files must be sorted, newest first.
+func describeClusters(files []candidate) string {
+	clusters := map[string][]candidate{}
+	for _, file := range files {
+		clusters[file.ClusterID] = append(clusters[file.ClusterID], file)
+	}
+
+	var choices []string
+	for id, own := range clusters {
+		choice := fmt.Sprintf("none for cluster %s, whose archives are damaged", id)
+		for _, file := range own {
+			if _, err := snapshot.Verify(file.path); err == nil {
+				choice = fmt.Sprintf("%s (cluster %s, %s, last change %s)", file.path, id, output.Plural(len(own), "archive"), file.CreatedAt)
+				break
+			}
+		}
+		choices = append(choices, choice)
+	}
+	slices.Sort(choices)
+	return strings.Join(choices, ", or ")
 }
 
 // listCandidates returns the archives in dir that are named *.tgz, and those that are not.

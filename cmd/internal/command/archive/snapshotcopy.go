@@ -17,9 +17,11 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
 			"Use - for stdin or stdout.\n\n" +
-			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. If it has\n" +
-			"scheduled archives of several clusters, the command warns, and prefers the cluster that saved\n" +
-			"last. An archive of an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
+			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. An archive of\n" +
+			"an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
+			"If the directory has archives of several clusters, a warning names the newest file of each. With\n" +
+			"--stop-on-warning, the command then exits with 8. Otherwise, among scheduled archives, it prefers\n" +
+			"the cluster that saved last.\n\n" +
 			"The command needs no server. It is meant for the container image, which has no cat or tar.",
 		Example: `  kubectl exec cpctl-0 -- /cpctl snapshot copy /data/backup - | cpctl snapshot copy - "backup-$(date +%s).tgz"`,
 		Args:    cli.ExactArgs("SOURCE", "DEST"),

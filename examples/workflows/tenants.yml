@@ -1,5 +1,5 @@
-# A GitHub Actions workflow that comments on each pull request with its diff, and applies each merge. Set the variables
-# under env. docs/guide/3-tenants-in-git.md#in-github-actions creates the trusts with which the jobs log in.
+# A GitHub Actions workflow that comments on each pull request with its diff, and applies each merge. Set the first four
+# variables under env. docs/guide/3-tenants-in-git.md#in-github-actions creates the trusts with which the jobs log in.
 name: tenants
 on:
   push: {branches: [main]}
@@ -11,6 +11,7 @@ env:
   COMMIT: 3f9a... # the full hash of a commit of cpctl
   SERVERS: 10.0.0.1:7700,10.0.0.2:7700
   CA_FINGERPRINT: sha256:1f0c... # from "cpctl trust create"
+  CPCTL_STOP_ON_WARNING: "true"
 jobs:
   plan:
     if: github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository
@@ -62,6 +63,7 @@ jobs:
           cpctl apply --plan "$RUNNER_TEMP/plan.json" --guard-access --yes --wait
   apply-unguarded:
     if: github.event_name == 'workflow_dispatch'
+    env: {CPCTL_STOP_ON_WARNING: "false"} # whoever starts this job has read why the job apply stopped
     runs-on: ubuntu-latest
     environment: production
     concurrency: tenants

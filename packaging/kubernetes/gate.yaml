@@ -1,5 +1,5 @@
 # An example of an API with a gate as its sidecar. Copy it, and replace both images, the tenant, the resource and the scope.
-# It needs Kubernetes 1.29 or later, and the trust from docs/reference/gate.md#in-production.
+# It needs Kubernetes 1.29 or later, and the trust from docs/reference/kubernetes.md#gates.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

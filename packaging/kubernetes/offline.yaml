@@ -1,5 +1,5 @@
 # A patch for the StatefulSet that keeps the pods running without their nodes, so that "kubectl exec" can
-# work on the volumes. "kubectl apply" starts the nodes again. See docs/reference/recovery.md#on-kubernetes.
+# work on the volumes. "kubectl apply" starts the nodes again. See docs/reference/kubernetes.md#rebuild-the-cluster.
 spec:
   template:
     spec:

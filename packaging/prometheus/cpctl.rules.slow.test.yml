@@ -121,4 +121,19 @@ tests:
           - exp_labels: {severity: warning, namespace: missing, statefulset: cpctl}
             exp_annotations:
               summary: The archives of the cluster in namespace missing would be lost with its volumes.
-              description: "Add the component backup; see docs/reference/backup.md#on-kubernetes. Remove this rule if something else copies the archives."
+              description: "Add the component backup; see docs/reference/kubernetes.md#backups. Remove this rule if something else copies the archives."
+
+  # Another cluster's CronJob does not count, but one that another shard of kube-state-metrics reports does.
+  - interval: 5m
+    input_series:
+      - {series: 'kube_statefulset_created{cluster="prod",namespace="default",statefulset="cpctl"}', values: "0x300"}
+      - {series: 'kube_statefulset_created{cluster="staging",namespace="default",instance="a",pod="a",statefulset="cpctl"}', values: "0x300"}
+      - {series: 'kube_cronjob_created{cluster="staging",namespace="default",instance="b",pod="b",cronjob="cpctl-backup"}', values: "0x300"}
+      - {series: 'kube_statefulset_created{namespace="monitoring",exported_namespace="prod",statefulset="cpctl"}', values: "0x300"}
+      - {series: 'kube_cronjob_created{namespace="monitoring",exported_namespace="staging",cronjob="cpctl-backup"}', values: "0x300"}
+    promql_expr_test:
+      - expr: count by (cluster, exported_namespace) (ALERTS{alertname="CpctlNoBackupJob",alertstate="firing"})
+        eval_time: 24h30m
+        exp_samples:
+          - {labels: '{cluster="prod"}', value: 1}
+          - {labels: '{exported_namespace="prod"}', value: 1}

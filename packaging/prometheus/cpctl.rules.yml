@@ -231,12 +231,13 @@ groups:
           summary: "The backup job in namespace {{ $labels.namespace }} has uploaded no archive for three hours."
           description: "Check its pods: kubectl logs --namespace {{ $labels.namespace }} --selector app=cpctl-backup --all-containers --ignore-errors"
       - alert: CpctlNoBackupJob
-        expr: kube_statefulset_created{statefulset="cpctl"} unless on (job, namespace) kube_cronjob_created{cronjob="cpctl-backup"}
+        # Any other label, such as cluster or exported_namespace, may be what distinguishes two clusters.
+        expr: kube_statefulset_created{statefulset="cpctl"} unless ignoring (instance, pod, statefulset, cronjob) kube_cronjob_created{cronjob="cpctl-backup"}
         for: 1d
         labels: {severity: warning}
         annotations:
           summary: "The archives of the cluster in namespace {{ $labels.namespace }} would be lost with its volumes."
-          description: "Add the component backup; see docs/reference/backup.md#on-kubernetes. Remove this rule if something else copies the archives."
+          description: "Add the component backup; see docs/reference/kubernetes.md#backups. Remove this rule if something else copies the archives."
       # The remaining alerts need the metrics of the provider (cpctl-provider --http).
       - alert: CpctlProviderDown
         expr: up == 0 and on (job, instance) last_over_time(cpctl_provider_ready[1d])

@@ -7,6 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +23,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/issuer"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // The CronJob's containers run as local processes and upload to an S3 server. The archive from the bucket then
@@ -27,15 +32,18 @@ func TestKubernetesBackupJobRebuildsACluster(t *testing.T) {
 	long.Soak(t)
 	t.Parallel()
 	c := clusterForMirror(t)
-	job := &backupJob{t: t, cluster: c, kubernetes: createKubernetesTrust(t, c, "reference/backup.md"), rclone: need(t, "rclone")}
+	job := newBackupJob(t, c)
 	key := filepath.Join(c.Dir, "prod.key")
 	c.Must(c.Servers(0), "cluster", "export-key", "--out", key)
 
-	config := startS3(t, job.rclone, "cpctl")
+	config := startS3(t, job.rclone)
+	if failed := job.run("cpctl-backup-1-create", strings.Replace(config, "no_check_bucket = true", "", 1)); failed != "upload" {
+		t.Errorf("without no_check_bucket, the failed container is %q, want upload", failed)
+	}
 	if failed := job.run("cpctl-backup-1-wrong", strings.Replace(config, s3Secret, "wrong", 1)); failed != "upload" {
 		t.Errorf("with wrong credentials, the failed container is %q, want upload", failed)
 	}
-	for i, pod := range []string{"cpctl-backup-2-first", "cpctl-backup-3-later"} {
+	for i, pod := range []string{"cpctl-backup-2-first", "cpctl-backup-0-later"} {
 		c.Must(c.Servers(0), "client", "create", fmt.Sprint("batch", i), "-t", "acme", "--public", "--redirect-uri", "https://a.example/cb")
 		if failed := job.run(pod, config); failed != "" {
 			t.Fatalf("container %s of %s failed", failed, pod)
@@ -49,18 +57,10 @@ func TestKubernetesBackupJobRebuildsACluster(t *testing.T) {
 	c.Nodes[0].Kill()
 
 	// Fetch the newest archive as the manual says, and start a new cluster from it.
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "rclone.conf"), []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	fetch := exec.Command("bash", "-ec", manualBlock(t, "reference/backup.md", "On Kubernetes", "rclone --config"))
-	fetch.Dir, fetch.Env = dir, []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH")}
-	if out, err := fetch.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	dir := fetchUpload(t, config)
 	rebuilt := live.New(t)
 	n := rebuilt.Add()
-	r, err := live.Run(dir, nil, "restore", filepath.Join(dir, "cpctl-backup-3-later.tgz"), "--offline", "--data-dir", n.Dir,
+	r, err := live.Run(dir, nil, "restore", filepath.Join(dir, "backup.tgz"), "--offline", "--data-dir", n.Dir,
 		"--cluster-key-file", key, "--require-authentic", "--name", n.Name)
 	if err != nil || r.Exit != 0 {
 		t.Fatalf("restore: %v\n%s", err, r.Stderr)
@@ -71,12 +71,76 @@ func TestKubernetesBackupJobRebuildsACluster(t *testing.T) {
 	rebuilt.Must(n.Server(), "key", "export", "-t", "acme", "--out", filepath.Join(dir, "acme.jwk"))
 }
 
+// The Service also has the addresses of pods that are not ready.
+func TestKubernetesBackupJobWhileAMemberIsDown(t *testing.T) {
+	long.Soak(t)
+	t.Parallel()
+	c := live.Found(t, 3)
+	job := newBackupJob(t, c)
+	job.servers = c.Address(c.Nodes[2]) + "," + job.servers
+	c.Nodes[2].Kill()
+	if failed := job.run("cpctl-backup-1-down", startS3(t, job.rclone)); failed != "" {
+		t.Errorf("container %s failed", failed)
+	}
+}
+
+// The guide's node uploads its archive to the user's own bucket, from which a rebuild fetches it.
+func TestProductionGuideUploadsToS3(t *testing.T) {
+	long.Soak(t)
+	t.Parallel()
+	config, c := startS3(t, need(t, "rclone")), live.New(t)
+	if err := os.WriteFile(filepath.Join(c.Dir, "rclone.conf"), []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	upload := findInManual(t, productionCommands(t, "One host"), `CPCTL_BACKUP_EXEC='(.*)'`)
+	n := c.Add()
+	n.Start()
+	c.Await(n)
+	c.Must(n.Server(), "tenant", "create", "acme")
+	n.Stop()
+
+	uploaded := filepath.Join(c.Dir, "uploaded")
+	n.Flags = append(n.Flags, "--backup-dir", t.TempDir(), "--backup-exec", strings.ReplaceAll(upload, "/etc/cpctl", c.Dir)+" && touch "+uploaded)
+	n.Start()
+	poll.Until(t, live.Patience, "the upload succeeds", func() bool {
+		_, err := os.Stat(uploaded)
+		return err == nil
+	})
+	if r, err := live.Run(c.Dir, nil, "tenant", "get", "acme", "--from", filepath.Join(fetchUpload(t, config), "backup.tgz")); err != nil || r.Exit != 0 {
+		t.Errorf("reading the fetched archive: %v\n%s", err, r.Stderr)
+	}
+}
+
+// fetchUpload runs the manual's download, and returns the directory with backup.tgz.
+func fetchUpload(t *testing.T, rcloneConfig string) string {
+	dir := t.TempDir()
+	err := errors.Join(
+		os.WriteFile(filepath.Join(dir, "rclone.conf"), []byte(rcloneConfig), 0o600),
+		os.Symlink(live.Self(), filepath.Join(dir, "cpctl")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fetch := exec.Command("bash", "-ec", manualBlock(t, "reference/recovery.md", "Fetch the archive", "rclone"))
+	fetch.Dir, fetch.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"))
+	if out, err := fetch.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return dir
+}
+
 // backupJob runs the pods of packaging/kubernetes/backup.
 type backupJob struct {
 	t          *testing.T
 	cluster    *live.Cluster
 	kubernetes *issuer.Issuer
 	rclone     string
+
+	// servers stands for the addresses of the Service cpctl.
+	servers string
+}
+
+func newBackupJob(t *testing.T, c *live.Cluster) *backupJob {
+	return &backupJob{t: t, cluster: c, kubernetes: createKubernetesTrust(t, c, "Backups"), rclone: need(t, "rclone"), servers: c.Address(c.Nodes[0])}
 }
 
 // run runs the containers of a new pod in order, and returns the name of the one that failed, or "".
@@ -101,7 +165,7 @@ func (j *backupJob) run(name, rcloneConfig string) (failed string) {
 
 	for _, spec := range slices.Concat(pod.Sidecars, pod.Containers) {
 		// Only the container's own mounts and variables are mapped, so a missing one makes it fail.
-		replacements := []string{"cpctl:7700", j.cluster.Address(node)}
+		replacements := []string{"cpctl:7700", j.servers}
 		for _, m := range spec.Mounts {
 			replacements = append(replacements, m.Path+"/", filepath.Join(dir, m.Name)+"/")
 		}
@@ -129,15 +193,18 @@ func (j *backupJob) run(name, rcloneConfig string) (failed string) {
 	return ""
 }
 
-const s3Secret = "the-secret-access-key"
+// s3Secret is the placeholder in the manual's rclone.conf.
+const s3Secret = "YOUR_SECRET"
 
-// startS3 starts an S3 server with one empty bucket. It returns an rclone.conf that defines it as the remote "backups".
-func startS3(t *testing.T, rclone, bucket string) (config string) {
+// startS3 starts an S3 server with one empty bucket, which forbids creating buckets and deleting objects. It returns
+// the manual's rclone.conf, with that server as its endpoint.
+func startS3(t *testing.T, rclone string) (config string) {
+	const bucket = "acme-backups"
 	dir, address := t.TempDir(), freeAddress(t)
 	if err := os.Mkdir(filepath.Join(dir, bucket), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	server := &container{name: "rclone", process: exec.Command(rclone, "serve", "s3", dir, "--addr", address, "--auth-key", "backup,"+s3Secret)}
+	server := &container{name: "rclone", process: exec.Command(rclone, "serve", "s3", dir, "--addr", address, "--auth-key", "YOUR_KEY_ID,"+s3Secret)}
 	server.process.Env, server.process.Stderr = []string{"HOME=" + t.TempDir()}, &server.log
 	if exec.Command(rclone, "serve", "s3", "--help").Run() != nil {
 		t.Skip("rclone 1.65 or later is required")
@@ -150,8 +217,24 @@ func startS3(t *testing.T, rclone, bucket string) (config string) {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})
-	return "[backups]\ntype = s3\nprovider = Rclone\nenv_auth = false\nendpoint = http://" + address +
-		"\naccess_key_id = backup\nsecret_access_key = " + s3Secret + "\n"
+
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+	restricted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, object, _ := strings.Cut(r.URL.Path[1:], "/")
+		createsBucket := r.Method == http.MethodPut && object == ""
+		if name != bucket || createsBucket || r.Method == http.MethodDelete {
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(restricted.Close)
+
+	before, after, found := strings.Cut(providertest.ManualBlocks(t, "reference/backup.md", "Upload to S3", "ini")[0], "provider = AWS")
+	if !found {
+		t.Fatal("the manual's rclone.conf names no provider to replace")
+	}
+	return before + "provider = Rclone\nendpoint = " + restricted.URL + after
 }
 
 // A strict spread would strand a pod whose volume is in a zone that already has another.

@@ -146,7 +146,7 @@ func TestDocumentedPruningRemovesOnlyUnusedClients(t *testing.T) {
 	}
 	wantLeft := func(want string) {
 		t.Helper()
-		sh := exec.Command("sh", "-ec", script)
+		sh := exec.Command("bash", "-euo", "pipefail", "-c", script)
 		sh.Dir, sh.Env = c.Dir, append(live.Environ(c.Dir), "PATH="+c.Dir+":"+os.Getenv("PATH"), "CPCTL_SERVER="+n.Server())
 		if out, err := sh.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/issuer"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // clusterForMirror starts a node that has the tenant acme and a signing key.
@@ -30,14 +31,14 @@ func clusterForMirror(t *testing.T) *live.Cluster {
 	return c
 }
 
-// createKubernetesTrust runs the "trust create" command of a page of the manual, with a local issuer in
-// place of the Kubernetes API server.
-func createKubernetesTrust(t *testing.T, c *live.Cluster, path string) *issuer.Issuer {
+// createKubernetesTrust runs the "trust create" command in a section of the page on Kubernetes, with a local
+// issuer in place of the Kubernetes API server.
+func createKubernetesTrust(t *testing.T, c *live.Cluster, heading string) *issuer.Issuer {
 	t.Helper()
-	page := strings.ReplaceAll(read(t, "../../docs/"+path), "\\\n", "")
+	page := providertest.ManualSection(t, kubernetesPage, heading)
 	line := regexp.MustCompile(`(?m)^kubectl exec cpctl-0 -- /cpctl (trust create .*)$`).FindStringSubmatch(page)
 	if line == nil {
-		t.Fatalf("docs/%s does not create a trust in Kubernetes", path)
+		t.Fatalf("the section %q creates no trust", heading)
 	}
 
 	kubernetes, bearer := issuer.New(t), filepath.Join(c.Dir, "bearer")
@@ -185,7 +186,7 @@ func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
 	t.Parallel()
 	pod, c := readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec, clusterForMirror(t)
 	spec, address, probeAddress := pod.Containers[0], freeAddress(t), freeAddress(t)
-	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "reference/gate.md"), pod, spec)
+	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "Gates"), pod, spec)
 	api := httptest.NewServer(http.NotFoundHandler())
 	defer api.Close()
 	gate := &container{
@@ -225,7 +226,7 @@ func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
 	}
 
 	c := clusterForMirror(t)
-	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "reference/kubernetes.md"), pod, sidecar)
+	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "Deploy"), pod, sidecar)
 
 	probeAddress := freeAddress(t)
 	mirror := &container{

@@ -70,6 +70,10 @@ func (s *statefulSet) follow(commands string) {
 			}
 		} else if strings.HasPrefix(line, "kubectl exec ") {
 			s.exec(line)
+		} else if strings.HasPrefix(line, "kubectl wait statefulset/cpctl ") {
+			if command := s.manifest.Spec.Template.Spec.Containers[0].Args[0]; !strings.Contains(line, ".args[0]}'="+command+" ") {
+				t.Fatalf("%q fails, because the pods run cpctl %s", line, command)
+			}
 		} else if line == "kubectl apply -k kubernetes" {
 			s.merge(readManifest(t, "cpctl.yaml", "StatefulSet"))
 		} else if line == "kubectl delete pvc -l app=cpctl" && len(s.pods) == 0 {

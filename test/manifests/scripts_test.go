@@ -119,6 +119,20 @@ func TestDocumentedShellScriptWorks(t *testing.T) {
 	if out := w.run(t, script, "apply"); !strings.Contains(out, "3 added") {
 		t.Errorf("applying says\n%s", out)
 	}
+	w.run(t, script, "apply")
+
+	// A failed plan must not leave an earlier one to apply.
+	w.run(t, `echo '{kind: scope, tenant: t00, name: draft}' >tenants/scope.yaml`)
+	w.run(t, script, "plan")
+	w.run(t, `head -c 100 plan.json >cut.json && echo '{' >tenants/scope.yaml`)
+	for _, step := range []string{"plan", "apply"} {
+		if out, err := w.try(t, script, step); err == nil {
+			t.Errorf("%s succeeds after an invalid manifest:\n%s", step, out)
+		}
+	}
+	if out, err := w.try(t, "mv cut.json plan.json\n"+script, "apply"); err == nil || !strings.Contains(out, "plan.json") {
+		t.Errorf("with a truncated plan: %v\n%s", err, out)
+	}
 }
 
 func TestOneDirectoryAppliesToTwoClusters(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,7 +34,8 @@ func (w *checkout) createTrusts(t *testing.T, c *live.Cluster, heading, document
 	if !strings.Contains(out, fingerprint) {
 		t.Errorf("trust create does not print %s:\n%s", fingerprint, out)
 	}
-	w.env = append(w.env, "CPCTL_SERVER=", "SERVERS="+c.Address(c.Nodes[0]), "CA_FINGERPRINT="+fingerprint)
+	w.env = slices.DeleteFunc(w.env, func(v string) bool { return strings.HasPrefix(v, "CPCTL_SERVER=") })
+	w.env = append(w.env, "SERVERS="+c.Address(c.Nodes[0]), "CA_FINGERPRINT="+fingerprint)
 }
 
 // githubVariables starts a stand-in for the JWT service of GitHub Actions, and returns the variables
@@ -69,19 +71,44 @@ func (w *checkout) pushCommit(t *testing.T, file string) {
 		commit "$1"`, file)
 }
 
-func TestDocumentedGitLabJobWorks(t *testing.T) {
-	t.Parallel()
-	const heading = "In GitLab CI"
-	var jobs map[string]struct {
-		Tokens map[string]struct{ Aud string } `yaml:"id_tokens"`
-		Script []string
+// jobVariables returns the variables that the manual sets at the start of every job. It omits
+// CPCTL_STOP_ON_WARNING, which the pipelines must set themselves.
+func jobVariables(t *testing.T) (vars []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/reference/scripts.md")
+	for _, m := range regexp.MustCompile(`(?m)^export (CPCTL_(?:CONTEXT|NO_INPUT)=.*)`).FindAllSubmatch(page, -1) {
+		vars = append(vars, string(m[1]))
 	}
-	if err := yaml.Unmarshal([]byte(block(t, heading, "yaml")), &jobs); err != nil {
+	if len(vars) != 2 {
+		t.Fatalf("a job begins with %q, want two variables: %v", vars, err)
+	}
+	return vars
+}
+
+type gitLabJob struct {
+	Tokens    map[string]struct{ Aud string } `yaml:"id_tokens"`
+	Variables map[string]string
+	Script    []string
+}
+
+func parseGitLabJob(t *testing.T) gitLabJob {
+	t.Helper()
+	var jobs map[string]gitLabJob
+	if err := yaml.Unmarshal([]byte(block(t, "In GitLab CI", "yaml")), &jobs); err != nil {
 		t.Fatal(err)
 	}
-	c, gitlab, job := singleNode(t), issuer.New(t), jobs["apply"]
+	return jobs["apply"]
+}
+
+func TestDocumentedGitLabJobWorks(t *testing.T) {
+	t.Parallel()
+	c, gitlab, job := singleNode(t), issuer.New(t), parseGitLabJob(t)
 	w := newCheckout(t, c)
-	w.createTrusts(t, c, heading, "https://gitlab.com", gitlab)
+	w.createTrusts(t, c, "In GitLab CI", "https://gitlab.com", gitlab)
+	w.env = append(w.env, jobVariables(t)...)
+	for name, value := range job.Variables {
+		w.env = append(w.env, name+"="+value)
+	}
 	configDir := t.TempDir()
 	w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(configDir, "config"), "CI_COMMIT_BRANCH=main")
 	w.pushCommit(t, "README.md")
@@ -125,6 +152,15 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	w.run(t, "cpctl client get c0000")
+
+	// A warning stops the removal of the last clients, unless the pipeline overrides the job's variable.
+	w.run(t, `rm -r tenants/* && echo '{kind: tenant, slug: t00}' >tenants/t00.yaml`)
+	if out, err := run(jwtFor("main")); err == nil || !strings.Contains(out, "stopped by a warning") {
+		t.Errorf("without any client: %v\n%s", err, out)
+	}
+	if out, err := run(jwtFor("main"), "CPCTL_STOP_ON_WARNING=false"); err != nil || !strings.Contains(out, "2 deleted") {
+		t.Errorf("with the override: %v\n%s", err, out)
+	}
 
 	w.pushCommit(t, "tenants/newer.yaml")
 	if out, err := run(jwtFor("main")); err == nil || !strings.Contains(out, "has newer manifests") {

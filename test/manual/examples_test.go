@@ -114,7 +114,7 @@ END
 	}
 }
 
-// TestWatchExamplePostsToChat runs the chat example with a curl that saves what it would post.
+// TestWatchExamplePostsToChat runs the chat example with a curl that saves what it would post. Its first call fails.
 func TestWatchExamplePostsToChat(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("jq"); err != nil {
@@ -127,7 +127,8 @@ func TestWatchExamplePostsToChat(t *testing.T) {
 	}
 
 	w := open(t)
-	if err := os.WriteFile(filepath.Join(w.home, "bin", "curl"), []byte("#!/bin/sh\ncat >>posted\n"), 0o700); err != nil {
+	const curl = "#!/bin/sh\nif mkdir failed; then exit 22; fi\ncat >>posted\n"
+	if err := os.WriteFile(filepath.Join(w.home, "bin", "curl"), []byte(curl), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	w.script("starting the node", startExampleNode)

@@ -7,56 +7,187 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// TestCIJobExamples runs each job of the page on scripts in a shell of its own, after the page's first lines.
-func TestCIJobExamples(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("jq"); err != nil {
-		t.Skip(err)
+// jobHelpers defines the shell functions for the tests of jobs and procedures.
+const jobHelpers = `
+program() { printf '#!/bin/sh\n%s\n' "$2" >$1; chmod +x $1; }
+fails() { ! "$@"; }
+await() { local end=$((SECONDS + 60)); until eval "$1"; do test $SECONDS -lt $end; sleep 0.05; done; }
+
+# exits CODE TEXT COMMAND... checks a command's exit code, and that its output has the text.
+exits() {
+	local code=0
+	"${@:3}" >output 2>&1 || code=$?
+	cat output
+	echo "exit $code; want $1 and '$2'"
+	test $code = $1 && grep -qe "$2" output
+}
+
+# impatient runs a job in which only the commands with --wait-all have a short timeout.
+impatient() (
+	cpctl() { if [[ $* == *--wait-all* ]]; then command cpctl "$@" --timeout 5s; else command cpctl "$@"; fi; }
+	. ./$1
+)
+
+# stop_mirror makes --wait-all fail until provider/gone is dismissed.
+stop_mirror() {
+	cpctl token create --role mirror --name provider --all-tenants --out gone.token
+	cpctl mirror --server $node --token-file gone.token --data-dir gone --name gone --permanent >gone.log 2>&1 &
+	await 'grep -s ^ready: gone.log'
+	kill $!; wait $!
+}
+
+scope() { mkdir -p tenants; echo "{kind: scope, tenant: acme, name: orders, description: $1}" >tenants/orders.yaml; }
+scope_is() { test "$(cpctl scope get orders -t acme -o json | jq -r .description)" = $1; }
+`
+
+// needPrograms skips the test unless all programs are installed.
+func needPrograms(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
 	}
+}
+
+// saveScript saves commands in the working directory, which also stands in for the root of their absolute paths.
+func (w *terminal) saveScript(name, commands string) {
+	w.t.Helper()
+	commands = systemPath.ReplaceAllString(commands, "${1}.${2}")
+	if err := os.WriteFile(filepath.Join(w.home, "work", name), []byte(commands), 0o600); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// openWithJobs returns a terminal with a script for each job of the page on scripts. Each begins with the page's first lines.
+func openWithJobs(t *testing.T) *terminal {
+	needPrograms(t, "jq")
 	const page = "docs/reference/scripts.md"
 	w := open(t)
 	w.writeNamedFile(".", blocks(t, page, "yaml")[0])
 	first := blocks(t, page, "sh")[0].text()
 	for name, text := range map[string]string{"push": "--secrets-out", "close": "tenant delete", "deploy": "smoke-test", "nightly": "--offline"} {
-		job := systemPath.ReplaceAllString(first+shellBlock(t, page, text), "${1}.${2}")
-		if err := os.WriteFile(filepath.Join(w.home, "work", name), []byte(job), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		w.saveScript(name, first+shellBlock(t, page, text))
 	}
-	w.script("starting the node", startExampleNode+`
-		cpctl token create --role admin --name ci | cpctl login $node --token-file - --name production
-		program() { printf '#!/bin/sh\n%s\n' "$2" >$1; chmod +x $1; }
-		fails() { ! "$@"; }`)
-
-	w.script("a preview", `
+	w.script("the helpers", jobHelpers+`
+		export PR=7
 		program store-secret 'cat >>$1.stored'
-		fails env PR= bash push
-		PR=7 bash push; PR=7 bash push
-		cpctl client verify-secret pr-7/app <pr-7.stored
-		PR=7 bash close; PR=7 bash close
-		fails cpctl tenant get pr-7
-		PR=7 bash push
-		test $(sort -u pr-7.stored | wc -l) = 2`)
+		program smoke-test true`)
+	return w
+}
 
-	w.script("a rollback", `
-		mkdir tenants
-		scope() { echo "{kind: scope, tenant: acme, name: orders, description: $1}" >tenants/orders.yaml; }
-		scope good; program smoke-test true; bash deploy
-		cpctl client disable acme/web
-		program smoke-test false; fails bash deploy
-		test $(cpctl client get acme/web -o json | jq .enabled) = false
-		scope bad; fails bash deploy
-		test $(cpctl scope get orders -t acme -o json | jq -r .description) = good`)
-
-	w.script("a restore test", `
-		mkdir -p data/backup
+func TestCIJobExamples(t *testing.T) {
+	t.Parallel()
+	const backUp = `
+		backups=var/lib/cpctl-backup
+		mkdir -p $backups
 		cpctl key rotate -t acme
 		cpctl cluster export-key --out safe.key --data-dir $CPCTL_DATA_DIR
-		cpctl snapshot save data/backup/hourly.tgz
-		bash nightly; bash nightly
-		test -z "$(find . -name cluster.key)"
-		touch -d '2 days ago' data/backup/hourly.tgz
-		fails bash nightly`)
+		cpctl snapshot save $backups/hourly.tgz
+		touch -d '1 hour ago' $backups/hourly.tgz`
+	for name, script := range map[string]string{
+		"preview runs twice": `
+			fails env PR= bash push
+			bash push; bash push
+			cpctl client verify-secret pr-7/app <pr-7.stored
+			bash close; bash close
+			fails cpctl tenant get pr-7
+			bash push
+			test $(sort -u pr-7.stored | wc -l) = 2`,
+		"preview after a failed wait": `
+			stop_mirror
+			exits 10 'cluster dismiss' impatient push
+			cpctl cluster dismiss provider/gone
+			bash push
+			cpctl client verify-secret pr-7/app <pr-7.stored`,
+		"preview after a failed or killed store-secret": `
+			program store-secret 'cat >lost; exit 1'; fails bash push
+			program store-secret 'kill -9 $PPID'; fails bash push
+			program store-secret 'cat >stored'; bash push
+			cpctl client verify-secret pr-7/app <stored
+			fails cpctl client verify-secret pr-7/app <lost`,
+		"preview with another owner's tenant": `
+			echo '{kind: tenant, slug: pr-7}' | cpctl apply -f -
+			exits 2 take-over bash push
+			test ! -e pr-7.stored`,
+
+		"rollback reverts only its own change": `
+			scope good; bash deploy; bash deploy
+			cpctl client disable acme/web
+			program smoke-test false; fails bash deploy
+			scope '['; fails bash deploy
+			test $(cpctl client get acme/web -o json | jq .enabled) = false
+			scope bad; fails bash deploy
+			scope_is good`,
+		"rollback is retried without the guard": `
+			scope good; bash deploy
+			echo '{kind: scope, tenant: acme, name: added}' >tenants/added.yaml
+			program smoke-test false; fails bash deploy
+			program smoke-test true; exits 8 guard-access bash deploy
+			bash <(sed 's/ --guard-access//' deploy)
+			bash deploy
+			cpctl scope get added -t acme`,
+		"rollback after a failed wait": `
+			scope good; bash deploy
+			stop_mirror
+			scope untested; exits 10 'cluster dismiss' impatient deploy
+			scope_is good`,
+		"rollback keeps a later change": `
+			scope good; bash deploy
+			program smoke-test 'cpctl scope update orders -t acme --description later; false'
+			scope bad; exits 5 revision bash deploy
+			scope_is later`,
+
+		"restore test runs twice": backUp + `
+			bash nightly; bash nightly
+			test -z "$(find . -name cluster.key)"`,
+		"restore test with an old or missing backup": backUp + `
+			touch -d '2 days ago' $backups/hourly.tgz
+			exits 1 'more than a day old' bash nightly
+			rm $backups/hourly.tgz
+			fails bash nightly`,
+		"restore test with a damaged backup": backUp + `
+			head -c 2000 $backups/hourly.tgz >$backups/cut.tgz
+			exits 11 truncated bash nightly`,
+		"restore test with another key": backUp + `
+			cpctl cluster rekey
+			cpctl snapshot save $backups/rekeyed.tgz
+			exits 11 key bash nightly`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := openWithJobs(t)
+			w.script("starting the node", startExampleNode+logInAsAna("admin"))
+			w.script(name, script)
+		})
+	}
+}
+
+func TestCIJobsWhileAMemberIsDown(t *testing.T) {
+	long.Soak(t)
+	t.Parallel()
+	w := openWithJobs(t)
+	w.must(startThreeNodes...)
+	w.script("the jobs", `
+		cpctl token create --role operator --name ci --out ci.token
+		unset CPCTL_SERVER
+		cpctl login $(sed -n 's/^ready: .* //p' n3.log) --token-file ci.token --name prod
+		cpctl tenant create acme
+		scope good; bash deploy
+
+		kill -9 $(cat n3/lock)
+		exits 10 n3 impatient push
+		cpctl client verify-secret pr-7/app <pr-7.stored
+		scope new; exits 10 n3 impatient deploy
+		scope_is good
+		bash close
+
+		cpctl node --data-dir n3 --listen 127.0.0.1:0 >n3.log 2>&1 &
+		cpctl cluster health --wait --can-lose 1
+		bash push; bash deploy
+		scope_is new`)
 }

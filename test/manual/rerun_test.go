@@ -57,7 +57,6 @@ func newSandbox(t *testing.T, script string) *sandbox {
 	}
 	for _, need := range []struct{ pattern, command string }{
 		{`secret rotate`, "cpctl client create batch -t acme --grant-type client_credentials --secret-out first.secret"},
-		{`key check`, "cpctl key rotate -t acme"},
 		{`/data/backup|backups:cpctl archives`, "cpctl snapshot save data/backup/hourly.tgz"},
 		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
 		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
@@ -144,6 +143,9 @@ func TestBlocksThatWriteSecretsAreSafeToRepeat(t *testing.T) {
 		}
 	}
 	for _, page := range manualPages() {
+		if page == "docs/reference/scripts.md" {
+			continue // its jobs keep no file, and TestCIJobExamples repeats them
+		}
 		for _, b := range allBlocks(t, page) {
 			if script := secretWriters(b); script != "" {
 				t.Run(filepath.Base(b.position()), func(t *testing.T) {
@@ -199,15 +201,16 @@ func (s *sandbox) hasCopy(name, content string) bool {
 func TestBlocksDeleteNothingAfterASlip(t *testing.T) {
 	t.Parallel()
 	const (
-		recovery, server, backUp = "reference/recovery.md", "servers/authorization-server.md", "guide/6-back-up-and-upgrade.md"
-		hasVolumes               = "test -e volumes/state"
+		kubernetes, server = "reference/kubernetes.md", "servers/authorization-server.md"
+		hasVolumes         = "test -e volumes/state"
 	)
 	for name, c := range map[string]struct{ page, block, before, after string }{
-		"truncated archive": {recovery, "delete pvc", "truncate -s 1000 backup.tgz", hasVolumes},
-		"wrong key":         {recovery, "delete pvc", "cpctl cluster rekey; cpctl snapshot save backup.tgz", hasVolumes},
+		"truncated archive": {kubernetes, "delete pvc", "truncate -s 1000 backup.tgz", hasVolumes},
+		"wrong key":         {kubernetes, "delete pvc", "cpctl cluster rekey; cpctl snapshot save backup.tgz", hasVolumes},
+		"running nodes":     {kubernetes, "delete pvc", "touch nodes-run", hasVolumes},
 		"outside the clone": {server, "rm demo", "touch my_test.go", "test -e my_test.go"},
 		"existing module":   {server, "rm demo", "mkdir -p examples/login ~/login; touch ~/login/my_test.go", "test -e ~/login/my_test.go"},
-		"existing archive":  {backUp, "snapshot copy", "echo good >backup.tgz", "grep good backup.tgz"},
+		"existing archive":  {kubernetes, "snapshot copy", "echo good >backup.tgz", "grep good backup.tgz"},
 		"existing settings": {"reference/install.md", "useradd", "mkdir -p packaging/systemd; touch packaging/systemd/provider.env", "grep old etc/cpctl/provider.env"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -159,7 +159,6 @@ func TestIncidentsPageExamplesWork(t *testing.T) {
 
 func TestRecoveryPageExamplesWork(t *testing.T) {
 	t.Parallel()
-	const page = "docs/reference/recovery.md"
 
 	t.Run("lost majority", func(t *testing.T) {
 		t.Parallel()
@@ -170,7 +169,7 @@ func TestRecoveryPageExamplesWork(t *testing.T) {
 			"kill -9 $(cat n1/lock) $(cat n2/lock) $(cat n3/lock); wait",
 			"rm -r n1 n2",
 		)
-		w.section(page, "Recover from a lost majority")
+		w.section(recoveryPage, "Recover from a lost majority")
 		w.must("cpctl node --data-dir n3 --listen 127.0.0.1:0 >>n3.log 2>&1 &", "cpctl -s unix:n3/cpctl.sock tenant get acme")
 	})
 
@@ -180,7 +179,7 @@ func TestRecoveryPageExamplesWork(t *testing.T) {
 		w.serve()
 		w.must("cpctl tenant create acme", "cpctl snapshot save backup.tgz", "cpctl cluster export-key --out prod.key")
 		// Package test/daemon runs the whole procedure, which needs root.
-		_, restore, _ := strings.Cut(shellBlock(t, page, "runuser"), "runuser --user=cpctl -- ")
+		_, restore, _ := strings.Cut(shellBlock(t, recoveryPage, "runuser"), "runuser --user=cpctl -- ")
 		w.script("the restore", strings.NewReplacer("/var/lib/cpctl-backup/rebuild.tgz", "backup.tgz", "/var/lib/cpctl", "n1").Replace(restore))
 		w.must("cpctl node --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &", "cpctl -s unix:n1/cpctl.sock tenant get acme")
 	})

@@ -50,7 +50,7 @@ spec:
                 - {name: login, mountPath: /login}
             - name: save
               image: ghcr.io/cpctl/cpctl:latest
-              # The pod's name has the scheduled time in minutes, so the files sort by age and none replaces another.
+              # The file is named after the pod, so that no upload replaces another.
               args: [snapshot, save, "/archive/$(POD).tgz", --context=backup, --config=/login/cpctl/config.yaml, --timeout=10m]
               env:
                 - name: POD

@@ -1,0 +1,155 @@
+//go:build integration
+
+package manual_test
+
+import (
+	"testing"
+
+	"github.com/cpctl/cpctl/test/support/long"
+)
+
+const recoveryPage = "docs/reference/recovery.md"
+
+// openWithProcedures returns a terminal with a script for some blocks of the page on recovery. procedures maps
+// the name of each script to a text in its block. The scripts use testdata/standins, but the real rclone.
+func openWithProcedures(t *testing.T, procedures map[string]string) *terminal {
+	needPrograms(t, "jq")
+	w := open(t)
+	for name, text := range procedures {
+		w.saveScript(name, read(t, "test/manual/testdata/standins")+"unset -f rclone cpctl\n"+shellBlock(t, recoveryPage, text))
+	}
+	w.script("the helpers", jobHelpers)
+	return w
+}
+
+func TestRebuildChoosesItsArchiveByContent(t *testing.T) {
+	t.Parallel()
+	needPrograms(t, "rclone", "tar")
+	for name, text := range map[string]string{"one host": "host.tgz", "cluster": "--config rclone.conf"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := openWithProcedures(t, map[string]string{"fetch": text})
+			w.script("an empty bucket", startExampleNode+`
+				mkdir -p bucket/cpctl etc/cpctl
+				printf '[backups]\ntype = alias\nremote = %s\n' "$PWD/bucket" | tee rclone.conf >etc/cpctl/rclone.conf
+				tar -czf host.tgz etc
+				fails bash fetch
+				test ! -e backup.tgz`)
+			w.script("misleading names and a damaged upload", `
+				cpctl snapshot save bucket/cpctl/cpctl-backup-5.tgz
+				cpctl tenant create globex
+				cpctl snapshot save bucket/cpctl/cpctl-backup-0.tgz
+				cpctl tenant create hooli
+				cpctl snapshot save bucket/cpctl/cpctl-backup-9.tgz
+				truncate -s 2000 bucket/cpctl/cpctl-backup-9.tgz
+				exits 0 'skipping archives/cpctl-backup-9.tgz' bash fetch
+				cmp backup.tgz bucket/cpctl/cpctl-backup-0.tgz`)
+			w.script("a rehearsal's upload", `
+				cpctl cluster export-key --out prod.key
+				cpctl restore backup.tgz --offline --data-dir drill --name drill --cluster-key-file prod.key
+				cpctl node --data-dir drill --listen 127.0.0.1:0 >drill.log 2>&1 &
+				cpctl cluster health --wait --data-dir drill
+				cpctl tenant create rehearsed --data-dir drill
+				cpctl snapshot save bucket/cpctl/drill.tgz --data-dir drill
+				exits 8 'several clusters.*archives/cpctl-backup-0.tgz.*archives/drill.tgz' bash fetch
+				cmp backup.tgz bucket/cpctl/cpctl-backup-0.tgz`)
+		})
+	}
+}
+
+func TestRebuildContinuesAfterABadArchiveOrKey(t *testing.T) {
+	t.Parallel()
+	for name, text := range map[string]string{"one host": "chown -R", "systemd": "runuser"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := openWithProcedures(t, map[string]string{"restore": text})
+			w.script("the restore", startExampleNode+`
+				mkdir -p var/lib
+				cpctl cluster export-key --out prod.key
+				cpctl snapshot save good.tgz
+				cpctl cluster rekey
+				cpctl snapshot save backup.tgz
+				exits 11 key bash restore
+				head -c 2000 good.tgz >backup.tgz
+				exits 11 truncated bash restore
+
+				cp good.tgz backup.tgz
+				bash restore
+				cp -R var/lib/cpctl first
+				exits 8 'move these files aside' bash restore
+				diff -r first var/lib/cpctl
+				cpctl client get acme/web --from var/lib/cpctl`)
+		})
+	}
+}
+
+func TestAuditCopyListsTheChangesAfterATornLine(t *testing.T) {
+	t.Parallel()
+	w := openWithProcedures(t, map[string]string{"list": "snapshot inspect"})
+	w.script("an intact copy", startExampleNode+`
+		types() { bash list | cut -f 3 | xargs | tee /dev/stderr; }
+		cpctl snapshot save backup.tgz
+		cpctl audit -o json >old
+		cpctl client disable acme/web
+		cpctl tenant create globex
+		cpctl audit -o json | grep -vxFf old >new
+		cat old new old new >audit.jsonl
+		test "$(types)" = 'client.update tenant.create'`)
+
+	// The next record continues the torn line, and a power failure can leave zeros between the two.
+	w.script("a torn line", `
+		for zeros in 0 100; do
+			{ head -c -40 old; head -c $zeros /dev/zero; cat new; } >audit.jsonl
+			test "$(types)" = 'incomplete client.update tenant.create'
+		done`)
+}
+
+func TestAuditCopyContinuesWhileAMemberIsDown(t *testing.T) {
+	long.Soak(t)
+	t.Parallel()
+	w := openWithProcedures(t, map[string]string{"copy": "--follow"})
+	w.must(startThreeNodes...)
+	w.script("the copy", `
+		cpctl tenant create earlier
+		kill -9 $(cat n1/lock)
+		bash copy 2>copy.log &
+		cpctl tenant create later
+		await 'grep -s tenant/later audit.jsonl'
+		cpctl node --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &
+		await 'grep tenant/earlier audit.jsonl'`)
+}
+
+func TestRecoveryRepairsAMirrorWhoseTokenWasLost(t *testing.T) {
+	long.Soak(t)
+	t.Parallel()
+	w := openWithProcedures(t, nil)
+	w.saveScript("repair", read(t, "test/manual/testdata/standins")+shellBlock(t, "docs/guide/5-rotate-and-revoke.md", "new.token"))
+	w.must(startThreeNodes...)
+	w.script("a token that n3 lacks", `
+		mkdir -p etc/cpctl
+		address() { sed -n 's/^ready: .* //p' $1.log; }
+		mirror() {
+			cpctl token create --role mirror --name $1 --all-tenants --signing-keys --out $2
+			cpctl mirror --server $(address n1) --token-file $2 --data-dir $1 --keys-dir $1-keys --name $1 >$1.log 2>&1 &
+			await "grep -s ^ready: $1.log"
+		}
+		mirror bystander bystander.token
+		cpctl tenant create acme --wait-all
+		kill -9 $(cat n3/lock)
+		cpctl tenant create lost
+		mirror stranded etc/cpctl/mirror.token
+		kill -9 $(cat n1/lock) $(cat n2/lock)`)
+	w.script("the recovery, which runs twice", `
+		cpctl recover run --dir n3 --yes
+		exits 8 'no recovery is needed' cpctl recover run --dir n3 --yes
+		cpctl node --data-dir n3 --listen $(address n3) >>n3.log 2>&1 &
+		export CPCTL_SERVER=unix:n3/cpctl.sock
+		await 'cpctl cluster mirrors | grep "^bystander .* current "'
+		fails grep stranded <(cpctl cluster mirrors)
+		exits 8 'stop that node first' cpctl recover run --dir n3 --yes`)
+	w.script("the repair", `
+		bash repair
+		await 'cpctl cluster mirrors | grep "^stranded .* current "'
+		exits 0 '2 of 2 mirrors' cpctl scope create later -t acme --wait-all
+		diff -r {bystander,stranded}/data/tenants`)
+}

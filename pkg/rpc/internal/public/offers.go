@@ -70,6 +70,11 @@ func (m metadata) offers(f feature, value json.RawMessage) bool {
 		return m.has(f.offeredBy)
 	}
 
+	// cpctl-provider's metadata also lists the name that RFC 9864 gives to this algorithm.
+	if f.field == "token_endpoint_auth_signing_alg" && slices.Contains(offered, "EdDSA") {
+		offered = append(offered, "Ed25519")
+	}
+
 	requested := make([]string, 1)
 	if json.Unmarshal(value, &requested[0]) != nil {
 		_ = json.Unmarshal(value, &requested) // the value comes from a valid client

@@ -91,6 +91,7 @@ func TestMetadataOfATenantWithoutScopes(t *testing.T) {
 
 func TestRegistrationAcceptsOnlySupportedFeatures(t *testing.T) {
 	const web = `"redirect_uris": ["https://a.example/cb"], `
+	const ed25519 = `"token_endpoint_auth_method": "private_key_jwt", "jwks_uri": "https://a.example/keys", "token_endpoint_auth_signing_alg": "Ed25519"`
 	const device = `"urn:ietf:params:oauth:grant-type:device_code"`
 	for _, c := range []struct {
 		name, offered, sent string
@@ -99,6 +100,9 @@ func TestRegistrationAcceptsOnlySupportedFeatures(t *testing.T) {
 		{"pairwise", ``, web + `"subject_type": "pairwise"`, "subject_type: "},
 		{"pairwise, offered", `"subject_types_supported": ["public", "pairwise"]`, web + `"subject_type": "pairwise"`, `{"subject_type": "pairwise"}`},
 		{"an algorithm without a key", ``, web + `"id_token_signed_response_alg": "ES512"`, "id_token_signed_response_alg: "},
+		{"Ed25519 for assertions", ``, web + ed25519, `{"token_endpoint_auth_signing_alg": "Ed25519"}`},
+		{"Ed25519 without EdDSA", `"token_endpoint_auth_signing_alg_values_supported": ["ES256"]`, web + ed25519, "token_endpoint_auth_signing_alg: "},
+		{"Ed25519 for ID tokens", `"id_token_signing_alg_values_supported": ["EdDSA"]`, web + `"id_token_signed_response_alg": "Ed25519"`, "id_token_signed_response_alg: "},
 		{"unsigned ID tokens", ``, web + `"id_token_signed_response_alg": "none"`, "id_token_signed_response_alg: "},
 		{"defaults spelled out", ``, web + `"id_token_signed_response_alg": "RS256", "userinfo_signed_response_alg": "none", "dpop_bound_access_tokens": false`,
 			`{"id_token_signed_response_alg": "RS256"}`},

@@ -54,24 +54,32 @@ func (v *Values) Pins() []Pin {
 // value is one entry of a values file. If a string consists of nothing but the placeholder, it is
 // replaced by the result of [value.as]. Otherwise the value's text is inserted into the string.
 type value struct {
-	text string
-	json json.RawMessage // a string, a number, true or false
-	file string
-	at   position
-	used atomic.Bool
+	text  string
+	json  json.RawMessage // a string, a number, true or false
+	plain bool            // written without quotes or a tag
+	file  string
+	at    position
+	used  atomic.Bool
 }
 
-// as returns the value as JSON for a field of the given type, such as [store.TypeString]. In other
-// fields, such as settings, the value keeps its own type.
-func (v *value) as(fieldType string) json.RawMessage {
-	isBoolean := slices.Contains([]string{"True", "TRUE", "False", "FALSE"}, v.text) // YAML's other spellings
-	switch {
-	case fieldType == store.TypeString:
+// as returns the value as JSON for the field at path. In a field without a fixed type, such as settings, the
+// value keeps its own type.
+func (v *value) as(path []step) json.RawMessage {
+	fieldType := typeAt(path)
+	if fieldType == store.TypeString {
 		return output.Quoted(v.text)
-	case fieldType == store.TypeBoolean && isBoolean:
+	}
+	isBoolean := slices.Contains([]string{"True", "TRUE", "False", "FALSE"}, v.text) // YAML's other spellings
+	takesBoolean := fieldType == store.TypeBoolean || (v.plain && isFreeForm(path))
+	if isBoolean && takesBoolean {
 		return json.RawMessage(strings.ToLower(v.text))
 	}
 	return v.json
+}
+
+// isFreeForm reports whether path is inside a field that takes any JSON.
+func isFreeForm(path []step) bool {
+	return slices.ContainsFunc(path, func(s step) bool { return s.name == "settings" || s.name == "server_metadata" })
 }
 
 // fieldTypes returns the types of the fields of all kinds of manifest, by path.
@@ -167,7 +175,7 @@ func (v *Values) add(file *source) []parseError {
 		if v.all[key.Value] == nil {
 			v.names = append(v.names, key.Value)
 		}
-		v.all[key.Value] = &value{text: read.text, json: read.json, file: file.name, at: position{key.Line, key.Column}}
+		v.all[key.Value] = &value{text: read.text, json: read.json, plain: read.plain, file: file.name, at: position{key.Line, key.Column}}
 	}
 	return parseErrs
 }
@@ -184,9 +192,9 @@ func readValue(n *yaml.Node) (read *value, wrong string) {
 	case isPlain && n.ShortTag() == "!!null":
 		return nil, `the value is missing; check for an unset variable, or use "" for an empty string`
 	case isPlain && (n.Value == "true" || n.Value == "false" || isJSONNumber(n.Value)):
-		return &value{text: n.Value, json: json.RawMessage(n.Value)}, ""
+		return &value{text: n.Value, json: json.RawMessage(n.Value), plain: true}, ""
 	}
-	return &value{text: n.Value, json: output.Quoted(n.Value)}, ""
+	return &value{text: n.Value, json: output.Quoted(n.Value), plain: isPlain}, ""
 }
 
 // NoteUnused prints a note for each value that no manifest has used.
@@ -320,7 +328,7 @@ func (f *expander) string(doc json.RawMessage) json.RawMessage {
 	// A string that is exactly one placeholder need not stay a string.
 	if name, isAlone := strings.CutPrefix(strings.TrimSuffix(s, "}"), "${"); isAlone && len(s) == len(name)+len("${}") {
 		if value := f.values.all[name]; value != nil && f.use(value) {
-			return value.as(typeAt(f.path))
+			return value.as(f.path)
 		}
 	}
 	return output.Quoted(f.text(s))

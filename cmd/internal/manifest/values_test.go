@@ -176,6 +176,19 @@ func FuzzValues(f *testing.F) {
 	})
 }
 
+func TestPlaceholderBooleansInSettings(t *testing.T) {
+	for value, want := range map[string]string{
+		`True`: `true`, `TRUE`: `true`, `False`: `false`, `FALSE`: `false`,
+		`"False"`: `"False"`, `!!str False`: `"False"`, `fAlse`: `"fAlse"`, `no`: `"no"`,
+	} {
+		const manifest = "settings: {a: '${B}', b: [{c: '${B}'}]}\nserver_metadata: {a: '${B}'}"
+		want = strings.ReplaceAll(`{"settings":{"a":B,"b":[{"c":B}]},"server_metadata":{"a":B}}`, "B", want)
+		if got, _, err := filled(t, manifest, "B: "+value); err != nil || !sameJSON(t, []byte(got), []byte(want)) {
+			t.Errorf("B: %s gives %s, %v; want %s", value, got, err, want)
+		}
+	}
+}
+
 func TestPlaceholderValuesTakeTheTypeOfTheirField(t *testing.T) {
 	const manifest = "labels: {a: '${N}'}\nclient_name: ${N}\nscopes: ['${N}']\nfirst_party: ${B}\ndescription: ${B}\nsettings: {a: '${N}'}"
 	const want = `{"labels":{"a":"71"},"client_name":"71","scopes":["71"],"first_party":true,"description":"True","settings":{"a":71}}`

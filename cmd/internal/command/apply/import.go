@@ -34,7 +34,9 @@ func NewImport(env *cli.Env) *cobra.Command {
 			"Kubernetes ConfigMap.\n\n" +
 			"The report starts with the differences that weaken security or make logins fail. -o wide adds\n" +
 			"the details, and -o json covers every field. A client that cannot be converted is skipped\n" +
-			"without affecting the others. A client without an exact redirect URI is imported as disabled.\n\n" +
+			"with a warning, so with --stop-on-warning, nothing is written. Clients that are never imported,\n" +
+			"such as built-in or SAML ones, cause no warning. A client without an exact redirect URI is\n" +
+			"imported as disabled.\n\n" +
 			"With --out DIR, each object is written to its own file, and each secret to a file in\n" +
 			"DIR/secrets (mode 0600). You can import again when the export changes. Manifests that you\n" +
 			"edited are left alone, and the report lists which of their fields changed in the export.",
@@ -80,6 +82,9 @@ func NewImport(env *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := warnOfFailedClients(env, result); err != nil {
+			return err
+		}
 
 		if *out == "" {
 			return printImport(env, result)
@@ -87,6 +92,25 @@ func NewImport(env *cli.Env) *cobra.Command {
 		return writeImport(env, result, &manifest.Tree{Dir: *out, By: "import"})
 	}
 	return cmd
+}
+
+// warnOfFailedClients warns if the manifests lack a client that could not be converted. If an earlier import has
+// created that client, "apply --prune" would delete it.
+func warnOfFailedClients(e *cli.Env, r *importing.Result) error {
+	var failed []*importing.Object
+	for _, o := range r.Objects {
+		if o.Ref.Kind == kinds.Client && o.Failed() {
+			failed = append(failed, o)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	which := fmt.Sprintf("%s (%s)", failed[0].Name, failed[0].Rejected)
+	if len(failed) > 1 {
+		which += " and " + output.Plural(len(failed)-1, "more client")
+	}
+	return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "cannot convert %s", output.OneLine(which))
 }
 
 // printImport prints the manifests to stdout and the report to stderr.

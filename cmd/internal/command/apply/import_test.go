@@ -155,3 +155,50 @@ func TestImportReadsSpringProperties(t *testing.T) {
 	}
 	wantOutput(t, clitest.NewWorld().Run("import", filepath.Join(dir, "main.tf"), "-t", "acme"), 2, "terraform show -json")
 }
+
+func TestImportWarnsOfClientsThatItCannotConvert(t *testing.T) {
+	for name, c := range map[string]struct {
+		client string
+		warns  bool
+	}{
+		"built in":           {`{"clientId": "account"}`, false},
+		"SAML":               {`{"clientId": "our wiki", "protocol": "saml", "clientAuthenticatorType": "client-secret-jwt"}`, false},
+		"bearer only":        {`{"clientId": "api", "bearerOnly": true}`, false},
+		"invalid value":      {`{"clientId": "crm", "publicClient": "perhaps"}`, true},
+		"unsupported method": {`{"clientId": "crm", "serviceAccountsEnabled": true, "clientAuthenticatorType": "client-secret-jwt"}`, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const web = `{"clientId": "web", "publicClient": true, "redirectUris": ["https://a.example/cb"]}`
+			t.Chdir(writeTree(t, map[string]string{"realm.json": `{"realm": "old", "clients": [` + web + `, ` + c.client + `]}`}))
+			w := clitest.NewWorld()
+			strict := w.Run("import", "keycloak", "realm.json", "--out", "out", "--stop-on-warning")
+			if !c.warns {
+				wantOutput(t, strict, 0, "1 not imported", "!warning")
+				return
+			}
+			wantOutput(t, strict, 8, "cannot convert client/old/crm")
+			if _, err := os.Stat("out"); err == nil || strict.Out != "" {
+				t.Errorf("a stopped import wrote files or printed %q", strict.Out)
+			}
+			wantOutput(t, w.Run("import", "keycloak", "realm.json"), 0, "client_id: web", "warning: cannot convert client/old/crm")
+		})
+	}
+}
+
+func TestImportReportsThatRegistrationStops(t *testing.T) {
+	for policy, want := range map[string]bool{
+		`{"providerId": "trusted-hosts", "subType": "anonymous", "config": {"trusted-hosts": ["tools.example"]}}`: true,
+		`{"providerId": "max-clients", "subType": "anonymous"}`:                                                   true,
+		`{"providerId": "trusted-hosts", "subType": "anonymous", "config": {"client-uris-must-match": ["true"]}}`: false,
+		``: false,
+	} {
+		dir := writeTree(t, map[string]string{"realm.json": `{"realm": "old", "clients": [{"clientId": "web", "publicClient": true}],
+			"components": {"org.keycloak.services.clientregistration.policy.ClientRegistrationPolicy": [` + policy + `]}}`})
+		r := clitest.NewWorld().Run("import", "keycloak", dir)
+		_, toFix, _ := strings.Cut(r.Err, "Fix before you switch")
+		toFix, _, _ = strings.Cut(toFix, "\nCheck")
+		if got := strings.Contains(toFix, "cannot register themselves"); r.Code != 0 || got != want {
+			t.Errorf("policy %s: reported = %t, want %t:\n%s", policy, got, want, r.Err)
+		}
+	}
+}

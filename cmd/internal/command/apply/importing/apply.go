@@ -73,6 +73,7 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 	case rules.Reject:
 		if !isHarmless(r, f.value) {
 			o.reject("%s", r.Text)
+			o.outOfScope = o.outOfScope || r.Severity != rules.Breaking
 		}
 	}
 

@@ -194,3 +194,17 @@ func sourcesDiffer(groups ...map[string]sourceSet) bool {
 	}
 	return len(slices.CompactFunc(all, maps.Equal)) > 1
 }
+
+// noteKeycloakRegistration reports a realm that allows anonymous client registration. Keycloak has no switch for
+// that. It refuses such requests through a policy whose list of trusted hosts is empty, so a realm allows them by
+// adding a host or by deleting the policy.
+func (o *Object) noteKeycloakRegistration() {
+	policies := objects(o.get("components.org.keycloak.services.clientregistration.policy.ClientRegistrationPolicy"))
+	refusesAll := func(policy map[string]any) bool {
+		checksHosts := textOf(policy["providerId"]) == "trusted-hosts" && textOf(policy["subType"]) == "anonymous"
+		return checksHosts && len(words(valueAt(policy, "config.trusted-hosts"))) == 0
+	}
+	if len(policies) > 0 && !slices.ContainsFunc(policies, refusesAll) { // a file without policies says nothing about them
+		o.note("client registration", NotImported, rules.Breaking, "clients cannot register themselves until you set the tenant's `registration`")
+	}
+}

@@ -40,6 +40,8 @@ type Object struct {
 	target map[string]any
 	// indexes speeds up [Object.add] for the lists in target.
 	indexes map[string]*listIndex
+	// outOfScope is true for an object that is never imported, such as a built-in or SAML client.
+	outOfScope bool
 	// usedImplicit is true if the client had the implicit grant.
 	usedImplicit bool
 	// hasServerSettings is true for a tenant if the input had more than clients.
@@ -150,6 +152,9 @@ func (o *Object) reject(format string, args ...any) {
 		o.Rejected = fmt.Sprintf(format, args...)
 	}
 }
+
+// Failed reports whether the object should have been imported, but could not be converted.
+func (o *Object) Failed() bool { return o.Rejected != "" && !o.outOfScope }
 
 // whyMissing explains why values for the manifest fields that message mentions were not imported.
 func (o *Object) whyMissing(message string) string {

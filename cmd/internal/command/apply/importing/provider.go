@@ -33,6 +33,7 @@ func (r *Result) noteProviderDifferences() {
 			o.noteEndpoints()
 			if o.isKeycloak() {
 				o.noteKeycloakRealm(clients[o.Ref.Tenant])
+				o.noteKeycloakRegistration()
 			}
 		case o.Ref.Kind == kinds.Client && o.Rejected == "":
 			o.noteUnsupported()

@@ -116,7 +116,7 @@ func dexClient() []Rule {
 		{Field: "id", Action: Copy, To: []string{"client_id"}, Source: "storage/storage.go"},
 		{Field: "id", Action: Copy, To: []string{"audience"}, Text: "tokens have the client as their audience", Source: "server/tokens/issuer.go"},
 		{Field: "idEnv", Action: Copy, To: []string{"client_id"}, Source: "cmd/dex/serve.go"},
-		{Field: "idEnv", Action: Reject,
+		{Field: "idEnv", Action: Reject, Severity: Breaking,
 			Text: "reads its ID from an environment variable; write the ID in the file instead", Source: "cmd/dex/serve.go"},
 		{Field: "name", Action: Copy, To: []string{"client_name"}, Source: "storage/storage.go"},
 		{Field: "logoURL", Action: Copy, To: []string{"logo_uri"}, Source: "storage/storage.go"},

@@ -379,7 +379,7 @@ func keycloakClient() []Rule {
 		{Field: "clientAuthenticatorType", Default: "client-secret", Action: Copy, To: []string{"token_endpoint_auth_method"},
 			Map:    map[string]string{"client-jwt": "private_key_jwt", "client-secret": "client_secret_basic", "client-x509": "tls_client_auth"},
 			Source: "KeycloakModelUtils.java"},
-		{Field: "clientAuthenticatorType", Action: Reject,
+		{Field: "clientAuthenticatorType", Action: Reject, Severity: Breaking,
 			When: []Condition{Is("clientAuthenticatorType", "client-secret-jwt")},
 			Text: "uses client_secret_jwt, which requires storing the secret in plaintext; use private_key_jwt (RFC 7523)", Source: "KeycloakModelUtils.java"},
 		{Field: "publicClient", Type: Bool, Default: "false", Action: Copy, To: []string{"token_endpoint_auth_method"}, Value: "none",

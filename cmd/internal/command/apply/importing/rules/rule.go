@@ -177,7 +177,8 @@ const (
 	Copy Action = iota + 1
 	// Drop reports that the field is not imported.
 	Drop
-	// Reject skips the whole client or scope.
+	// Reject skips the whole client or scope. With the severity [Breaking], that is a failed conversion,
+	// which causes a warning. Otherwise the object is of a kind that is never imported.
 	Reject
 	// Convert passes the value to [Rule.Converter].
 	Convert

@@ -25,7 +25,8 @@ an apply, a restore or a tenant deletion, the affected objects are listed by nam
 
 Each node logs the requests that it receives, in audit/ in its data directory. The logs of
 removed members are included if they were copied. Notes on stderr name any member that does not
-respond and any former member whose records are missing.
+respond and any former member whose records are missing. With --stop-on-warning and without
+--follow, the command prints the other records and exits with 10 if a current member did not respond.
 
 OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
 With OBJECT, the command searches the whole log and shows the request that changed the object.

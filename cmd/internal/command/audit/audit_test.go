@@ -408,3 +408,25 @@ func TestAuditRowFitsInto80Columns(t *testing.T) {
 		t.Errorf("got:\n%s%swant:\n%s", got.Out, got.Err, want)
 	}
 }
+
+func TestAuditStopOnWarningReportsSilentMembers(t *testing.T) {
+	logs := map[string][]string{"id-1": linesOf(t, writeLog(t, "n1", 1, 2, 3))}
+	for _, line := range []string{"audit -q", "audit -o json", "audit --limit 2"} {
+		w, args := clitest.NewWorld(), strings.Fields(line)
+		withLogs(w, logs, "id-1", "id-2", "id-3")
+		lenient := w.Run(args...)
+		if lenient.Code != 0 || lenient.Out == "" {
+			t.Fatalf("%s without the flag = %+v, want records", line, lenient)
+		}
+
+		w.Env["CPCTL_STOP_ON_WARNING"] = "true"
+		r := w.Run(args...)
+		namesBoth := strings.Contains(strings.ReplaceAll(r.Err, `\"`, `"`), `records of node "n2" and node "n3"`)
+		if r.Code != 10 || r.Out != lenient.Out || !namesBoth {
+			t.Errorf("%s = %+v, want the same records, and exit code 10 for n2 and n3", line, r)
+		}
+
+		withMembers(w, "id-1")
+		w.Run(args...).Want(t, 0, lenient.Out, "")
+	}
+}

@@ -62,6 +62,10 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 		})
 	}
 
+	if err := t.incompleteError(); err != nil && cli.StopsOnWarning(e) {
+		e.FoundTarget()
+		return err
+	}
 	switch {
 	case out.lines == 0 && q.Since != nil && !q.Since.IsZero():
 		e.Note("no audit records since %s; to see older records, pass --since 0", q.Since.UTC().Format(time.RFC3339))

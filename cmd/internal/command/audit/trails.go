@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -165,6 +166,22 @@ func (t *memberLogs) addPage(p page) error {
 	}
 
 	return nil
+}
+
+// incompleteError names the current members that did not respond, or returns nil. Former members do not count,
+// because their records may be lost for good.
+func (t *memberLogs) incompleteError() error {
+	var nodes []string
+	for _, one := range t.logs {
+		if one.silent && one.holder == "" {
+			nodes = append(nodes, "node "+strconv.Quote(one.node.Name))
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return store.Errorf(store.CodeUnavailable, "the output lacks audit records of %s", strings.Join(nodes, " and ")).
+		WithHint("see: cpctl cluster status\nto accept incomplete output, pass --stop-on-warning=false")
 }
 
 // setNextTime sets nextTime to the time of the next record.

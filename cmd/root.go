@@ -47,6 +47,7 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 			if err := env.CompleteFlags(cmd); err != nil {
 				return err
 			}
+			cli.HoldStderr(env)
 			if err := cli.AcceptPrintedNames(cmd, names); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"regexp"
 	"slices"
@@ -116,7 +117,7 @@ func TestEmptyTenantIsNeverSilent(t *testing.T) {
 	// A JSON error stays the only text on stderr.
 	flags := []string{"-t", "", "-o", "json"}
 	probe(nil, "audit", flags, nothing).Want(t, 0, "", "warning: --tenant is empty; check for an unset variable\n")
-	if r := probe(nil, "audit", flags, func(*cli.Env, *cobra.Command) error { return errors.New("failed") }); strings.Contains(r.Err, "warning") {
+	if r := probe(nil, "audit", flags, func(*cli.Env, *cobra.Command) error { return errors.New("failed") }); !json.Valid([]byte(r.Err)) {
 		t.Errorf("stderr is not JSON: %s", r.Err)
 	}
 }

@@ -80,8 +80,8 @@ func TestTenantFlagWarnsIfItReplacesAnother(t *testing.T) {
 		"-t globex export -t acme":                                false,
 		"-t globex version -t acme":                               false,
 		"-t globex client list -t acme -q":                        false,
-		"-t globex client get missing -t acme -o json":            false,
-		"-t globex client get missing absent -t acme -o json":     false,
+		"-t globex client get missing -t acme -o json":            true,
+		"-t globex client get missing absent -t acme -o json":     true,
 		"-t tenant/acme client list -t acme":                      false,
 	} {
 		w := clitest.NewWorld()

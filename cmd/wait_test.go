@@ -225,6 +225,18 @@ func TestWaitAllFailsUnlessAllNodesAndMirrorsConfirm(t *testing.T) {
 	}
 }
 
+func TestWaitFailureIsOneJSONError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Confirmed: 1}, Mirrors: cluster.Tally{Absent: 1}}}
+		r := w.Run("client", "disable", "acme/web", "--wait-all", "-q", "-o", "json")
+		var got struct{ Error store.Error }
+		if err := json.Unmarshal([]byte(r.Err), &got); err != nil || !strings.Contains(got.Error.Hint, "unconfirmed: 1 mirror") {
+			t.Errorf("stderr = %q, want one JSON error with the unconfirmed mirror in its hint", r.Err)
+		}
+	})
+}
+
 func TestWaitHintNamesEachObjectsRequestID(t *testing.T) {
 	w := clitest.NewWorld()
 	w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}

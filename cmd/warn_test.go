@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +33,51 @@ func TestWarningsNeverPrecedeAJSONError(t *testing.T) {
 		var got struct{ Error store.Error }
 		if err := json.Unmarshal([]byte(r.Err), &got); err != nil || !strings.Contains(got.Error.Hint, warning) {
 			t.Errorf("%s: stderr = %q, want one JSON error with %q in its hint", line, r.Err, warning)
+		}
+	}
+}
+
+// worldWithNotes refuses the clients whose names start with "bad", and has a note for every other client.
+func worldWithNotes() *clitest.World {
+	w := clitest.NewWorld()
+	w.Fake.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+		if strings.HasPrefix(req.Name, "bad") {
+			return nil, store.Errorf(store.CodeRefused, "refused").WithHint("fix %s", req.Name)
+		}
+		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Published: true, Note: "warning: " + req.Name}, nil
+	}
+	return w
+}
+
+func TestJSONErrorsIncludeTheRestOfStderr(t *testing.T) {
+	r := worldWithNotes().Run(strings.Fields("client disable a bad1 b bad2 c -t acme -o json")...)
+	var hints []string
+	for d := json.NewDecoder(strings.NewReader(r.Err)); d.More(); {
+		var got struct{ Error store.Error }
+		if err := d.Decode(&got); err != nil {
+			t.Fatalf("stderr = %q: %v", r.Err, err)
+		}
+		hints = append(hints, got.Error.Hint)
+	}
+	if want := []string{"warning: a\nfix bad1", "warning: b\nwarning: c\nfix bad2"}; r.Code != 8 || !slices.Equal(hints, want) {
+		t.Errorf("exit code %d with the hints %q, want 8 with %q", r.Code, hints, want)
+	}
+}
+
+func TestJSONOutputKeepsNotesAsText(t *testing.T) {
+	for name, c := range map[string]struct {
+		line     string
+		terminal bool
+	}{
+		"success":           {line: "client disable a -t acme"},
+		"terminal":          {line: "client disable a bad -t acme", terminal: true},
+		"verbose":           {line: "client disable a bad -t acme -v"},
+		"until interrupted": {line: "audit --follow --limit -1 -t acme -t globex"},
+	} {
+		w := worldWithNotes()
+		w.Terminal = c.terminal
+		if r := w.Run(strings.Fields(c.line + " -o json --color never")...); !strings.Contains("\n"+r.Err, "\nwarning: ") {
+			t.Errorf("%s: stderr = %q, want a line with a warning", name, r.Err)
 		}
 	}
 }

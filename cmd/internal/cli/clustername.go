@@ -124,8 +124,7 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 }
 
 // NoteCluster prints a note with the name of the cluster. It is for commands whose output does not
-// identify the cluster. With JSON output, the note is deferred and printed only on success, because
-// programs parse stderr for the error.
+// identify the cluster.
 func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 	if e.Flags.quiet {
 		return nil // also avoids the request for the cluster size
@@ -137,10 +136,6 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 	line := "cluster: " + name
 	if e.unusedLocalNode() != "" {
 		line += ", not the node on this machine"
-	}
-	if e.wantsJSON() {
-		e.lastNote = line
-		return nil
 	}
 	e.Note("%s", line)
 	e.clusterNoted = true

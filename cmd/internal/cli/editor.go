@@ -45,7 +45,11 @@ func EditFile(ctx context.Context, e *Env, path string) error {
 	if terminal, isFile := e.In.(*os.File); isFile {
 		command.Stdin = terminal
 	}
-	command.Stdout, command.Stderr = e.Err, e.Err // stdout is reserved for the command's result
+	screen := e.Err // stdout is reserved for the command's result
+	if e.InTerminal {
+		screen = PromptWriter(e)
+	}
+	command.Stdout, command.Stderr = screen, screen
 
 	began := e.CurrentTime()
 	openEditors.Add(1)

@@ -91,7 +91,6 @@ type Env struct {
 	command          *cobra.Command        // the running command; set by CompleteFlags
 	commands         func() *cobra.Command // see SetCommands; may be nil
 	selectorsChecked bool                  // warnOfSelectors has run
-	held             *heldWarnings         // see Warn
 	stopped          error                 // the warning that has stopped the command
 
 	caller *pki.Credentials // credentials of the latest connection; nil for a socket

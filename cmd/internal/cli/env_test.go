@@ -95,6 +95,7 @@ func TestHintDoesNotWrapCommands(t *testing.T) {
 func TestJSONErrorKeepsAnImportantWarningInItsHint(t *testing.T) {
 	var stderr bytes.Buffer
 	e := (&Env{Err: &stderr}).Begin([]string{"-o", "json"})
+	HoldStderr(e)
 	Warn(e, NoStop, EvenIfQuiet, "reusing a secret")
 	e.End(t.Context(), store.ErrUnavailable)
 	var got struct{ Error store.Error }

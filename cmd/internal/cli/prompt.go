@@ -49,7 +49,6 @@ func (e *Env) Ask(ctx context.Context, yes bool, q Question) error {
 		question = "on " + name + ": " + question
 	}
 
-	e.printHeldWarnings()
 	for line := range strings.Lines(RepeatSelection(e, q.Warning)) {
 		writeLine(e.Err, e.errWidth(), 0, strings.TrimSuffix(line, "\n"))
 	}

@@ -45,12 +45,11 @@ func (e *Env) ReportError(err error, interrupted bool) {
 		p.Hint = strings.TrimPrefix(p.Hint+"\n"+more, "\n")
 	}
 	p = e.withSelection(p)
+	if held, ok := e.Err.(*heldStderr); ok {
+		held.report(p)
+		return
+	}
 	if e.wantsJSON() {
-		for _, warning := range e.held.take() {
-			if warning.inHint {
-				p.Hint = strings.TrimPrefix(p.Hint+"\n"+RepeatSelection(e, warning.text), "\n")
-			}
-		}
 		e.Err.Write(p.json())
 		return
 	}

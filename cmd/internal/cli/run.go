@@ -11,25 +11,23 @@ func (e *Env) Begin(args []string) *Env {
 	run := *e
 	run.Out = &stdoutWriter{w: e.Out}
 	run.Args = append([]string{}, args...) // never nil, or cobra would use os.Args
-	run.held = new(heldWarnings)
 	return &run
 }
 
 // End prints the error of the command, if there is one, and returns the exit code.
 func (e *Env) End(ctx context.Context, err error) int {
-	err = e.stdoutResult(err)
-	var own *exitError
-	silent := err == nil || (errors.As(err, &own) && own.err == nil) // no error is printed
-	if e.lastNote != "" && (silent || !e.wantsJSON()) {
+	if held, ok := e.Err.(*heldStderr); ok {
+		defer held.flush()
+	}
+	if e.lastNote != "" {
 		defer e.Note("%s", e.lastNote)
 	}
-	if silent {
-		e.printHeldWarnings()
-	}
+	err = e.stdoutResult(err)
 	if err == nil {
 		return 0
 	}
 
+	var own *exitError
 	interrupted := ctx.Err() != nil && !errors.As(err, &own)
 	e.ReportError(err, interrupted)
 	if interrupted {
@@ -38,9 +36,13 @@ func (e *Env) End(ctx context.Context, err error) int {
 	return ExitCode(err)
 }
 
-// wantsJSON reports whether the command line requests JSON. It looks for the flag
-// itself, because the error may be that the command line cannot be parsed.
+// wantsJSON reports whether the command line requests JSON.
 func (e *Env) wantsJSON() bool {
+	if e.Flags.Output == FormatJSON {
+		return true
+	}
+
+	// The error may be that the command line cannot be parsed, so also look for the flag itself.
 	format := e.getenv("CPCTL_OUTPUT")
 	for i, a := range e.Args {
 		if a == "--" {

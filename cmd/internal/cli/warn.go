@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -41,9 +40,6 @@ var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
 
 // Warn prints a warning on stderr, or returns it as an error if it stops the command. The caller must
 // return that error before it changes, writes or prints anything. With [NoStop], the result is always nil.
-//
-// Programs parse stderr for a JSON error. With JSON output, a warning is therefore held until the command
-// ends. If there is an error, its hint has the warnings about effects, and those that survive --quiet.
 func Warn(e *Env, stopping Stopping, visibility Visibility, format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	if e.stopsFor(stopping) {
@@ -56,12 +52,9 @@ func Warn(e *Env, stopping Stopping, visibility Visibility, format string, args 
 		return nil
 	}
 
-	isEvent := stopping == NoStop && runsUntilInterrupted(e.command) // it cannot wait for the end
-	if e.wantsJSON() && e.held != nil && !isEvent {
-		e.held.add(heldWarning{text: "warning: " + text, inHint: stopping == NoStop || visibility == EvenIfQuiet})
-		return nil
+	for line := range strings.SplitSeq("warning: "+text, "\n") { // further lines are commands to run
+		PrintStderr(e, line)
 	}
-	e.printWarning("warning: " + text)
 	return nil
 }
 
@@ -93,48 +86,4 @@ func isSet(cmd *cobra.Command, flag string) bool {
 	}
 	value, _ := cmd.Flags().GetBool(flag) // false without such a flag
 	return value
-}
-
-// printWarning prints a warning, whose further lines are commands to run.
-func (e *Env) printWarning(text string) {
-	for line := range strings.SplitSeq(text, "\n") {
-		PrintStderr(e, line)
-	}
-}
-
-// printHeldWarnings prints the warnings that [Warn] has held so far.
-func (e *Env) printHeldWarnings() {
-	for _, warning := range e.held.take() {
-		e.printWarning(warning.text)
-	}
-}
-
-type heldWarning struct {
-	text   string
-	inHint bool // an error includes it, because the command may have failed after its change took effect
-}
-
-// heldWarnings has the warnings that wait for the end of a command. It is safe for concurrent use, because
-// certificates are renewed in the background.
-type heldWarnings struct {
-	mu       sync.Mutex
-	warnings []heldWarning
-}
-
-func (h *heldWarnings) add(warning heldWarning) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.warnings = append(h.warnings, warning)
-}
-
-// take removes and returns the held warnings.
-func (h *heldWarnings) take() []heldWarning {
-	if h == nil { // the Env is not that of an invocation
-		return nil
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	warnings := h.warnings
-	h.warnings = nil
-	return warnings
 }

@@ -142,9 +142,9 @@ func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
 // readSecretText reads a secret without trimming it. Terminal input is not echoed.
 func readSecretText(e *cli.Env, path string) (string, error) {
 	if path == "-" && e.InTerminal && e.ReadSecret != nil && !e.Flags.NoInput {
-		fmt.Fprint(e.Err, "client secret: ")
+		fmt.Fprint(cli.PromptWriter(e), "client secret: ")
 		b, err := e.ReadSecret()
-		fmt.Fprintln(e.Err)
+		fmt.Fprintln(cli.PromptWriter(e))
 		return string(b), err
 	}
 	b, err := e.ReadText(path, manifest.MaxSecretFile)

@@ -130,7 +130,7 @@ func showDeviceCode(e *cli.Env, code *oauth2.DeviceAuthResponse) error {
 		action = "check that it shows the code"
 	}
 	printable := func(s string) string { return output.Clean(output.OneLine(s)) }
-	_, err = fmt.Fprintf(e.Err, "to log in, open this page and %s %s:\n  %s\n", action, printable(code.UserCode), printable(page.String()))
+	_, err = fmt.Fprintf(cli.PromptWriter(e), "to log in, open this page and %s %s:\n  %s\n", action, printable(code.UserCode), printable(page.String()))
 	return err
 }
 

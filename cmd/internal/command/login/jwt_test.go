@@ -110,7 +110,9 @@ func TestJWTIsObtainedWithTheDeviceFlow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var stderr bytes.Buffer
-			jwt, err := deviceJWT(t.Context(), &cli.Env{Err: &stderr}, startSSO(t, tt.device, tt.token), "")
+			env := &cli.Env{Err: &stderr, Args: []string{"-o", "json"}}
+			cli.HoldStderr(env) // which must not delay the prompt
+			jwt, err := deviceJWT(t.Context(), env, startSSO(t, tt.device, tt.token), "")
 			if tt.exit != 0 {
 				if err == nil || cli.ExitCode(err) != tt.exit || !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("got %v, want exit %d with %q", err, tt.exit, tt.want)

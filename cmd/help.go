@@ -162,6 +162,9 @@ CPCTL_DATA_DIR selects it only if there is no context.
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
 limits these commands, which otherwise cover all tenants: %s.
 
+If CPCTL_TENANT is set without -t, a command warns before it exports, restores, reverts or grants
+access to other tenants. If you mean all tenants, run it as "CPCTL_TENANT= cpctl ...".
+
 For manifests, -t only supplies a missing tenant. This applies to %s and "lint -f".
 
 -t limits no other command that covers several tenants. These commands warn about it: %s.
@@ -171,7 +174,12 @@ and trusts of mirrors and gates, which take all the tenants that you name.
 
 With --stop-on-warning, a command that doubts its command line or input changes nothing, prints no
 result and exits with 8, even with --quiet. Warnings about a change's effect never stop it. Previews
-stop only for their flags, and servers ignore the flag. Later versions may stop in more cases.`
+stop only for their flags, and servers ignore the flag. Later versions may stop in more cases.
+The flag also makes "audit" exit with 10 if a member did not respond, after it has printed the other records.
+
+With -o json, the stderr of a failed command has only JSON errors, one for each failure. Notes and
+warnings are part of a hint, or are printed at the end if there is no error. This does not apply to a
+terminal, to --verbose, to prompts, or to commands that run until they are interrupted.`
 
 // helpExitCodes prints the table of exit codes.
 func helpExitCodes(e *cli.Env) error {
@@ -191,7 +199,8 @@ func exitCodes() (rows []output.Pair) {
 	return rows
 }
 
-const exitCodesNote = "A command given several names tries all of them and exits with the code of the first failure."
+const exitCodesNote = "A command given several names tries all of them and exits with the code of the first failure. " +
+	"The changes to the other names are made."
 
 // newHelp replaces cobra's help command, which accepts unknown words.
 func newHelp(env *cli.Env) *cobra.Command {

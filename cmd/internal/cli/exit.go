@@ -21,7 +21,7 @@ var ExitCodes = []struct {
 }{
 	{"", 0, "success, or nothing to do"},
 	{store.CodeInternal, 1, "any other failure"},
-	{CodeUsage, 2, "invalid usage or input; nothing was changed"},
+	{CodeUsage, 2, "invalid usage or input; nothing was changed, except for the other objects of a command that was given several"},
 	{store.CodeInvalid, 2, ""},
 	{store.CodeNotFound, 3, "not found"},
 	{store.CodeExists, 4, "already exists"},
@@ -30,7 +30,7 @@ var ExitCodes = []struct {
 	{store.CodeDenied, 7, "denied: missing or invalid credentials, or insufficient permissions"},
 	{store.CodeRefused, 8, "rejected by a safety rule; the message names the rule and how to override it"},
 	{store.CodeUnknown, 9, "outcome unknown: the request was sent but got no response; retry with the same --request-id"},
-	{store.CodeUnavailable, 10, "unavailable: no leader or no connection; retry"},
+	{store.CodeUnavailable, 10, "unavailable: no leader or no connection; retry (after --wait or --wait-all, the change may have been made, so use the same --request-id)"},
 	{store.CodeIntegrity, 11, "integrity: checksum, digest or decryption failed"},
 	{store.CodeNewer, 12, "a log entry, archive or data directory requires a newer version or cluster level"},
 	{"", 13, "the Raft log cannot be written (cpctl node)"},
@@ -90,8 +90,8 @@ func CodeOf(err error) store.Code {
 	return store.CodeInternal
 }
 
-// Usagef returns a usage error. Such an error has exit code 2, which guarantees that nothing was
-// changed.
+// Usagef returns a usage error. Such an error has exit code 2, which guarantees that the object
+// in question was not changed.
 func Usagef(format string, args ...any) *store.Error {
 	return store.Errorf(CodeUsage, format, args...)
 }

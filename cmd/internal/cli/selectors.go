@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,13 +21,20 @@ import (
 // identifyTimeout limits the wait for one of several sockets, so that a stopped node does not fail a command.
 const identifyTimeout = 2 * time.Second
 
-// checkSockets returns an error if CPCTL_SERVER has a socket of another cluster than --context selects.
-// Otherwise it returns the servers, without the sockets whose cluster is unknown.
+// checkSockets returns an error if CPCTL_SERVER has a socket of another cluster than --context selects. For
+// CPCTL_CONTEXT, that is a warning. It returns the servers, without the sockets whose cluster is unknown.
 func (e *Env) checkSockets(servers []string) (checked []string, err error) {
-	if e.GivenFlag("server").Source != FromEnvironment {
+	source, _ := e.ServerSetting() // the caller has checked the error
+	hasSocket := slices.ContainsFunc(servers, func(server string) bool { return !IsRemote(server) })
+	if source.From != EnvVariable("server") || !hasSocket {
 		return servers, nil
 	}
-	c, err := e.contextByFlag()
+	c, err := e.namedContext()
+	byFlag := e.GivenFlag("context").Source == FromFlag
+	if !byFlag && !e.Flags.stopOnWarning {
+		e.warnOfKnownSockets(c, servers)
+		return servers, nil
+	}
 	if c == nil {
 		return servers, err
 	}
@@ -39,9 +47,12 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 				unknown = cmp.Or(unknown, err)
 				continue
 			}
-			if want := contextClusterID(c); id != want {
-				return nil, Usagef("--context selects %q (cluster %s), but CPCTL_SERVER selects %s (cluster %s); nothing was changed", c.Name, cmp.Or(want, "unknown"), server, id).
+			switch differs := id != contextClusterID(c); {
+			case differs && byFlag:
+				return nil, Usagef("%s; nothing was changed", e.socketConflict(c, server, id)).
 					WithHint("to use the context, run: unset CPCTL_SERVER\nto use the socket, omit --context")
+			case differs:
+				return nil, e.warnOfSocket(c, server, id)
 			}
 		}
 		checked = append(checked, server)
@@ -53,10 +64,35 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 	return checked, nil
 }
 
-// contextByFlag returns the context that --context names. It returns nil without the flag, and for a
-// context that selects no cluster.
-func (e *Env) contextByFlag() (*config.Context, error) {
-	if s := e.GivenFlag("context"); s.Source != FromFlag || s.Value == "" {
+// warnOfKnownSockets is the check of [Env.checkSockets] for a command that a warning must neither delay nor
+// fail. It sends no request, and ignores a cluster that it cannot identify. c may be nil.
+func (e *Env) warnOfKnownSockets(c *config.Context, servers []string) {
+	if c == nil || e.selectorsChecked {
+		return
+	}
+	want := contextClusterID(c)
+	for _, server := range servers {
+		if id := socketClusterID(server); id != "" && want != "" && id != want {
+			e.warnOfSocket(c, server, id)
+			return
+		}
+	}
+}
+
+func (e *Env) warnOfSocket(c *config.Context, server, id string) error {
+	return Warn(e, Stop, UnlessQuiet, "%s, and takes precedence; unset one of them", e.socketConflict(c, server, id))
+}
+
+// socketConflict describes a socket whose cluster ID is not that of the context.
+func (e *Env) socketConflict(c *config.Context, server, id string) string {
+	return fmt.Sprintf("%s selects %q (cluster %s), but CPCTL_SERVER selects %s (cluster %s)",
+		e.GivenFlag("context").From, c.Name, cmp.Or(contextClusterID(c), "unknown"), server, id)
+}
+
+// namedContext returns the context that --context or CPCTL_CONTEXT names. It returns nil without them, and
+// for a context that selects no cluster.
+func (e *Env) namedContext() (*config.Context, error) {
+	if e.GivenFlag("context").Value == "" {
 		return nil, nil
 	}
 	c, err := e.CurrentContext()
@@ -137,7 +173,10 @@ func (e *Env) warnOfSelectors(servers []string) {
 		Warn(e, Stop, UnlessQuiet, "%s is set but empty, so this command uses %s", name, target.text(0))
 	}
 
-	c, _ := e.contextByFlag() // a command that needs the context reports the error
+	if e.GivenFlag("context").Source != FromFlag {
+		return
+	}
+	c, _ := e.namedContext() // a command that needs the context reports the error
 	if c == nil {
 		return
 	}

@@ -140,6 +140,20 @@ func WarnOfTenantFlag(e *Env, cmd *cobra.Command) (err error) {
 	return err
 }
 
+// WarnOfTenantVariable warns if CPCTL_TENANT seems to limit a command that only -t limits. It is for a command
+// that is about to change, print or grant access to all tenants, or to at least one besides that variable's.
+//
+// A login that is bound to a tenant cannot reach the others, so it gets no warning. The login is known only
+// after [Env.ClientOptions].
+func WarnOfTenantVariable(e *Env) error {
+	slug := tenantSlug(e.getenv(EnvVariable("tenant"))) // e.Flags lacks it for export, which has its own flag
+	if slug == "" || e.Flags.TenantGiven || e.BoundTo() != "" {
+		return nil
+	}
+	return Warn(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
+		commandName(e.command), store.ShellWord(slug))
+}
+
 // WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
 func WarnOfPrunedTenants(e *Env) error {
 	if e.Flags.TenantGiven && e.Flags.Tenant != "" {

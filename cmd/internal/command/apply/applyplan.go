@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -23,6 +24,10 @@ import (
 
 // maxPlanFile is the maximum size of a plan file, in bytes.
 const maxPlanFile = 256 << 20
+
+// planOrigin is the Where of a pin that diff has added by itself. At another cluster, such a pin causes only a
+// warning. It is not a separate field, because earlier versions reject a plan with an unknown field.
+const planOrigin = "plan"
 
 // planFile is a diff that is saved to be reviewed and applied later. It contains references to
 // secrets, but never their values.
@@ -43,8 +48,49 @@ type planFile struct {
 	// GuardAccess makes the plan apply with --guard-access. Earlier versions reject a plan that has it.
 	GuardAccess bool `json:"guard_access,omitempty"`
 
-	// Pin restricts the plan to the cluster that its values files name, by ID.
+	// Pin restricts the plan to the cluster that its values files name, by ID. If they name none, it
+	// records the cluster that the diff was computed for; see planOrigin.
 	Pin *manifest.Pin `json:"pin,omitempty"`
+}
+
+// pinToOrigin pins the manifests to the cluster whose state is in source, unless a values file has pinned them.
+func (m *manifests) pinToOrigin(ctx context.Context, e *cli.Env, source reading.Source) (err error) {
+	if len(m.pins) > 0 {
+		return nil
+	}
+	var id string
+	switch source := source.(type) {
+	case *archived.State:
+		id = source.ClusterID // empty for a data directory
+	case cli.Cluster:
+		_, id, err = e.IsCluster(ctx, source, "")
+	}
+	if id == "" {
+		return warnOfUnknownCluster(e, err)
+	}
+	m.pins = []manifest.Pin{{Cluster: id, Where: planOrigin}}
+	return nil
+}
+
+// warnOfOtherOrigin warns unless c has the cluster ID that a plan was saved for.
+func warnOfOtherOrigin(ctx context.Context, e *cli.Env, c cli.Cluster, origin string) error {
+	is, id, err := e.IsCluster(ctx, c, origin)
+	if is {
+		return nil
+	}
+	if id == "" {
+		return warnOfUnknownCluster(e, err)
+	}
+	return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s); create a new plan for this one (%s)", origin, id)
+}
+
+// warnOfUnknownCluster handles the error of a request for the cluster's ID, which may be nil. Only a warning
+// needs that ID, so the command fails only with --stop-on-warning.
+func warnOfUnknownCluster(e *cli.Env, err error) error {
+	if err == nil || cli.StopsOnWarning(e) {
+		return err
+	}
+	return cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "cannot get the cluster's ID, so the plan is not checked against it: %v", err)
 }
 
 // savePlan writes a plan file.

@@ -26,13 +26,15 @@ func NewDiff(env *cli.Env) *cobra.Command {
 		Use: "diff -f PATH...", SuggestFor: []string{"plan"}, Short: "Show what apply would change",
 		Long: "Show what \"cpctl apply\" would change, by object and field, without changing anything. The\n" +
 			"leader computes the diff with the same code that apply uses. Secrets are never shown.\n\n" +
-			"If apply would fail, diff fails with the same message and exit code. With the reader role, no\n" +
-			"secrets are sent, and neither permissions nor secrets are checked.\n\n" +
+			"If apply would fail, diff fails with the same message and exit code, except for\n" +
+			"--stop-on-warning: a warning about the input stops apply, but not diff. With the reader role,\n" +
+			"no secrets are sent, and neither permissions nor secrets are checked.\n\n" +
 			"Diff also reports drift, which apply leaves alone: in the tenants that the manifests mention,\n" +
 			"objects without an owner, and non-default values in fields that no manifest sets. Drift\n" +
 			"affects --exit-code only with --strict.\n\n" +
 			"Use --out to save a plan that you can review and then apply with \"cpctl apply --plan FILE\".\n" +
-			"A plan contains no secrets. Use -o markdown to format the diff for a pull request comment.\n\n" +
+			"A plan contains no secrets, and applying it to another cluster causes a warning.\n" +
+			"Use -o markdown to format the diff for a pull request comment.\n\n" +
 			"In JSON output, \"drift\" has up to 256 KiB of \"objects\", and their \"total\". Drift does not\n" +
 			"affect -o name, plans or fingerprints. \"left\" lists the objects that remain after their\n" +
 			"manifests were deleted (up to 100 clients and scopes, and 100 tenants), and \"left_total\"\n" +
@@ -68,6 +70,9 @@ func NewDiff(env *cli.Env) *cobra.Command {
 			wanted.againstArchive = from.Path != ""
 			err = from.Read(func(ctx context.Context, c reading.Source) (err error) {
 				result, err = m.preview(ctx, c, wanted)
+				if err == nil && *out != "" {
+					err = wanted.pinToOrigin(ctx, env, c)
+				}
 				return err
 			})
 		}

@@ -79,6 +79,9 @@ func NewExport(env *cli.Env) *cobra.Command {
 		}
 		var all []reading.Object
 		readAll := func(ctx context.Context, c reading.Source) (err error) {
+			if err := cli.WarnOfTenantVariable(env); err != nil {
+				return err
+			}
 			if bound := env.BoundTo(); bound != "" && slugs == nil {
 				slugs = []string{bound}
 			}

@@ -61,7 +61,7 @@ type manifests struct {
 	secrets   map[string]*manifest.Secret   // secret sources, keyed by client name
 	plan      *planFile                     // the saved plan that supplied the manifests; nil if read with -f
 	values    *manifest.Values              // placeholder values
-	pins      []manifest.Pin                // the clusters that the values are for
+	pins      []manifest.Pin                // the clusters that the values or the plan are for
 	clusterID string                        // set once pins has been checked
 
 	placeholders map[string][]manifest.Placeholder // placeholders that were not filled, keyed by object name
@@ -186,10 +186,13 @@ func (m *manifestFlags) warn(err error) {
 	m.warnings = nil
 }
 
-// checkCluster returns an error if a values file is for another cluster than c. It must be called
-// before any manifest or secret is sent.
+// checkCluster returns an error if a values file is for another cluster than c, and warns if a plan is.
+// It must be called before any manifest or secret is sent.
 func (m *manifests) checkCluster(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	for _, pin := range m.pins {
+		if pin.Where == planOrigin { // a plan has only one pin
+			return warnOfOtherOrigin(ctx, e, c, pin.Cluster)
+		}
 		is, id, err := e.IsCluster(ctx, c, pin.Cluster)
 		if err != nil {
 			return err

@@ -28,7 +28,9 @@ Newer objects are lost, so the command shows its effect and asks for confirmatio
 keeps its members, and revoked keys and secrets stay revoked.
 
 To restore only some objects, pass their names, -t SLUG or --only KINDS. Missing scopes that a
-restored client needs are restored too, and all other objects stay as they are.
+restored client needs are restored too, and all other objects stay as they are. A tenant therefore
+keeps its newer clients, scopes, secrets and keys, which "cpctl snapshot diff FILE" lists.
+CPCTL_TENANT and a context's tenant do not limit a restore.
 
 If the cluster is lost, --offline creates a new one in an empty --data-dir, which you then start
 with "cpctl node". It needs the archive's cluster key. The new cluster has its own ID and CA, and
@@ -79,6 +81,12 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 		}
 		if err := writing.RequestID(&args.RequestID); err != nil {
 			return err
+		}
+		if len(files) == 1 && env.GivenFlag("tenant").Source == cli.FromEnvironment {
+			_, _ = env.ClientOptions() // loads the login; the first request reports any error
+			if err := cli.WarnOfTenantVariable(env); err != nil {
+				return err
+			}
 		}
 		if some {
 			return restoreParts(cmd.Context(), env, files[0], origin, parts, cluster.ApplyRequest{

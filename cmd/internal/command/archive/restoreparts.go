@@ -105,6 +105,9 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 		},
 	}
 	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
+	if err == nil {
+		noteNewerObjects(e, file, parts)
+	}
 
 	// If the leader cannot decrypt the archive's secrets, its hint suggests a full restore. That would
 	// also revert all other tenants, so replace the hint. The error has no code of its own and is
@@ -115,6 +118,19 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 			withoutSealedHint(file, origin, parts, args.Options.Replace, wanted)
 	}
 	return err
+}
+
+// noteNewerObjects points out that a restored tenant may still differ from the archive. After a break-in, it
+// still has the intruder's client.
+func noteNewerObjects(e *cli.Env, file string, parts archived.Parts) {
+	namesTenant := slices.ContainsFunc(parts.Objects, func(ref store.Ref) bool { return ref.Kind == kinds.Tenant })
+	if parts.Tenant == "" && !namesTenant {
+		return
+	}
+	if file == "-" {
+		file = "FILE"
+	}
+	e.Note("any clients, scopes, secrets and keys that are newer than the archive stay; to list them, run: cpctl snapshot diff %s", store.ShellWord(file))
 }
 
 // withoutSealedHint explains how to restore the same parts without their signing keys and without

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -102,11 +103,16 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 		What: func(*cluster.Applied) string { return "undo " + what + " by " + u.by },
 		Show: u.show,
 	}
+	warnOnce := sync.OnceValue(func() error { return cli.WarnOfTenantVariable(u.env) }) // a conflict repeats the preview
 	err := r.Run(ctx, func(ctx context.Context, c cli.Cluster) ([]plan.Wanted, error) {
 		err := u.prepare(ctx, c)
 		var conflict *store.Error
 		if errors.As(err, &conflict) && conflict.Code == store.CodeConflict && u.next != "" {
 			err = conflict.WithHint("%s", strings.TrimSpace(conflict.Hint+"\n"+u.excludedHint()))
+		}
+		inOtherTenant := func(w plan.Wanted) bool { return w.Ref().Tenant != u.env.Flags.Tenant }
+		if err == nil && slices.ContainsFunc(u.wanted, inOtherTenant) {
+			err = warnOnce()
 		}
 		return u.wanted, err
 	})

@@ -3,13 +3,16 @@ package documents
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // secretFlags holds the paths given by --secret-file and --secret-out. A secret is never passed
@@ -70,8 +73,64 @@ func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, re
 	}
 
 	var err error
-	out.file, err = cli.BeginFile(s.out)
-	return out, err
+	if out.file, err = cli.BeginFile(s.out); err != nil {
+		return nil, err
+	}
+	if err := out.checkFileFirst(ctx, e, c); err != nil {
+		out.discard()
+		return nil, err
+	}
+	return out, nil
+}
+
+// checkFileFirst lets --stop-on-warning stop a creation that would leave another secret in the file. It takes a
+// dry run, and leaves the leader's refusals to the real request.
+func (o *secretOut) checkFileFirst(ctx context.Context, e *cli.Env, c cli.Cluster) error {
+	if !cli.StopsOnWarning(e) || o.req.Op != mutation.OpClientCreate || o.storedHint(e) == "" {
+		return nil
+	}
+	req := *o.req
+	req.DryRun = true
+	trial, err := c.Write(ctx, &req)
+	if cli.CodeOf(err) == store.CodeUnavailable {
+		return err
+	}
+	if err != nil {
+		return nil
+	}
+	return o.warnOfOtherSecret(ctx, e, c, trial)
+}
+
+// warnOfOtherSecret warns if the creation that ans responds to generates no secret, and the file holds one that
+// is not the client's. A job would deliver that secret to the wrong customer. Only hints are compared, so the
+// file's content is not sent anywhere.
+func (o *secretOut) warnOfOtherSecret(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
+	secrets := secretsOf(ans.Document)
+	mayHaveSecret := ans.Secret != "" || len(secrets) > 0 || ans.Changed // checkReplay handles a changed client
+	generates := ans.Outcome == mutation.Created && o.req.Secret == nil && mayHaveSecret
+	if o.req.Op != mutation.OpClientCreate || generates {
+		return nil
+	}
+	stored := o.storedHint(e)
+	if stored == "" {
+		return nil
+	}
+	if ref, err := store.ParseRef(ans.Name); err == nil && ans.Replayed { // a replay may lack the document
+		// If this request fails, the warning is the safe choice.
+		if now, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name}); err == nil {
+			secrets = secretsOf(now.Document)
+		}
+	}
+	if slices.ContainsFunc(secrets, func(s secretItem) bool { return s.Hint == stored }) {
+		return nil
+	}
+
+	stopping := cli.Stop
+	if ans.Outcome == mutation.Created && !ans.DryRun && !ans.Replayed { // it is too late to stop
+		stopping = cli.NoStop
+	}
+	return cli.Warn(e, stopping, cli.UnlessQuiet, "no secret is generated for %s, and %s holds one whose hint is not this client's; use a separate file for each client",
+		ans.Name, o.flags.out)
 }
 
 // refusePrintedSecret returns the error for an empty --secret-out, unless req generates no secret. Only the
@@ -114,9 +173,14 @@ func (o *secretOut) hidesSecret(e *cli.Env) bool {
 
 // deliver prints the response to a write, and writes any generated secret to its destination.
 func (o *secretOut) deliver(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
-	switch {
-	case o == nil:
+	if o == nil {
 		return writing.ShowAnswer(e, ans)
+	}
+	if err := o.warnOfOtherSecret(ctx, e, c, ans); err != nil {
+		return err
+	}
+
+	switch {
 	case withholdsSecret(o.req, ans):
 		if err := o.checkReplay(ctx, e, c, ans); err != nil {
 			return err

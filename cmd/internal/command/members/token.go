@@ -59,7 +59,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 		Long: "Create a token for a node, person, registrar, mirror or gate. The token is printed to stdout,\n" +
 			"or written to the file given by --out (mode 0600).\n\n" +
 			"--name identifies the holder, and --role sets their permissions (see \"cpctl help roles\"). Use\n" +
-			"-t SLUG to bind an operator, verifier, reader or auditor to one tenant.\n\n" +
+			"-t SLUG to bind an operator, verifier, reader or auditor to one tenant. CPCTL_TENANT does not.\n\n" +
 			"A registrar is always bound to a tenant. Its token is valid for any number of registrations\n" +
 			"until it expires (after 90 days by default) or is revoked.\n\n" +
 			"A mirror token is for the tenants given by -t, which can be repeated, or for --all-tenants. With\n" +
@@ -129,7 +129,22 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	case given:
 		args.Tenant = env.Flags.Tenant
 	}
-	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return createToken(ctx, env, c, args, out) })
+	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		if err := warnOfUnboundRole(env, args.Role); err != nil {
+			return err
+		}
+		return createToken(ctx, env, c, args, out)
+	})
+}
+
+// warnOfUnboundRole warns if CPCTL_TENANT seems to bind a token or trust that is valid for all tenants. The
+// other roles either require -t or --all-tenants, or cannot be bound.
+func warnOfUnboundRole(e *cli.Env, role string) error {
+	switch access.Role(role) {
+	case access.Operator, access.Reader, access.Verifier, access.Auditor:
+		return cli.WarnOfTenantVariable(e)
+	}
+	return nil
 }
 
 // checkMirrorFlags requires exactly one of --tenant and --all-tenants, and no --signing-keys for a gate.

@@ -92,7 +92,12 @@ func newTrustCreate(env *cli.Env) *cobra.Command {
 		if err := f.complete(env, args[0]); err != nil {
 			return err
 		}
-		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error { return createTrust(ctx, env, c, f.trust) })
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if err := warnOfUnboundRole(env, f.trust.Role); err != nil {
+				return err
+			}
+			return createTrust(ctx, env, c, f.trust)
+		})
 	}
 	return cmd
 }

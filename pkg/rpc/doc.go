@@ -2,12 +2,11 @@
 // errors. Local operators use the node's Unix socket, and all other callers use TLS. Archives and
 // manifests are streamed over the same socket or port.
 //
-// Start with [NewClient], and with [SavedOptions] to connect as the cpctl command does.
-// A client needs only three of this package's types: [Client], its [Options], and
-// [TrustLogin] to log in with a JWT. Packages cluster and mutation define the requests and responses.
-// Calls retry until their context is done, so give them a deadline. The error then matches both the
-// context's error and store.ErrUnavailable or store.ErrUnknown. Test for store.ErrUnknown first, because it means
-// that a change may have been made.
+// Start with [NewClient], and with [SavedOptions] to connect as the cpctl command does. A client needs only
+// three of this package's types: [Client], its [Options], and [TrustLogin] to log in with a JWT. Packages
+// cluster and mutation define the requests and responses. Calls retry until their context is done, so give
+// them a deadline. The error then matches both the context's error and store.ErrUnavailable or
+// store.ErrUnknown. Test for store.ErrUnknown first, because it means that a change may have been made.
 //
 // Most other types, such as [GetArgs], are aliases for types of package cluster, and exist only for
 // compatibility. The rest, such as [Server] and [Call], are for the node and the wire format.

@@ -3,11 +3,9 @@ package cli
 import (
 	"context"
 	"io"
-	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/files/contexts"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -275,9 +274,7 @@ func CheckServer(what, s string) error {
 		return nil
 	}
 
-	host, port, err := net.SplitHostPort(s)
-	n, perr := strconv.ParseUint(port, 10, 16)
-	if err == nil && perr == nil && n > 0 && host != "" && !strings.ContainsAny(host, " /") {
+	if contexts.IsAddress(s) {
 		return nil
 	}
 	if strings.Contains(s, "/") || strings.HasSuffix(s, ".sock") {

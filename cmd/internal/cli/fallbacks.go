@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/files/contexts"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -33,14 +34,7 @@ func (e *Env) Fallbacks() []string {
 	if c == nil || e.noFallbacks {
 		return nil
 	}
-	return otherMembers(c, config.ReadCached(e.ContextsPath(), c.Name).Members)
-}
-
-// otherMembers returns the valid network addresses in members that are not servers of c.
-func otherMembers(c *config.Context, members []string) []string {
-	return slices.DeleteFunc(slices.Clone(members), func(address string) bool {
-		return !IsRemote(address) || CheckServer("member", address) != nil || slices.Contains(c.Servers, address)
-	})
+	return contexts.OtherMembers(c, config.ReadCached(e.ContextsPath(), c.Name).Members)
 }
 
 // refreshMembers updates the members of the context in use after a command that ended with result.
@@ -61,7 +55,7 @@ func (e *Env) LearnMembers(ctx context.Context, client Cluster, c *config.Contex
 
 	path := e.ContextsPath()
 	members, err := client.Addresses(ctx)
-	members = otherMembers(c, members)
+	members = contexts.OtherMembers(c, members)
 	if err == nil && !slices.Equal(members, config.ReadCached(path, c.Name).Members) {
 		err = config.UpdateCached(ctx, path, c.Name, func(cached *config.Cached) { cached.Members = members })
 	}

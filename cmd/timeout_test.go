@@ -71,3 +71,17 @@ func TestTimeoutKeepsOneJSONErrorPerName(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptNamesTheObjectWhoseOutcomeIsUnknown(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	w := clitest.NewWorld()
+	w.Ctx = ctx
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		cancel()
+		return nil, store.Errorf(store.CodeUnknown, "no response")
+	}
+	if r := w.Run("client", "disable", "acme/web", "acme/batch"); r.Code != 130 || !strings.Contains(r.Err, "acme/web: no response") {
+		t.Errorf("got %+v, want exit code 130 and an error that names acme/web", r)
+	}
+}

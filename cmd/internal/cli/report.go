@@ -232,7 +232,7 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 	for i, name := range names {
 		err := work(name)
 		if err != nil && ctx.Err() == context.Canceled { // the caller reports the interrupt
-			return err
+			return fmt.Errorf("%v: %w", name, err)
 		}
 		unanswered := err != nil && problemOf(err).Retryable
 		if !unanswered {

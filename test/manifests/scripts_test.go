@@ -116,6 +116,10 @@ func TestDocumentedShellScriptWorks(t *testing.T) {
 	if out := w.run(t, script, "plan"); !strings.Contains(out, "3 to add") {
 		t.Errorf("the plan says\n%s", out)
 	}
+	staging := &checkout{dir: w.dir, env: newCheckout(t, singleNode(t)).env}
+	if out, err := staging.try(t, script, "apply"); err == nil || !strings.Contains(out, "stopped by a warning") {
+		t.Errorf("with another cluster's plan: %v\n%s", err, out)
+	}
 	if out := w.run(t, script, "apply"); !strings.Contains(out, "3 added") {
 		t.Errorf("applying says\n%s", out)
 	}

@@ -11,48 +11,48 @@ import (
 const recoveryPage = "docs/reference/recovery.md"
 
 // openWithProcedures returns a terminal with a script for some blocks of the page on recovery. procedures maps
-// the name of each script to a text in its block. The scripts use testdata/standins, but the real rclone.
+// the name of each script to a text in its block. The scripts use testdata/standins, except for cpctl.
 func openWithProcedures(t *testing.T, procedures map[string]string) *terminal {
 	needPrograms(t, "jq")
 	w := open(t)
 	for name, text := range procedures {
-		w.saveScript(name, read(t, "test/manual/testdata/standins")+"unset -f rclone cpctl\n"+shellBlock(t, recoveryPage, text))
+		w.saveScript(name, read(t, "test/manual/testdata/standins")+"ROOT=.; unset -f cpctl\n"+shellBlock(t, recoveryPage, text))
 	}
 	w.script("the helpers", jobHelpers)
 	return w
 }
 
+// The directory data/backup stands for the bucket. Package test/daemon downloads with the real rclone.
 func TestRebuildChoosesItsArchiveByContent(t *testing.T) {
 	t.Parallel()
-	needPrograms(t, "rclone", "tar")
+	needPrograms(t, "tar")
 	for name, text := range map[string]string{"one host": "host.tgz", "cluster": "--config rclone.conf"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := openWithProcedures(t, map[string]string{"fetch": text})
 			w.script("an empty bucket", startExampleNode+`
-				mkdir -p bucket/cpctl etc/cpctl
-				printf '[backups]\ntype = alias\nremote = %s\n' "$PWD/bucket" | tee rclone.conf >etc/cpctl/rclone.conf
+				mkdir -p data/backup etc/cpctl
 				tar -czf host.tgz etc
 				fails bash fetch
 				test ! -e backup.tgz`)
 			w.script("misleading names and a damaged upload", `
-				cpctl snapshot save bucket/cpctl/cpctl-backup-5.tgz
+				cpctl snapshot save data/backup/cpctl-backup-5.tgz
 				cpctl tenant create globex
-				cpctl snapshot save bucket/cpctl/cpctl-backup-0.tgz
+				cpctl snapshot save data/backup/cpctl-backup-0.tgz
 				cpctl tenant create hooli
-				cpctl snapshot save bucket/cpctl/cpctl-backup-9.tgz
-				truncate -s 2000 bucket/cpctl/cpctl-backup-9.tgz
+				cpctl snapshot save data/backup/cpctl-backup-9.tgz
+				truncate -s 2000 data/backup/cpctl-backup-9.tgz
 				exits 0 'skipping archives/cpctl-backup-9.tgz' bash fetch
-				cmp backup.tgz bucket/cpctl/cpctl-backup-0.tgz`)
+				cmp backup.tgz data/backup/cpctl-backup-0.tgz`)
 			w.script("a rehearsal's upload", `
 				cpctl cluster export-key --out prod.key
 				cpctl restore backup.tgz --offline --data-dir drill --name drill --cluster-key-file prod.key
 				cpctl node --data-dir drill --listen 127.0.0.1:0 >drill.log 2>&1 &
 				cpctl cluster health --wait --data-dir drill
 				cpctl tenant create rehearsed --data-dir drill
-				cpctl snapshot save bucket/cpctl/drill.tgz --data-dir drill
+				cpctl snapshot save data/backup/drill.tgz --data-dir drill
 				exits 8 'several clusters.*archives/cpctl-backup-0.tgz.*archives/drill.tgz' bash fetch
-				cmp backup.tgz bucket/cpctl/cpctl-backup-0.tgz`)
+				cmp backup.tgz data/backup/cpctl-backup-0.tgz`)
 		})
 	}
 }

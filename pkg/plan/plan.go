@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/internal/state/revocation"
@@ -295,7 +296,7 @@ func (p *planner) validationError() error {
 	}
 	size := 0
 	for i, f := range p.fieldErrors {
-		size += len(f.Object) + len(f.Path) + len(f.Message)
+		size += jsontree.SentSize(f)
 		if size > maxFieldErrorBytes {
 			p.fieldErrors = p.fieldErrors[:max(i, 1)]
 			break

@@ -359,3 +359,14 @@ func TestSecretPlaceholderDoesNotCountAsASecret(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorListCountsEscapedBytes(t *testing.T) {
+	var p planner
+	for range maxFieldErrors {
+		p.addError(store.Ref{Kind: "tenant", Tenant: "acme"}, "issuer", "%s", strings.Repeat("&", 400))
+	}
+	sent, err := json.Marshal(p.validationError())
+	if err != nil || len(sent) < maxFieldErrorBytes/2 || len(sent) > maxFieldErrorBytes+100 {
+		t.Errorf("the error takes %d bytes (%v), want about %d", len(sent), err, maxFieldErrorBytes)
+	}
+}

@@ -27,6 +27,29 @@ func openLog(t *testing.T) *audit.Log {
 	return l
 }
 
+// An ampersand takes one byte in the log, and six in a message.
+func TestAuditPagesCountEscapedBytes(t *testing.T) {
+	t.Parallel()
+	l := openLog(t)
+	const lines = 20
+	for i := range lines {
+		l.Record(audit.Event{Actor: "unix/0", Source: "log", Type: "scope.create", Message: strings.Repeat("&", (41+i)<<10)})
+	}
+	c, _ := serveFake(t, &fake{record: l})
+	got := 0
+	for page := (audit.Page{More: true}); page.More; {
+		answer, err := c.Audit(soon(t), cluster.AuditRequest{Behind: page.Next})
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = answer.Page
+		got += len(page.Lines)
+	}
+	if got != lines {
+		t.Errorf("got %d records, want %d", got, lines)
+	}
+}
+
 func TestAuditLogIsPaginated(t *testing.T) {
 	t.Parallel()
 	l := openLog(t)

@@ -171,13 +171,14 @@ func TestTrustCallsToOlderNodesSuggestAnUpgrade(t *testing.T) {
 	}
 }
 
+// An ampersand takes one byte in the state, and six in a message.
 func TestTrustsAreListedInPages(t *testing.T) {
 	t.Parallel()
 	const count = 1000 // the documented limit
 	docs := map[string]string{}
 	for i := range count {
 		name := fmt.Sprint("ci", i)
-		docs[applier.TrustPath(name)] = document(t, mutation.TrustRecord{Trust: mutation.Trust{Name: name, JWKS: strings.Repeat("k", 2<<10)}})
+		docs[applier.TrustPath(name)] = string(store.Encode(&mutation.TrustRecord{Trust: mutation.Trust{Name: name, JWKS: strings.Repeat("&", 1<<10)}}))
 	}
 	c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, docs)})
 	all, err := c.Trusts(soon(t), cluster.TrustsRequest{})

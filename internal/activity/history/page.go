@@ -3,6 +3,8 @@ package history
 import (
 	"context"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // Query requests a page of changes, oldest first.
@@ -53,7 +55,7 @@ type Source interface {
 type Fetch func(context.Context, Query) (*Page, error)
 
 const (
-	pageBytes  = 256 << 10   // bytes of lines per page; well below the message limit, to allow for JSON escaping
+	pageBytes  = 256 << 10   // bytes of changes per page, as they are sent; a single change may be larger
 	searchTime = time.Second // after this long, a search returns the changes found so far
 )
 
@@ -177,15 +179,15 @@ func (r *pageReader) take(line []byte, decode func() *Change) bool {
 		return false
 	}
 	if r.position >= r.Page.Skip {
-		isFull := r.size >= pageBytes || (r.Most > 0 && len(r.Changes) == r.Most)
+		isFull := r.Most > 0 && len(r.Changes) == r.Most
 		// Time out only after making progress, or the caller would request the same page forever.
-		if isFull || (r.progressed && time.Now().After(r.deadline)) {
+		isLate := r.progressed && time.Now().After(r.deadline)
+		if isFull || isLate || !r.add(line, decode) {
 			r.More = true
 			r.Page.Skip = r.position
 			return false
 		}
 		r.progressed = true
-		r.add(line, decode)
 	}
 	r.position++
 	if !more {
@@ -196,15 +198,22 @@ func (r *pageReader) take(line []byte, decode func() *Change) bool {
 	return true
 }
 
-// add appends the line's change to the page if it matches the filter.
-func (r *pageReader) add(line []byte, decode func() *Change) {
+// add appends the line's change to the page if it matches the filter. It returns false if the change
+// does not fit.
+func (r *pageReader) add(line []byte, decode func() *Change) bool {
 	if !r.mayMatch(line) {
-		return
+		return true
 	}
-	if c := decode(); c != nil && r.Match(c) {
-		r.Changes = append(r.Changes, *c)
-		r.size += len(line)
+	c := decode()
+	if c == nil || !r.Match(c) {
+		return true
 	}
+	r.size += jsontree.SentSizeRaw(line)
+	if r.size > pageBytes && len(r.Changes) > 0 {
+		return false
+	}
+	r.Changes = append(r.Changes, *c)
+	return true
 }
 
 // decodeIfMatching decodes a line, including its documents, only if it matches the filter.

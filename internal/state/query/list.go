@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -53,7 +54,7 @@ func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.List
 		}
 		if a.NamesOnly {
 			r.Names = append(r.Names, name)
-			size += len(name) + len(`"",`)
+			size += jsontree.SentSizeRaw([]byte(name)) + len(`""`) // a name has no quotes or backslashes
 			continue
 		}
 		b, err := viewOf(d)
@@ -61,7 +62,7 @@ func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.List
 			return nil, err
 		}
 		r.Items = append(r.Items, b)
-		size += len(b)
+		size += len(b) // documents are sent verbatim
 	}
 
 	r.Continue = ""

@@ -3,6 +3,7 @@ package query
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -181,5 +182,30 @@ func TestListSelectsNames(t *testing.T) {
 		if err != nil || len(r.Items) > 0 || strings.Join(r.Names, " ") != c.want {
 			t.Errorf("%+v: got %+v, %v", c, r, err)
 		}
+	}
+}
+
+func TestListOfNamesCountsEscapedBytes(t *testing.T) {
+	tx := someState(t).Begin()
+	for i := range 100 {
+		name := fmt.Sprint("s", i, strings.Repeat("&", 20))
+		scope, err := store.CompleteScope(nil, "acme", name, []byte(`{}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		scope.Meta = store.Meta{CreateRevision: 1, Revision: 1, CreatedAt: 1, UpdatedAt: 1, UpdatedBy: "unix/0"}
+		if err := tx.Load(store.ScopePath("acme", name), store.Encode(scope)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	img, _ := tx.Freeze(8, 1)
+
+	const pageBytes = 1000
+	page, err := List(img, cluster.ListRequest{Kind: "scope", Tenant: "acme", NamesOnly: true}, pageBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if sent, _ := json.Marshal(page.Names); len(sent) < pageBytes || len(sent) > 2*pageBytes {
+		t.Errorf("the names take %d bytes, want about %d", len(sent), pageBytes)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -17,9 +18,12 @@ import (
 
 // Limits on reading audit logs.
 const (
-	// auditPage is the size of a page in bytes. It is well below MaxFrame, because JSON escaping
-	// expands the audit records.
-	auditPage         = 256 << 10
+	// A page is full once its records take auditPage bytes as they are sent. The log is read in steps
+	// of auditStep bytes, so that the last step and a record of 64 KiB still fit into a message if JSON
+	// escaping makes them six times as large.
+	auditPage = 256 << 10
+	auditStep = 48 << 10
+
 	auditSearchTime   = time.Second      // a search returns partial results after this time
 	auditTimeout      = 5 * time.Second  // time for another member to respond
 	maxAuditWait      = 30 * time.Second // longest wait for new audit records
@@ -138,7 +142,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	searchDeadline := time.Now().Add(auditSearchTime)
 	found := &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: a.Behind}}
 	for size := 0; ; {
-		p, err := read(found.Next, a.Since, auditPage-size)
+		p, err := read(found.Next, a.Since, auditStep)
 		if err != nil {
 			return nil, err
 		}
@@ -149,7 +153,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 			line, ok := s.filterLine(line, a.Find, tenant)
 			if ok {
 				found.Lines = append(found.Lines, line)
-				size += len(line)
+				size += jsontree.SentSize(line)
 			}
 		}
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -178,8 +179,7 @@ func pageOfMirrors(merged []mirrorReport, after string) (page []mirrorReport, ne
 	page = merged[start:]
 	size := 0
 	for i := range page {
-		encoded, _ := json.Marshal(&page[i]) // it has only strings, numbers and booleans
-		if size += len(encoded); size > wire.PageBytes && i > 0 {
+		if size += jsontree.SentSize(&page[i]); size > wire.PageBytes && i > 0 {
 			return page[:i], page[i-1].key()
 		}
 	}

@@ -1,9 +1,9 @@
 package server
 
 import (
-	"encoding/json"
 	"iter"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
@@ -32,8 +32,7 @@ func pageOf[T any](req PageRequest, info cluster.ReadInfo, items iter.Seq2[strin
 			continue
 		}
 		if req.Paged {
-			encoded, _ := json.Marshal(item) // an error is reported when the response is encoded
-			if size += len(encoded); size > wire.PageBytes && len(page.Items) > 0 {
+			if size += jsontree.SentSize(item); size > wire.PageBytes && len(page.Items) > 0 {
 				page.Continue = key
 				break
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -38,14 +39,15 @@ func (s *Server) listTrusts(ctx context.Context, by Caller, args cluster.TrustsR
 
 	size := 0
 	for doc := range img.ScanFrom(applier.TrustsPrefix, applier.TrustsPrefix+args.Continue) {
-		if size += len(doc.Bytes); size > wire.PageBytes && len(list.Items) > 0 {
+		var t mutation.TrustRecord
+		if !img.System(doc.Path, &t) {
+			continue
+		}
+		if size += jsontree.SentSize(t); size > wire.PageBytes && len(list.Items) > 0 {
 			list.Continue = strings.TrimPrefix(doc.Path, applier.TrustsPrefix)
 			break
 		}
-		var t mutation.TrustRecord
-		if img.System(doc.Path, &t) {
-			list.Items = append(list.Items, t)
-		}
+		list.Items = append(list.Items, t)
 	}
 	return list, nil
 }

@@ -27,6 +27,7 @@ func (n *Node) newKeptArchives() keptArchives {
 				return err
 			},
 			HasRoom: func() bool { return n.disk.HasRoom() },
+			Log:     n.cfg.Log,
 		}
 	}
 	return keptArchives{

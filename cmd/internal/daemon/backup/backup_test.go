@@ -110,6 +110,19 @@ func TestRetentionKeepsTheNewestBackups(t *testing.T) {
 	}
 }
 
+func TestRetentionContinuesAfterAFailedDeletion(t *testing.T) {
+	clock := time.Date(2026, 1, 5, 9, 0, 0, 0, time.UTC)
+	dir := t.TempDir()
+	k := newKeeper(dir, &node{}, &clock)
+	stuck := keyFile(save(t, k, &clock))
+	save(t, k, &clock)
+	if err := os.MkdirAll(filepath.Join(dir, stuck, "not-empty"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	k.Keep = 1
+	expectFiles(t, "kept", dir, stuck, save(t, k, &clock))
+}
+
 // Nodes and clusters that share a backup directory prune only their own backups.
 func TestRetentionKeepsBackupsOfOtherNodes(t *testing.T) {
 	clock := time.Date(2026, 1, 5, 9, 0, 0, 0, time.UTC)

@@ -130,13 +130,12 @@ func (k *Keeper) List() ([]cluster.Archive, error) {
 }
 
 // prune deletes the oldest backups until only k.Keep are left. It never deletes the backup that was
-// just saved, whose path is the argument.
+// just saved, whose path is the argument. A backup that cannot be deleted does not stop the others.
 func (k *Keeper) prune(newest string) error {
 	old := slices.DeleteFunc(k.listBackups(), func(f backupFile) bool { return f.path == newest })
+	var errs []error
 	for _, f := range old[:max(len(old)-(k.Keep-1), 0)] {
-		if err := removeBackup(f.path); err != nil {
-			return err
-		}
+		errs = append(errs, removeBackup(f.path))
 	}
-	return nil
+	return errors.Join(errs...)
 }

@@ -61,13 +61,10 @@ func (d *Deletions) Save(img *store.Image, requestID string, slugs []string) (sa
 		label += fmt.Sprintf("+%d", len(slugs)-1)
 	}
 	path, err := d.keep(img, requestID, label+requestTag(requestID))
-	if path == "" {
+	if err != nil {
 		d.Log.Warn("failed to save an archive before deleting tenants", "tenant", slugs[0], "tenants", len(slugs), "error", err)
 		cause, _, _ := strings.Cut(shortCause(err).Error(), "\n") // the first of joined errors
 		return nil, fmt.Sprintf("node %q cannot write the archive: %s", d.Node(), cause)
-	}
-	if err != nil {
-		d.Log.Warn("failed to remove old archives of deleted tenants", "error", err)
 	}
 	return &cluster.Saved{Node: d.Node(), Path: path}, ""
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -47,6 +48,7 @@ type Keeper struct {
 	FS      disk.FS
 	Write   func(io.Writer, *store.Image) error // encodes an archive
 	HasRoom func() bool                         // reports whether the disk has free space beyond the log's reserve
+	Log     *slog.Logger
 
 	saving sync.Mutex // held while an archive is written and old ones are removed
 
@@ -80,8 +82,7 @@ func (k *Keeper) Save(img *store.Image) (path string, err error) {
 		WithHint("%s", hint)
 }
 
-// save writes an archive and removes old ones. It returns the path if the archive exists, even
-// if old ones could not be removed.
+// save writes an archive and removes old ones. A failure to remove one is only logged.
 func (k *Keeper) save(img *store.Image, label string, keep retention) (path string, err error) {
 	k.saving.Lock()
 	defer k.saving.Unlock()
@@ -123,7 +124,10 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 	}
 
 	// 3. Remove the oldest ones.
-	return path, k.prune(dir, name, label, keep)
+	if err := k.prune(dir, name, label, keep); err != nil {
+		k.Log.Warn("cannot delete old archives", "dir", k.Dir, "error", err)
+	}
+	return path, nil
 }
 
 // errUnreadable marks the errors of readBack.
@@ -271,6 +275,7 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 		return err
 	}
 
+	var errs []error
 	var count int
 	var size int64
 	counted := map[uint64]bool{} // revisions already counted; hard links to one archive count once
@@ -287,11 +292,11 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 		excess := count > keep.count || (keep.bytes > 0 && size > keep.bytes)
 		if superseded || (excess && f.Name() != newest) {
 			if err := k.FS.Unlink(dir, f.Name()); err != nil {
-				return err
+				errs = append(errs, fmt.Errorf("%s: %w", f.Name(), err))
 			}
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // List returns the archives in the directory, newest first, with the given node and kind.

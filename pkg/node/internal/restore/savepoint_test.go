@@ -3,6 +3,7 @@ package restore
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,6 +37,7 @@ func newKeeper(t *testing.T) *Keeper {
 	return &Keeper{
 		Dir: filepath.Join(t.TempDir(), "before"),
 		FS:  disk.Real{},
+		Log: slog.New(slog.DiscardHandler),
 		Write: func(w io.Writer, img *store.Image) error {
 			return snapshot.Write(w, img, "3c1e8f2a-0000-4000-8000-000000000000")
 		},
@@ -156,5 +158,21 @@ func TestArchiveIsReusedOnlyIfItHoldsTheState(t *testing.T) {
 	damage(t, path)
 	if _, err := k.Save(img); !errors.Is(err, store.ErrRefused) {
 		t.Errorf("Save(damaged and not writable) = %v, want ErrRefused", err)
+	}
+}
+
+func TestUndeletableArchiveStopsNeitherARestoreNorRetention(t *testing.T) {
+	k := newKeeper(t)
+	if err := os.MkdirAll(filepath.Join(k.Dir, archiveName(2, "")), 0o700); err != nil { // Unlink fails for a directory
+		t.Fatal(err)
+	}
+	for _, revision := range []uint64{3, 4, 1, 5} {
+		if _, err := k.Save(stateAt(t, revision)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := []string{archiveName(2, ""), archiveName(3, ""), archiveName(4, ""), archiveName(5, "")}
+	if got := namesIn(t, k.Dir); !slices.Equal(got, want) {
+		t.Errorf("the archives are %q, want %q", got, want)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/mixture"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // disks delays the syncs of the nodes' Raft logs. If faults overlap, the longest delay applies.
@@ -153,6 +154,55 @@ func TestSlowDisksLeaveNoLongTimeoutAfterAPartition(t *testing.T) {
 			t.Errorf("writes resumed %s after the partition, want less than the timeout for slow disks", pause)
 		}
 	})
+}
+
+// The only voter that can win has measured slow syncs, and asks for pre-votes while the other is down.
+func TestSlowDiskThatHasRecoveredDoesNotDelayAnElection(t *testing.T) {
+	runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
+		leader, survivor, absent := m.Leader(), m.Followers()[0], m.Followers()[1]
+		absent.Kill()
+		speedUp := d.slow(900*time.Millisecond, survivor)
+		for range 3 {
+			timeWrite(t, leader)
+		}
+		speedUp()
+		leader.Kill()
+		time.Sleep(1500 * time.Millisecond)
+
+		absent.Start()
+		if pause := timeWrite(t, survivor); pause > 2*time.Second {
+			t.Errorf("writes resumed %s after the majority was back, want at most 2s", pause)
+		}
+	})
+}
+
+// The voter with the newer log misses the leader first, and is denied because the other still follows it.
+// The other is then denied for its older log.
+func TestSlowDisksWithUnequalLogsBeginAnElectionPromptly(t *testing.T) {
+	for range 4 { // Raft's own random timer sometimes reverses the order
+		runVoters(t, 3, 0, func(t *testing.T, m *mixture.Mixture, d *disks) {
+			newer, leader, older := m.Nodes[0], m.Nodes[1], m.Nodes[2]
+			timeCall(t, leader, (*rpc.Client).Transfer, cluster.TransferRequest{Name: leader.Name})
+			defer d.slow(150*time.Millisecond, newer)()
+			defer d.slow(250*time.Millisecond, older)()
+			timeWrite(t, older)
+			timeWrite(t, older)
+			time.Sleep(time.Second)
+
+			simnet.Of(t).Cut(leader.Name, older.Name)
+			timeWrite(t, leader)
+			leader.Kill()
+
+			// Missing the leader and asking twice take 1.1 s. The extended timeout alone is 1.95 s.
+			const passed = "pre-vote successful"
+			before := m.Logged(passed)
+			time.Sleep(1500 * time.Millisecond)
+			if m.Logged(passed) == before {
+				t.Error("no election has begun 1.5s after the leader's loss")
+			}
+			timeWrite(t, newer)
+		})
+	}
 }
 
 // The leader's disk is fast, so its Raft gives up on the transfer while the voter writes its term.

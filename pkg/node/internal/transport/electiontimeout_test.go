@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/peers"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -70,6 +71,8 @@ func TestSlowVotersMissTheLeaderInOrder(t *testing.T) {
 		leaderOf(t, all...)
 		var got []int
 		for _, p := range all {
+			// A heartbeat can name the leader before the entry with the configuration arrives.
+			poll.Until(t, peers.Patience, p.name+" knows the voters", func() bool { return len(p.trans.voters()) == len(all) })
 			if fast := p.trans.silencePercent(); fast < minSilence || fast >= maxSilence {
 				t.Errorf("%s with a fast disk: silencePercent() = %d", p.name, fast)
 			}

@@ -72,7 +72,7 @@ func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 		if past, ok := state.Done(roll); ok {
 			return c.ended(ctx, &past)
 		}
-		if state.Phase != "" && state.Roll != roll {
+		if state.Phase != "" && state.Roll != roll && state.Roll != records.InheritedRoll {
 			// Another rotation is running. Return its ID before performing any step, so that the caller
 			// uses that ID from now on. Otherwise a caller that lost the response to the last step would
 			// retry with its own ID and start a second rotation.
@@ -136,6 +136,9 @@ func (c *Call) Progress(roll string, waiting []string) *cluster.Rekeyed {
 		Values:   state.Values,
 		Waiting:  waiting,
 		Index:    img.Index,
+	}
+	if state.Roll == records.InheritedRoll { // the caller's own rotation follows
+		out.Roll = roll
 	}
 	if state.Phase == mutation.RollSwitched {
 		out.KeyID = records.ClusterKeys(img)[0].ID

@@ -272,6 +272,9 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if record.Keep != nil && !isOlderKey(o.Archive.Image, record.Keep.Key.Check, record.Found.KeyCheck) {
+		record.Keep.Roll = records.InheritedRoll
+	}
 	if err := o.keepRequestKey(&record.Found); err != nil {
 		return nil, err
 	}
@@ -299,6 +302,15 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 	// 3. Write node.json.
 	id.Phase = home.PhaseMember
 	return id, d.Save(id)
+}
+
+// isOlderKey reports whether an archive shows that the cluster key with the check value a precedes the
+// one with b. A key file does not show that: it lists the active key first, which is the old one until
+// every voter has the new one.
+func isOlderKey(archive *store.Image, a, b string) bool {
+	roll, active := records.Rollover(archive), records.Found(archive).KeyCheck
+	isFormer := func(check string) bool { return check == roll.Old.Check || roll.Knows(check) }
+	return (a == active || isFormer(a)) && !isFormer(b)
 }
 
 // keepRequestKey carries the archive's request key over to the new cluster. Fingerprints of client

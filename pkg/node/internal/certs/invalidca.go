@@ -3,7 +3,6 @@ package certs
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -138,8 +137,8 @@ func (i *Issuer) retireInvalidCA(ctx context.Context, f mutation.Found) error {
 		return nil
 	}
 
-	self := access.Actor{Role: access.Node, Name: i.Node.Name()}.String()
-	left := slices.DeleteFunc(i.oldCAHolders(f), func(holder string) bool { return holder == self })
+	left := i.oldCAHolders(f)
+	delete(left, access.Actor{Role: access.Node, Name: i.Node.Name()}.String())
 	if len(left) > 0 {
 		return nil
 	}

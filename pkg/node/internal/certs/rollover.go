@@ -208,16 +208,16 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 }
 
 // retirementError reports all certificate holders and tokens that still need the previous CA. It
-// returns nil if there are none. tokens is indexed by role.
-func retirementError(holders []string, tokens map[string][]string) error {
+// returns nil if there are none. holders is the result of oldCAHolders, and tokens is indexed by role.
+func retirementError(holders map[string]string, tokens map[string][]string) error {
 	var blockers, hints []string
 	if len(holders) > 0 {
-		blockers = append(blockers, "certificates from the previous CA are still in use: "+joinSome(holders))
-		isUser := func(holder string) bool { return !strings.HasPrefix(holder, string(access.Node)+"/") }
-		if slices.ContainsFunc(holders, isUser) {
-			hints = append(hints, "nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\nrevoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again")
-		} else {
-			hints = append(hints, "running nodes renew their certificates by themselves; try again in a few seconds")
+		names := slices.Sorted(maps.Keys(holders))
+		blockers = append(blockers, "certificates from the previous CA are still in use: "+joinSome(names))
+		for _, name := range names {
+			if !slices.Contains(hints, holders[name]) {
+				hints = append(hints, holders[name])
+			}
 		}
 	}
 	for _, role := range slices.Sorted(maps.Keys(tokens)) {
@@ -243,34 +243,42 @@ func joinSome(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// oldCAHolders returns the sorted names of the nodes and users that still hold a certificate from
-// the previous CA. It looks at the newest certificate of each renewal chain, unless that is expired
-// or revoked. It also looks at the certificate that each member reports using.
-func (i *Issuer) oldCAHolders(f mutation.Found) (holders []string) {
-	add := func(role, name, tenant string) {
-		holder := access.Actor{Role: access.Role(role), Name: name, Tenant: tenant}.String()
-		if !slices.Contains(holders, holder) {
-			holders = append(holders, holder)
-		}
-	}
+// oldCAHolders returns the nodes and users that still hold a certificate from the previous CA, each
+// with a hint on how to change that.
+func (i *Issuer) oldCAHolders(f mutation.Found) map[string]string {
+	holders := map[string]string{}
 	img := i.Node.Image()
 	signs := pki.AuthorityID([]byte(f.CA))
 	now := store.TimeOf(i.Clock())
 
+	// A member reports the certificate that it uses. Its other records do not count: it may not have
+	// received the newest, and a recovery leaves one behind that can no longer connect.
+	isMember := map[string]bool{}
+	for _, m := range i.Node.Members() {
+		isMember[m.ID] = true
+		holder := access.Actor{Role: access.Node, Name: m.Name}.String()
+		switch p, responds := i.Heard(m.ID); {
+		case !responds:
+			holders[holder] = holder + " is not responding; start it, or if it is lost: cpctl cluster remove " + store.ShellWord(m.Name)
+		case records.Certificate(img, p.Serial).Authority != signs:
+			holders[holder] = "running nodes renew their certificates by themselves; try again in a few seconds"
+		}
+	}
+
+	// Of everyone else, the newest certificate of each renewal chain counts while it is valid.
 	for _, c := range newestOfLines(img) {
-		if c.Authority != signs && !c.Revoked && c.NotAfter > now {
-			add(c.Role, c.Name, c.Tenant)
+		isValid := !c.Revoked && c.NotAfter > now
+		if !isValid || c.Authority == signs || isMember[c.NodeID] {
+			continue
+		}
+		holder := access.Actor{Role: access.Role(c.Role), Name: c.Name, Tenant: c.Tenant}.String()
+		if c.NodeID != "" {
+			holders[holder] = holder + " has not finished joining; start it, or if the join was abandoned: cpctl cluster remove " + store.ShellWord(c.Name)
+		} else {
+			holders[holder] = "nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\n" +
+				"revoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again"
 		}
 	}
-
-	for _, m := range i.Node.Members() { // a member may not have received its newest certificate
-		p, ok := i.Heard(m.ID)
-		if !ok || records.Certificate(img, p.Serial).Authority != signs {
-			add(string(access.Node), m.Name, "")
-		}
-	}
-
-	slices.Sort(holders)
 	return holders
 }
 

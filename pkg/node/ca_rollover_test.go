@@ -308,3 +308,37 @@ func mustValue[T any](v T, err error) T {
 	}
 	return v
 }
+
+// Waiting helps neither with an abandoned join nor with a member that is down.
+func TestCARetirementNamesTheNodesToRemove(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := keyed(t)
+		c.abandonJoin("n4")
+		if _, err := c.rotate(cluster.RotateRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		c.phase(CASwitched)
+		c.close("n3")
+
+		for _, name := range []string{"n3", "n4"} {
+			c.until("hint about "+name, func() error {
+				_, err := c.rotate(cluster.RotateRequest{Retire: true})
+				var refusal *store.Error
+				if !errors.As(err, &refusal) || refusal.Code != store.CodeRefused {
+					t.Fatalf("retire = %v, want a refusal", err)
+				}
+				if !strings.Contains(refusal.Hint, "cpctl cluster remove "+name) || strings.Contains(refusal.Hint, "try again") {
+					return errors.New(refusal.Hint)
+				}
+				return nil
+			})
+			if _, err := c.leader().Remove(c.soon(), RemoveRequest{Name: name}, access.Local("0")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := c.rotate(cluster.RotateRequest{Retire: true}); err != nil {
+			t.Errorf("retire after following the hints: %v", err)
+		}
+	})
+}

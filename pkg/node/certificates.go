@@ -45,6 +45,7 @@ func (n *Node) loadCredentials() error {
 		ClockOffset: n.clock.Skew,
 		ClusterKeys: n.keys.Ring,
 		SealingKey:  n.keys.SealingKey,
+		Settled:     n.settled.Load,
 		Heard:       n.recentStatus,
 		LockMembers: n.lockMembers,
 		RaiseLevel:  func(ctx context.Context, to uint32, because string) error { return n.levels.Raise(ctx, to, because) },

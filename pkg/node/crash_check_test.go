@@ -116,7 +116,7 @@ func (m *remains) recover(dir string) (err error) {
 		if !n.caughtUp() {
 			return fmt.Errorf("at index %d it is not further than it may have shown", n.Image().Index)
 		}
-		if err := n.settle(); err != nil { // a running node does this in its watch loop
+		if err := n.settle(); err != nil { // a running node does this in settleWhenReady
 			return err
 		}
 	}

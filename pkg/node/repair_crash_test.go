@@ -89,7 +89,7 @@ func (m *remains) recoverDrifted(dir string, archives [][]byte) (drifted bool, e
 		return drifted, err
 	}
 	deliverTo(n, own)
-	if !n.settled.Load() && n.caughtUp() { // a running node does this in its watch loop
+	if !n.settled.Load() && n.caughtUp() { // a running node does this in settleWhenReady
 		if err := n.settle(); err != nil {
 			return drifted, err
 		}

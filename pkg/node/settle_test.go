@@ -1,10 +1,23 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/fsm"
+	"github.com/cpctl/cpctl/pkg/node/internal/transport"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // If a starting node does not know which index it had published, it waits until it has
@@ -29,4 +42,149 @@ func TestNodeIsCaughtUpOnlyAfterItsWholeLog(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.fact, got, c.caughtUp)
 		}
 	}
+}
+
+// lostEnrollment is a Joiner that never receives the response to its enrollment.
+type lostEnrollment struct{ *trio }
+
+var errLostResponse = errors.New("the response was lost")
+
+func (l lostEnrollment) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
+	if _, err := l.trio.Enrol(ctx, req); err != nil {
+		return nil, err
+	}
+	return nil, errLostResponse
+}
+
+// abandonJoin lets a new node enroll, but not save the response.
+func (c *trio) abandonJoin(name string) {
+	c.t.Helper()
+	c.dirs[name] = filepath.Join(filepath.Dir(c.dirs["n1"]), name)
+	_, err := Open(c.t.Context(), Config{Dir: c.dirs[name], Name: name, Listen: c.listen(name), Join: lostEnrollment{c}})
+	if !errors.Is(err, errLostResponse) {
+		c.t.Fatalf("Open = %v, want %v", err, errLostResponse)
+	}
+}
+
+func (c *trio) replaceCA() {
+	c.t.Helper()
+	if _, err := c.rotate(cluster.RotateRequest{}); err != nil {
+		c.t.Fatal(err)
+	}
+	c.until("retirement", func() error {
+		_, err := c.rotate(cluster.RotateRequest{Retire: true})
+		return err
+	})
+}
+
+// The old state already has the node's certificate, but not the cluster key that the retry received.
+func TestJoinSurvivesARekeyDuringItsEnrollment(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.abandonJoin("n2")
+		c.must(tenantNamed("acme"))
+		for i := range transport.Batch {
+			c.must(clientNamed("acme", fmt.Sprint("c", i)))
+		}
+		rekeyed := c.rekey()
+
+		c.network().SetLatency(300 * time.Millisecond)
+		n := c.open("n2", true)
+		if err := n.WaitApplied(c.soon(), 1); err != nil {
+			t.Fatal(err)
+		}
+		old := n.Image()
+		if !n.keys.Missing(old) || n.Readable() == nil {
+			t.Fatalf("the state at index %d is readable, or does not predate the rekey", old.Index)
+		}
+
+		// Version 1.2.0 recorded such a state as served, and then refused to start with it.
+		err := n.committed.Write(publish.Committed{Index: old.Index, Term: old.Term, Digest: old.StateDigest(), ClusterID: n.ClusterID()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.close("n2")
+		if n = c.open("n2", true); n.Image().Index != old.Index || n.Readable() == nil {
+			t.Errorf("after a restart, the state is readable, or its index is not %d", old.Index)
+		}
+		c.agree()
+		c.wantOneKey(rekeyed.KeyID)
+
+		c.close("n1")
+		c.close("n2")
+		if err := c.open("n2", false).Readable(); err != nil {
+			t.Errorf("a restarted member without a quorum: Readable = %v", err)
+		}
+	})
+}
+
+// Without raft/committed, a member starts from a snapshot that predates both its key and its CA.
+func TestLostCommitMarkerSurvivesRotations(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := keyed(t)
+		c.must(tenantNamed("beta"))
+		c.agree()
+		if err := c.node("n3").snapshotNow(); err != nil {
+			t.Fatal(err)
+		}
+		c.replaceCA()
+		c.wantOneKey(c.rekey().KeyID)
+		c.close("n3")
+		if err := os.Remove(filepath.Join(c.dirs["n3"], "raft", "committed")); err != nil {
+			t.Fatal(err)
+		}
+		c.open("n3", false)
+		c.agree()
+	})
+}
+
+// wantForeign checks that n stops without serving anything, because a file is another cluster's.
+func wantForeign(t *testing.T, n *Node, file string) {
+	t.Helper()
+	select {
+	case <-n.failed:
+	case <-time.After(patience):
+		t.Fatalf("the node runs with a foreign %s", file)
+	}
+	if want := file + " belongs to another cluster"; ExitCode(n.failure) != 11 || !strings.Contains(n.failure.Error(), want) {
+		t.Errorf("the node stops with %v, want exit code 11 and %q", n.failure, want)
+	}
+	if n.Readable() == nil {
+		t.Error("the node has served its state")
+	}
+}
+
+func TestJoinRefusesAForeignClusterKey(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		foreign, err := pki.NewClusterKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.stale, c.dirs["n2"] = foreign.Encode(), filepath.Join(filepath.Dir(c.dirs["n1"]), "n2")
+		wantForeign(t, c.open("n2", true), "cluster.key")
+		c.must(tenantNamed("acme"))
+	})
+}
+
+// The foreign log has the same terms as the leader's, so Raft takes its entries for committed ones.
+func TestLostCommitMarkerDoesNotHideAForeignLog(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		other := newTrio(t, "other")
+		other.must(tenantNamed("alien"))
+		other.close("other")
+		c := keyed(t)
+		c.close("n3")
+		log := filepath.Join(c.dirs["n3"], "raft")
+		err := errors.Join(os.RemoveAll(log), files.CopyDir(filepath.Join(other.dirs["other"], "raft"), log), os.Remove(filepath.Join(log, "committed")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantForeign(t, c.open("n3", false), "raft")
+		c.must(tenantNamed("beta"))
+	})
 }

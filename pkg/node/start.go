@@ -189,6 +189,11 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	currentTransport := func() *transport.Transport { return n.running.Load().transport }
 	n.done.Go(func() { transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
 	n.done.Go(func() { transport.WatchDistance(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
+	host{n}.Go(func(ctx context.Context) {
+		if err := n.settleWhenReady(ctx); err != nil {
+			n.fail(err)
+		}
+	})
 	host{n}.Go(n.watchDisk)
 	host{n}.Go(n.keepFresh)
 	host{n}.Go(n.replaceDeletedSnapshots)
@@ -333,6 +338,10 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 			return nil, fmt.Errorf("create a cluster: %w", err)
 		}
 		n.cfg.Log.Info("created a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
+		if birth.Keep != nil {
+			n.cfg.Log.Warn("cluster.key has two keys, so the first rekey retires only the second; to replace both, run cpctl cluster rekey twice",
+				"first", birth.Found.KeyID, "second", birth.Keep.Key.ID)
+		}
 	case id == nil:
 		id, err = n.enrol(ctx)
 		if err != nil {

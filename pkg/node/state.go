@@ -77,6 +77,7 @@ func (n *Node) openState() error {
 	}
 
 	n.committed.OnFail(n.stopMarker)
+	n.admitted = n.self.Phase == home.PhaseFounding
 	logged := time.Now()
 	img, aside, err := n.newestSnapshot()
 	if err != nil {
@@ -112,13 +113,6 @@ func (n *Node) openState() error {
 			"log", logged.Sub(begun), "snapshot", loaded.Sub(logged), "replay", time.Since(loaded)))
 	}
 	n.loaded = true
-	// If raft/committed is missing or damaged, the state may be outdated. In that case,
-	// clusterkeys.Keys.Watch checks the cluster key later, once the state has caught up.
-	if known && !n.committed.Damaged() {
-		if err := n.keys.Check(n.fsm.Image()); err != nil {
-			return err
-		}
-	}
 	if err := n.holder.CheckCluster(n.fsm.Image()); err != nil {
 		return err
 	}
@@ -128,10 +122,9 @@ func (n *Node) openState() error {
 		n.cfg.Log.Warn("one of the two records in raft/committed is damaged: this node serves no data until it has caught up with a leader")
 	}
 	// If one of the two records in raft/committed is damaged, it may have been the newer one.
-	if (known && !n.committed.Damaged()) || n.caughtUp() {
-		if err := n.settle(); err != nil {
-			return diskspace.Explain(fsm.ErrMarker, err, raftDir)
-		}
+	isRecent := (known && !n.committed.Damaged()) || n.caughtUp()
+	if isRecent && n.admitted {
+		return n.settle()
 	}
 	return nil
 }
@@ -153,49 +146,6 @@ func (n *Node) checkLostLog() error {
 		return store.Errorf(store.CodeIntegrity, "%s is missing: this node's log and its votes are lost", path)
 	}
 	return nil
-}
-
-// note writes a log index to raft/committed before the state at that index becomes visible. Until
-// [Node.settle] has run, note only remembers the value, because the node may have served a higher
-// index before it restarted. If the lower index were written, the next start would mistake it for
-// the highest one ever served.
-func (n *Node) note(c publish.Committed) error {
-	n.settling.Lock()
-	defer n.settling.Unlock()
-	if !n.settled.Load() {
-		n.unnoted = c
-		return nil
-	}
-	return n.committed.Write(c)
-}
-
-// settle enables reads and publishing, once the state is at least as recent as any that this node
-// served before. From then on, raft/committed is kept up to date.
-func (n *Node) settle() error {
-	n.settling.Lock()
-	defer n.settling.Unlock()
-
-	img := n.fsm.Image()
-	c := n.unnoted // may describe an image that is about to become visible
-	if c.Index < img.Index {
-		c = publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: n.self.ClusterID}
-	}
-	if c.Index > 0 {
-		if err := n.committed.Write(c); err != nil {
-			return err
-		}
-	}
-	n.files.Start(img)
-	n.settled.Store(true)
-	return nil
-}
-
-// caughtUp reports whether the state is at least as recent as any that this node served before it
-// restarted, without relying on raft/committed. Every entry that the node served was in its log or
-// snapshot at startup, and was committed before any entry of a later term.
-func (n *Node) caughtUp() bool {
-	img := n.Image()
-	return img.Index >= n.ends.index || (img.Index > n.begun && img.Term > n.ends.term)
 }
 
 // bounds finds the end of the log, and fails if there is a gap between the snapshot and the log.
@@ -243,6 +193,9 @@ func (n *Node) replay(shown publish.Committed) error {
 			return store.Errorf(store.CodeIntegrity, "%s: entry %d cannot be read: %v", n.logs.Path(), i, err)
 		}
 
+		if e.Type == raft.LogConfiguration {
+			n.noteApplied(raft.DecodeConfiguration(e.Data))
+		}
 		term = e.Term
 		entries = append(entries, e)
 		if len(entries) == transport.Batch || i == shown.Index {
@@ -276,7 +229,16 @@ func (n *Node) newestSnapshot() (img *store.Image, aside []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return snaps.LoadNewest(n.self.ClusterID, first)
+	img, aside, err = snaps.LoadNewest(n.self.ClusterID, first)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	intact, err := snaps.List() // the loaded one comes first
+	if len(intact) > 0 {
+		n.noteApplied(intact[0].Configuration)
+	}
+	return img, aside, err
 }
 
 func (n *Node) snapshots() (*raftsnap.Store, error) {

@@ -82,11 +82,6 @@ func (n *Node) watch() {
 		self := n.Progress()
 		full = n.checkLogSpace(full)
 		n.peers.Note(members.State{Progress: self}, self.Applied)
-		if !n.settled.Load() && n.caughtUp() {
-			if n.settle() != nil { // the marker's OnFail has reported the error and stopped the node
-				return
-			}
-		}
 		if n.raft().State() == raft.Shutdown {
 			if n.cfg.Probe != nil {
 				n.membership.AwaitReason(n.alive)

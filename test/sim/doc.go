@@ -21,7 +21,8 @@
 // off for hours, and checks that --wait-all never succeeds while one of them lacks the change.
 //
 // -run Regions selects the tests of three voters that are up to 230 ms apart, and -run SlowDisk
-// selects those of slow disks.
+// selects those of slow disks. -run Rotations adds rekeys and CA rotations to the faults, and
+// -run Operations lets each operation of a cluster be followed by a join and by both rotations.
 //
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //

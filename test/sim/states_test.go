@@ -14,26 +14,33 @@ import (
 )
 
 // stateChecker watches the states that the nodes expose. It checks that all nodes have
-// the same state at the same log index, and that no node's index ever decreases, even
-// across a restart.
+// the same state at the same log index, and that the index that a node serves never decreases,
+// even across a restart.
 type stateChecker struct {
 	t *testing.T
 
 	mu            sync.Mutex
 	digests       map[uint64]string // by log index
 	indexes       map[string]uint64 // the last index of each node, by name
+	served        map[string]uint64 // like indexes, but only of the states that were readable
 	droppedStages map[string]bool   // by stage ID
 	revisions     []mixture.State   // the first state of each revision
 }
 
 func newStateChecker(t *testing.T) *stateChecker {
-	return &stateChecker{t: t, digests: map[uint64]string{}, indexes: map[string]uint64{}, droppedStages: map[string]bool{}}
+	return &stateChecker{
+		t:             t,
+		digests:       map[uint64]string{},
+		indexes:       map[string]uint64{},
+		served:        map[string]uint64{},
+		droppedStages: map[string]bool{},
+	}
 }
 
 // watch checks the states of a node until ctx is canceled or a check fails.
 func (c *stateChecker) watch(ctx context.Context, n *node.Node) {
 	previous := n.Image()
-	for current := previous; ctx.Err() == nil && c.check(n.Name(), previous, current); previous, current = current, n.Image() {
+	for current := previous; ctx.Err() == nil && c.check(n, previous, current); previous, current = current, n.Image() {
 		err := n.WaitApplied(ctx, current.Index+1)
 		if err != nil {
 			if ctx.Err() == nil {
@@ -44,15 +51,19 @@ func (c *stateChecker) watch(ctx context.Context, n *node.Node) {
 	}
 }
 
-func (c *stateChecker) check(name string, previous, current *store.Image) (ok bool) {
+func (c *stateChecker) check(n *node.Node, previous, current *store.Image) (ok bool) {
+	name, isServed := n.Name(), n.Readable() == nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if last := c.indexes[name]; current.Index < last {
+	if last := c.served[name]; current.Index < last {
 		c.t.Errorf("node %s went back from index %d to %d", name, last, current.Index)
 		return false
 	}
 	c.indexes[name] = current.Index
+	if isServed {
+		c.served[name] = current.Index
+	}
 
 	digest := current.StateDigest()
 	if known, seen := c.digests[current.Index]; seen && known != digest {
@@ -69,6 +80,13 @@ func (c *stateChecker) check(name string, previous, current *store.Image) (ok bo
 		c.droppedStages[stage.ID] = true
 	}
 	return true
+}
+
+// indexesOf returns the indexes of a node's latest state and of its latest readable one.
+func (c *stateChecker) indexesOf(name string) (applied, served uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.indexes[name], c.served[name]
 }
 
 // history returns one state for each revision so far.

@@ -160,13 +160,13 @@ func (c *caller) remove(name string, given uint64) *load.Write {
 const maxRotations = 50
 
 // rotate starts a rotation of the tenant's keys. It returns nil after
-// maxRotations.
+// maxRotations, and in a run without signing keys.
 func (c *caller) rotate() *load.Write {
 	c.p.mu.Lock()
 	c.p.rotations++
 	enough := c.p.rotations > maxRotations
 	c.p.mu.Unlock()
-	if enough {
+	if enough || c.p.m.withoutSigningKeys {
 		return nil
 	}
 	return c.ask(0, &mutation.Request{Op: mutation.OpKeyRotate, Tenant: c.p.tenant, Alg: "EdDSA"})

@@ -50,6 +50,8 @@ type Mixture struct {
 	contacts   map[*live.Node]bool // named in the --join flag of a node that may not have joined yet
 	linkFaults []*linkFault        // current network faults
 	fleet      *fleet              // nil without mirrors
+
+	withoutSigningKeys bool // see [Mixture.RunWithRotations]
 }
 
 // New returns a mixture for a running cluster.

@@ -117,7 +117,9 @@ func (p *part) setUp() {
 	c.must(c.createTenant())
 	c.must(c.create(p.names[0]))
 	c.must(c.create(p.names[1]))
-	c.must(c.rotate())
+	if firstKeys := c.rotate(); firstKeys != nil {
+		c.must(firstKeys)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
 	if err := c.save(ctx); err != nil {

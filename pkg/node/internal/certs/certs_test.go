@@ -56,6 +56,7 @@ func newLeader(t *testing.T) *leader {
 		ClockOffset: func() time.Duration { return 0 },
 		ClusterKeys: func() pki.Keyring { return l.Keys },
 		SealingKey:  func(*store.Image) (pki.ClusterKey, error) { return l.Keys.First(), nil },
+		Settled:     func() bool { return true },
 		Heard:       l.heard,
 		LockMembers: func(context.Context) (func(), error) { return func() {}, nil },
 		Leader:      func() (cluster.Member, bool) { return l.Members()[0], true },

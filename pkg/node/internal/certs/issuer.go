@@ -102,6 +102,9 @@ type Options struct {
 	Conns    *port.Conns // open connections, closed when the peer's certificate becomes invalid
 	Log      *slog.Logger
 
+	// Settled reports whether this node has finished replaying states that may predate its credentials.
+	Settled func() bool
+
 	// TTL is the lifetime of the certificates that this node signs.
 	TTL time.Duration
 	// Clock returns this node's time. ClockOffset returns how far it is ahead of the cluster time,

@@ -7,9 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckCluster verifies that this node's credentials belong to the cluster in img. It is enough
-// that the credentials and img trust one CA in common, because during a CA rotation either of them
-// may be updated first.
+// CheckCluster verifies that img is a state of this node's cluster. The state may be of any age.
 func (h *Holder) CheckCluster(img *store.Image) error {
 	f := records.Found(img)
 	if f.ClusterID == "" {
@@ -17,8 +15,8 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 	}
 
 	c := h.current.Load()
-	if !pki.Share([]byte(f.Bundle()), c.CAPEM) {
-		return store.Errorf(store.CodeIntegrity, "%s is not this cluster's CA certificate", h.Dir.File("tls", "ca.crt"))
+	if f.ClusterID != c.ID.ClusterID {
+		return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its cluster ID is %s, not %s", h.Dir.File("raft"), f.ClusterID, c.ID.ClusterID)
 	}
 
 	// The generation increases with each disaster recovery. The state may be from an earlier
@@ -32,11 +30,23 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 	return nil
 }
 
-// trustCluster updates the trusted CAs from the state.
-//
-// A newly joined node replays earlier states that may predate the CA of its own certificate. It
-// ignores the CAs of those states.
+// CheckCA verifies that this node's credentials and img trust a CA in common. One is enough, because
+// during a CA rotation either of them may be updated first. img must not be a replayed state.
+func (h *Holder) CheckCA(img *store.Image) error {
+	f := records.Found(img)
+	if f.ClusterID != "" && !pki.Share([]byte(f.Bundle()), h.current.Load().CAPEM) {
+		return store.Errorf(store.CodeIntegrity, "%s is not this cluster's CA certificate", h.Dir.File("tls", "ca.crt"))
+	}
+	return nil
+}
+
+// trustCluster updates the trusted CAs from the state. It ignores a replayed state, which may list a
+// retired CA, and any state that lacks the CA of this node's certificate.
 func (h *Holder) trustCluster() error {
+	if !h.Settled() {
+		return nil
+	}
+
 	c := h.current.Load()
 	f := records.Found(h.Node.Image())
 	bundle := []byte(f.Bundle())

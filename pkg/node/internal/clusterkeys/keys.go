@@ -42,7 +42,7 @@ type Options struct {
 	// ProposeChange proposes a command that changes keys/. It waits while a restore commits.
 	ProposeChange func(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
 
-	// Settled reports whether the state is at least as recent as before this node's last restart.
+	// Settled reports whether this node has finished replaying states that may predate its keys.
 	Settled func() bool
 	// Term returns the current term of Raft.
 	Term func() uint64
@@ -133,6 +133,7 @@ func (k *Keys) Missing(img *store.Image) bool {
 
 // Check returns a fatal error (exit code 11) if no key in cluster.key is a current or former key of
 // the cluster. A node with only a former key was offline during a rotation and fetches the new one.
+// img must not be a replayed state; see [Options.Settled].
 func (k *Keys) Check(img *store.Image) error {
 	want := records.ClusterKeys(img)
 	if len(want) == 0 || slices.ContainsFunc(k.Ring().Checks(), func(check string) bool { return knows(img, check) }) {

@@ -31,26 +31,26 @@ func (k *Keys) Watch(ctx context.Context) {
 			return
 		}
 
+		if !k.options.Settled() {
+			continue
+		}
 		img := k.node.Image()
 		record := img.Get(applier.RekeyPath)
-		settled := k.options.Settled()
-		upToDate := record == seen && !k.Missing(img) && settled
+		upToDate := record == seen && !k.Missing(img)
 		if upToDate || time.Since(failed) < askEvery {
 			continue
 		}
 
-		if settled {
-			if err := k.Check(img); err != nil {
-				k.node.Fail(err)
-				return
-			}
+		if err := k.Check(img); err != nil {
+			k.node.Fail(err)
+			return
 		}
 		done, err := k.Update(img)
 		if err != nil {
 			failed = time.Now()
 			k.log.Error("cannot write cluster.key; the cluster key rotation is waiting for this node", "error", err)
 		}
-		if done && k.options.Settled() {
+		if done {
 			seen = record
 		}
 	}

@@ -39,10 +39,16 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 
 	h.Ready, h.Index = true, index
 	h.PromotionPending = s.awaitsPromotion()
-	if s.node.Progress().Degraded {
+	switch progress := s.node.Progress(); {
+	case progress.Degraded:
 		if err := s.node.WaitPublished(ctx, index); err != nil { // does not block while the node is degraded
 			h.Files = err.Error()
 		}
+	case progress.Published == 0:
+		// A new node begins to publish only now, and scripts read its files as soon as it is ready.
+		brief, cancel := context.WithTimeout(ctx, probeTimeout/2)
+		defer cancel()
+		_ = s.node.WaitPublished(brief, index) // readiness does not depend on the files
 	}
 	return h, nil
 }

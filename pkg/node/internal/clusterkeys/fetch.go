@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// fetchTimeout limits one attempt to fetch a cluster key from the other members.
+// fetchTimeout limits the request to each member, so that one that hangs does not hide the others.
 const fetchTimeout = time.Second
 
 // fetchLocked asks the members for a cluster key that this node lacks. The parameter seals is true
@@ -18,14 +18,14 @@ func (k *Keys) fetchLocked(want mutation.KeyName, seals bool) (key pki.ClusterKe
 		return key, false
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
-	defer cancel()
 	for _, m := range k.node.Members() {
 		if m.ID == k.node.ID() {
 			continue
 		}
 
+		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 		b, err := k.options.Fetch(ctx, m, want.ID)
+		cancel()
 		if err != nil {
 			k.log.Debug("failed to fetch the cluster key from a member", "name", m.Name, "key", want.ID, "error", err)
 			continue

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,10 +60,10 @@ type Keys struct {
 	requestKey atomic.Pointer[openedRequestKey]
 	rekeying   chan struct{} // semaphore that allows one Rekey call at a time; empty while a call is running
 
-	mu     sync.Mutex // held while cluster.key is changed; guards the fields below
-	made   string     // check value of the key that this node generated for a rotation
-	asked  time.Time  // time of the last failed fetch
-	warned time.Time  // time of the last warning about a missing key
+	mu     core.SlowMutex // held while a key is fetched or cluster.key is changed; guards the fields below
+	made   string         // check value of the key that this node generated for a rotation
+	asked  time.Time      // time of the last failed fetch
+	warned time.Time      // time of the last warning about a missing key
 }
 
 // New returns an empty [Keys]. Call [Keys.Use] to load the keys.

@@ -1,6 +1,6 @@
 // Package gate protects an API with the access tokens of cpctl-provider, and refuses a token as soon as its
-// access has been revoked. It needs only the files of a mirror, so it keeps working while the provider and
-// the cluster are down. The command "cpctl gate" offers the same check as a proxy.
+// access has been revoked. It needs only the files of a mirror or a member, so it keeps working while the
+// provider and the cluster are down. The command "cpctl gate" offers the same check as a proxy.
 //
 //	files, err := reader.Open("/var/lib/cpctl-mirror")
 //	...

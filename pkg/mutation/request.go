@@ -65,14 +65,15 @@ type Request struct {
 	Detach         bool    `json:"detach,omitempty"`           // scope.delete: remove the scope from the documents that use it
 
 	Secret   *string         `json:"secret,omitempty"`    // client.create, client.secret.rotate: a secret to use instead of a generated one
-	Overlap  *store.Duration `json:"overlap,omitempty"`   // client.secret.rotate: how long the old secret stays valid
-	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke: the secret to revoke
+	Overlap  *store.Duration `json:"overlap,omitempty"`   // client.secret.rotate: how long the old secret stays valid; nil means 24 hours
+	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke: an ID such as s1; to revoke the only secret, rotate it
 	Alg      string          `json:"alg,omitempty"`       // key.rotate: algorithm of the new key; defaults to the tenant's policy
 	KID      string          `json:"kid,omitempty"`       // key.revoke: the key to revoke
 	Reason   string          `json:"reason,omitempty"`    // why a key, secret or session is revoked
 	Key      *ImportedKey    `json:"key,omitempty"`       // key.import: the key to import
 
-	// Safe makes key.rotate wait until relying parties have had time to fetch the new key. Without it, the
+	// Safe schedules the new key of key.rotate to sign once relying parties have had time to fetch it. The
+	// request returns at once, with that time in [Answer.EffectiveAt]. Without Safe, the
 	// request is an emergency rotation: the key signs at once, and its tokens may be rejected for a while.
 	Safe bool `json:"safe,omitempty"`
 

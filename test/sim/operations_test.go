@@ -23,7 +23,8 @@ import (
 	"github.com/cpctl/cpctl/test/support/mixture"
 )
 
-// The checks of TestSimulatedFaults also hold while the cluster key and the CA are replaced.
+// Except for those of signing keys, the checks of TestSimulatedFaults also hold while the cluster key and
+// the CA are replaced.
 func TestSimulatedRotations(t *testing.T) {
 	faults := shortFaults
 	if long.Run() {

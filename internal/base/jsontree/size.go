@@ -7,7 +7,7 @@ import (
 
 // SentSize returns the number of bytes that v adds to a list in a message, including its comma.
 // Messages are written by encoding/json, which turns each of &, < and > into six bytes, so the size of
-// a stored value is no measure for a page.
+// a stored value underestimates that of a page.
 func SentSize(v any) int {
 	encoded, _ := json.Marshal(v) // an error is reported when the message is encoded
 	return len(encoded) + len(",")

@@ -32,6 +32,7 @@ type Node interface {
 	Image() *store.Image
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
+	Readable() error                             // returns an error if the state is a replayed one, or has diverged
 	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
 	Space(dir string) (spare bool, total uint64) // spare is false if the free space in dir is reserved for the Raft log
 }
@@ -178,6 +179,9 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	// 1. Check that the node's state is recent.
 	if age := k.Node.SinceContact(); !k.Node.Leads() && (age < 0 || age > maxAge) {
 		return "", errors.New("the node has had no contact with a leader for a minute, so its state may be stale")
+	}
+	if err := k.Node.Readable(); err != nil {
+		return "", err
 	}
 
 	if _, err := os.Stat(k.Dir); errors.Is(err, fs.ErrNotExist) {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -24,7 +25,10 @@ type node struct {
 	revision      uint64
 	age           time.Duration
 	full          bool
+	unreadable    error
 }
+
+func (n *node) Readable() error { return n.unreadable }
 
 func (n *node) Image() *store.Image {
 	tx := store.NewImage().Begin()
@@ -232,7 +236,9 @@ func TestFailedBackupKeepsExistingBackups(t *testing.T) {
 
 	n.age = 2 * time.Minute
 	fails("a node that is cut off", "has had no contact with a leader")
-	n.age, n.full = 0, true
+	n.age, n.unreadable = 0, errors.New("not caught up")
+	fails("a node that replays old states", "not caught up")
+	n.unreadable, n.full = nil, true
 	fails("a disk on which only the log has room", "not enough disk space")
 	n.full = false
 	k.Dir = filepath.Join(dir, "none")

@@ -43,10 +43,7 @@ func (h *Holder) CheckCA(img *store.Image) error {
 // trustCluster updates the trusted CAs from the state. It ignores a replayed state, which may list a
 // retired CA, and any state that lacks the CA of this node's certificate.
 func (h *Holder) trustCluster() error {
-	if !h.Settled() {
-		return nil
-	}
-
+	isReplayed := !h.Settled() // before reading the state, which may settle in between
 	c := h.current.Load()
 	f := records.Found(h.Node.Image())
 	bundle := []byte(f.Bundle())
@@ -67,6 +64,9 @@ func (h *Holder) trustCluster() error {
 	next.CAPEM = bundle
 	if sameBundle {
 		return h.Use(next)
+	}
+	if isReplayed {
+		return nil
 	}
 	if err := h.replace(next); err != nil {
 		return err

@@ -35,8 +35,7 @@ type Checker struct {
 	Watcher   *Watcher
 	Log       *slog.Logger
 
-	// Settled reports whether the node's state is known to be at least as recent as before its last
-	// restart.
+	// Settled reports whether the node has finished replaying old states, and may serve its state.
 	Settled func() bool
 	// ClusterKey returns the expected contents of cluster.key.
 	ClusterKey func() []byte

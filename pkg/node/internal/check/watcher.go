@@ -28,8 +28,7 @@ type Host interface {
 	// Others returns the latest status reported by each other member.
 	Others() []cluster.Progress
 
-	// Settled reports whether the node's state is known to be at least as recent as before its last
-	// restart.
+	// Settled reports whether the node has finished replaying old states, and may serve its state.
 	Settled() bool
 
 	// RaftLeads reports whether Raft is in the leader state, even if the node is not yet ready to

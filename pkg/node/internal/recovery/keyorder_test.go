@@ -18,6 +18,7 @@ func TestArchiveOfAnyPhaseShowsTheOlderKey(t *testing.T) {
 	}{
 		{"before the rekey", older, mutation.Rollover{}},
 		{"before the switch", older, mutation.Rollover{Next: newer}},
+		{"after the new key was lost", older, mutation.Rollover{Past: []mutation.PastKey{{KeyName: newer, Replaced: true}}}},
 		{"after the switch", newer, mutation.Rollover{Old: older}},
 		{"after the rekey", newer, mutation.Rollover{Past: []mutation.PastKey{{KeyName: older}}}},
 	} {

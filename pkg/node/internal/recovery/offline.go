@@ -309,7 +309,10 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 // every voter has the new one.
 func isOlderKey(archive *store.Image, a, b string) bool {
 	roll, active := records.Rollover(archive), records.Found(archive).KeyCheck
-	isFormer := func(check string) bool { return check == roll.Old.Check || roll.Knows(check) }
+	isFormer := func(check string) bool {
+		wasActive := func(key mutation.PastKey) bool { return key.Check == check && !key.Replaced }
+		return check == roll.Old.Check || slices.ContainsFunc(roll.Past, wasActive)
+	}
 	return (a == active || isFormer(a)) && !isFormer(b)
 }
 

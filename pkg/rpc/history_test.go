@@ -86,16 +86,19 @@ func (h changeInAcme) Page(ctx context.Context, q history.Query) (*history.Page,
 	if q.Tenant == "acme" {
 		return h.oneChange.Page(ctx, q)
 	}
-	return h.noChanges.Page(ctx, q)
+	return &history.Page{Next: history.Point{Revision: 7}}, nil
 }
 
 func TestWatchLimitDoesNotDelayChanges(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
-		f := &fake{leads: true, changes: changeInAcme{}}
+		tx := store.NewImage().Begin()
+		tx.SetCounters(store.Counters{Revision: 7})
+		img, _ := tx.Freeze(9, 1)
+		f := &fake{leads: true, img: img, changes: changeInAcme{}}
 		serveFake(t, f)
 		watch := func(tenant string) (*cluster.HistoryAnswer, error) {
 			args := cluster.HistoryRequest{WaitMS: 30_000}
-			args.Tenant = tenant
+			args.Tenant, args.After.Revision = tenant, 6
 			return server.ClusterHistory.Do(t.Context(), f.server, server.Caller{Actor: access.Local("0")}, args)
 		}
 		for range 64 {
@@ -104,6 +107,9 @@ func TestWatchLimitDoesNotDelayChanges(t *testing.T) {
 		synctest.Wait()
 		if answer, err := watch("acme"); err != nil || len(answer.Changes) != 1 {
 			t.Errorf("the 65th watcher got %v, %v, want its change", answer, err)
+		}
+		if answer, err := watch("idle"); err != nil || answer.Next.Revision != 7 {
+			t.Errorf("the 65th watcher got %v, %v, want a cursor after the change of another tenant", answer, err)
 		}
 	})
 }

@@ -11,12 +11,13 @@ import (
 )
 
 const (
-	maxWatchers         = 64               // concurrent calls that wait for changes
-	extraWatchers       = 128              // see quota.Pool
-	watcherShare        = 8                // see quota.Pool
-	maxHistoryWait      = 30 * time.Second // longest wait for a change
-	historyWriteTimeout = 2 * time.Second  // longest wait for the newest changes to be written to disk
-	historyInterval     = 10 * time.Second // delay between attempts to fetch missing changes from other nodes
+	maxWatchers         = 64                     // concurrent calls that wait for changes
+	extraWatchers       = 128                    // see quota.Pool
+	watcherShare        = 8                      // see quota.Pool
+	watcherPause        = 100 * time.Millisecond // delay of an empty page for a watcher beyond the limit
+	maxHistoryWait      = 30 * time.Second       // longest wait for a change
+	historyWriteTimeout = 2 * time.Second        // longest wait for the newest changes to be written to disk
+	historyInterval     = 10 * time.Second       // delay between attempts to fetch missing changes from other nodes
 )
 
 // KeepHistory sets the change history that the server serves. The server fills gaps in it from other
@@ -70,12 +71,18 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		hasNews := len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More
 		mustWait := watching && !hasNews && a.Last <= 0
 		if mustWait && !hasSlot { // the limit does not apply to an answer that is ready
-			if hasSlot = s.watchers.Take(by.Actor); !hasSlot {
+			switch hasSlot = s.watchers.Take(by.Actor); {
+			case hasSlot:
+				defer s.watchers.Give(by.Actor)
+			case a.After.Revision > 0 && answer.Next.Revision > a.After.Revision:
+				// Advance the watcher's cursor, or each retry would search the same changes of others.
+				time.Sleep(watcherPause)
+				mustWait = false
+			default:
 				return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers",
 					s.node.Name(), maxWatchers).
 					WithHint("use one watcher for all tenants, or try another member with --server")
 			}
-			defer s.watchers.Give(by.Actor)
 		}
 		if !mustWait || wait.Err() != nil {
 			info.Index, info.Revision, info.Cursor = img.Index, img.Revision(), history.PointOf(img).String()

@@ -145,6 +145,12 @@ func TestCIJobExamples(t *testing.T) {
 		"restore test runs twice": backUp + `
 			bash nightly; bash nightly
 			test -z "$(find . -name cluster.key)"`,
+		"restore test during an upload, and after failed ones": backUp + `
+			touch $backups/cpctl-n1.unfinished.tgz
+			bash nightly
+			cp $backups/hourly.tgz $backups/cpctl-n1.not-copied.tgz
+			touch -d '2 days ago' $backups/hourly.tgz
+			exits 1 'more than a day old' bash nightly`,
 		"restore test with an old or missing backup": backUp + `
 			touch -d '2 days ago' $backups/hourly.tgz
 			exits 1 'more than a day old' bash nightly

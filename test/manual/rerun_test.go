@@ -74,6 +74,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 func (s *sandbox) paste(script string, env ...string) error {
 	script = systemPath.ReplaceAllString(script, "${1}$$ROOT${2}")
 	script = strings.ReplaceAll(script, "10.0.0.1:7700", s.node)
+	script = strings.ReplaceAll(script, "cpctl --data-dir a ", "cpctl ") // the sandbox's node stands in for an embedded member
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
 	bash := exec.CommandContext(ctx, "bash", "-c", read(s.t, "test/manual/testdata/standins")+"trap failed=1 ERR\n"+script+"\nexit $(($? || failed))")

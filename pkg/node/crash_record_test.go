@@ -345,13 +345,19 @@ func (r *recording) snapshot() {
 	}
 }
 
+// onlyMember returns the configuration for a snapshot of n. A node does not serve a state from before
+// it became a member.
+func onlyMember(n *Node) raft.Configuration {
+	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.NodeID)}}}
+}
+
 func (r *recording) sink(index, term uint64) raft.SnapshotSink {
 	r.t.Helper()
 	snaps, err := r.node.snapshots()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	sink, err := snaps.Create(1, index, term, raft.Configuration{}, 1, nil)
+	sink, err := snaps.Create(1, index, term, onlyMember(r.node), 1, nil)
 	if err != nil {
 		r.t.Fatal(err)
 	}

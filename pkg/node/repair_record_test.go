@@ -121,7 +121,7 @@ func replaceBy(n *Node, archive []byte) error {
 	if err != nil {
 		return err
 	}
-	r, err := n.divergence.Stage(c.Image, raftlog.Membership{Index: 1})
+	r, err := n.divergence.Stage(c.Image, raftlog.Membership{Index: 1, Configuration: onlyMember(n)})
 	if err != nil {
 		return err
 	}

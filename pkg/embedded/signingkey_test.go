@@ -122,7 +122,7 @@ func (x *issuer) wantToken(slug, secret string) (kid string) {
 		t.Fatal(err)
 	}
 	var active jose.JSONWebKey
-	token, err := jose.ParseSigned(response.Token, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(keys[0].Alg)})
+	token, err := jose.ParseSignedCompact(response.Token, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(keys[0].Alg)})
 	if err := errors.Join(err, active.UnmarshalJSON(keys[0].PublicJWK)); err != nil {
 		t.Fatal(err)
 	}
@@ -333,7 +333,7 @@ func TestSigningKeyOfASecondAlgorithm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for field, alg := range map[string]jose.SignatureAlgorithm{"id_token": jose.EdDSA, "access_token": jose.ES256} {
-		token, err := jose.ParseSigned(fmt.Sprint(response[field]), []jose.SignatureAlgorithm{alg})
+		token, err := jose.ParseSignedCompact(fmt.Sprint(response[field]), []jose.SignatureAlgorithm{alg})
 		if err == nil {
 			_, err = token.Verify(published)
 		}

@@ -52,7 +52,7 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 		case lastErr != nil && retryable:
 			err = lastErr
 		}
-		err = convertReadError(err)    // a broken connection reaches this point only in a dry run
+		err = convertReadError(err)    // a lost response reaches this point only in a dry run
 		if retryable && !worthTrying { // the deadline is too close for another attempt
 			err = withCause(err, context.DeadlineExceeded)
 		}

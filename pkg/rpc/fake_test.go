@@ -62,6 +62,7 @@ type fake struct {
 	admits      []cluster.AdmitRequest
 	exports     []string      // calls of RecordExport
 	waited      uint64        // last index passed to WaitApplied
+	wait        func() error  // the result of WaitApplied; may be nil
 	contact     time.Duration // result of SinceContact; 1.5 s if zero
 	notified    []string      // node IDs passed to NotifyCommit
 	private     []byte        // returned by PrivateJWK; if empty, it fails
@@ -228,6 +229,9 @@ func (f *fake) WaitApplied(_ context.Context, index uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waited = index
+	if f.wait != nil {
+		return f.wait()
+	}
 	if f.soundErr != nil {
 		return f.soundErr
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
@@ -13,9 +14,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// readIndex returns the leader's read index.
+// readIndex returns the leader's read index. The request changes nothing, so a lost response is
+// CodeUnavailable, and never an unknown outcome.
 func (s *Server) readIndex(ctx context.Context) (uint64, error) {
-	return onLeader(ctx, s, Caller{}, peerReadIndex, struct{}{})
+	index, err := onLeader(ctx, s, Caller{}, peerReadIndex, struct{}{})
+	if errors.Is(err, store.ErrUnknown) {
+		return 0, store.Errorf(store.CodeUnavailable, "%v", err)
+	}
+	return index, err
 }
 
 // AskReadIndex requests the leader's read index on behalf of this node.

@@ -128,8 +128,14 @@ func TestGrantObtainedWithAnAssertionNeedsOne(t *testing.T) {
 	// A token that no longer rotates must stay bound to the key, even if the document allows none again.
 	publish(object{methodField: "private_key_jwt"})
 	x.ok(x.refresh(id, unsigned, signed()...))
+	stored := string(x.store.lastPut)
 	publish(nil)
 	x.want(x.refresh(id, unsigned), 400, "invalid_grant")
+
+	// The releases' recorded stores have no client with a document, so only this check protects the field's format.
+	if want := `"needs_assertion":true`; !strings.Contains(stored, want) {
+		t.Errorf("the stored grant is %s, want it to contain %s", stored, want)
+	}
 }
 
 // signEd25519 returns a JWT with any alg header, which go-jose would refuse to sign.

@@ -371,6 +371,7 @@ type faultyStore struct {
 	countdown int  // the nth operation from now fails
 	loseSwap  bool // compare-and-swap calls succeed, but return an error
 	takes     int
+	lastPut   []byte
 }
 
 var errInjected = errors.New("injected failure")
@@ -393,6 +394,9 @@ func (s *faultyStore) Put(ctx context.Context, key string, value []byte, until t
 	if s.fails() {
 		return errInjected
 	}
+	s.mu.Lock()
+	s.lastPut = value
+	s.mu.Unlock()
 	return s.Memory.Put(ctx, key, value, until)
 }
 

@@ -74,6 +74,9 @@ func TestConcurrentRequiredWritesShareAnFsync(t *testing.T) {
 			}
 			answered.Add(1)
 		})
+		if i == 0 { // otherwise all callers could write before the first sync, and need no second one
+			poll.Until(t, patience, "the first sync has started", func() bool { return h.syncs.Load() == 1 })
+		}
 	}
 	poll.Until(t, patience, "all have written and one sync is under way", func() bool {
 		l.mu.Lock()
@@ -84,6 +87,9 @@ func TestConcurrentRequiredWritesShareAnFsync(t *testing.T) {
 		t.Errorf("%d returned before the sync", n)
 	}
 	h.release <- struct{}{} // the first sync covers the lines written before it started
+	poll.Until(t, patience, "only the first caller has returned, and the second sync has started", func() bool {
+		return answered.Load() == 1 && h.syncs.Load() == 2
+	})
 	h.release <- struct{}{} // the second sync covers the remaining lines
 	asked.Wait()
 	if n := h.syncs.Load(); n > 3 { // allow for one periodic sync in addition to those two

@@ -9,5 +9,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if live.AsCpctl() {
+		dumpGoroutinesOnSignal()
+	}
 	live.LongMain(m, "^Test(SecretSearchFindsEveryEncoding|PermissionCasesCoverEveryRPC)$")
 }

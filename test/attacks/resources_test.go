@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -136,48 +135,4 @@ func wantBounded(t *testing.T, n *live.Node, before usage, mib int) {
 	poll.Until(t, live.Patience, fmt.Sprintf("the memory of node %s has grown by at most %d MiB", n.Name, mib*slack), func() bool {
 		return (usageOf(t, n).rss-before.rss)>>10 <= mib*slack
 	})
-}
-
-// wantNoLeaks stops the cluster's only node with SIGQUIT, and checks in the
-// goroutine dump that no attacker is still being served.
-func (c *target) wantNoLeaks(t *testing.T, b *backgroundWriter) {
-	t.Helper()
-	b.Stop()
-	for _, client := range c.clients {
-		client.Close()
-	}
-	n := c.Nodes[0]
-	// A connection with a queued call takes a few seconds to notice that its peer
-	// is gone.
-	const listeners = 3 // the port, the control socket and the usage report socket
-	poll.Until(t, live.Patience, "the node has no sockets but its listeners", func() bool { return sockets(t, n) == listeners })
-	if err := syscall.Kill(n.PID(), syscall.SIGQUIT); err != nil {
-		t.Fatal(err)
-	}
-	n.Ends(2)
-	log, err := os.ReadFile(n.Log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := strings.Split(string(log), "\ngoroutine ")
-	if len(all) < 10 {
-		t.Fatalf("the dump has only %d goroutines", len(all))
-	}
-	left := 0
-	for _, stack := range all {
-		if strings.Contains(stack, "[runnable]") && strings.Contains(stack, "(*Bucket).Wait") {
-			continue // closing the connection has woken it, but it has not been scheduled yet
-		}
-		for _, work := range []string{"(*Mux).shake", "(*Server).servePeer", "(*Server).serveNewcomer", "rpc.(*service).call", "(*Server).turnAway"} {
-			if strings.Contains(stack, work) {
-				if left++; left <= 3 {
-					t.Errorf("an attacker is still served: goroutine %.1500s", stack)
-				}
-				break
-			}
-		}
-	}
-	if left > 0 || len(all) > 200 {
-		t.Errorf("%d goroutines serve attackers, of %d", left, len(all))
-	}
 }

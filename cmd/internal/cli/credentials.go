@@ -30,7 +30,9 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 	if err != nil {
 		return o, err
 	}
-	e.warnOfSelectors(o.Servers)
+	if err := e.warnOfSelectors(o.Servers); err != nil {
+		return o, err
+	}
 	if e.stopped != nil { // no request may follow a stop, even if a caller has dropped its error
 		return o, e.stopped
 	}

@@ -51,13 +51,13 @@ const emptyIssuerWarning = "%s is empty, so the tenant has no issuer; check for 
 // checkEmptyPairs warns about the empty values of flags that take KEY=VALUE.
 func (e *Env) checkEmptyPairs(cmd *cobra.Command) error {
 	if isAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
-		return Warn(e, Stop, UnlessQuiet, emptyIssuerWarning, "--set issuer=")
+		return WarnOrStop(e, Stop, UnlessQuiet, emptyIssuerWarning, "--set issuer=")
 	}
 	if label := emptyPair(cmd, "selector"); label != "" {
-		return Warn(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
+		return WarnOrStop(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
 	}
 	if label := emptyPair(cmd, "label"); label != "" {
-		return Warn(e, Stop, UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
+		return WarnOrStop(e, Stop, UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
 			store.ShellWord(label), store.ShellWord("labels."+label))
 	}
 	return nil
@@ -88,16 +88,16 @@ func (e *Env) checkEmptyFlag(cmd *cobra.Command, name string) error {
 	earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
 	switch {
 	case name == "tenant" && len(earlier) > 0:
-		return Warn(e, Stop, UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
+		return WarnOrStop(e, Stop, UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
 	case isAmong(cmd, refusedIfEmpty[name]):
 		return Usagef("--%s is empty; nothing was changed", name).
 			WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
 	case name == "issuer" && isAmong(cmd, []string{"tenant"}):
-		return Warn(e, Stop, UnlessQuiet, emptyIssuerWarning, "--issuer")
+		return WarnOrStop(e, Stop, UnlessQuiet, emptyIssuerWarning, "--issuer")
 	case name == "tenant" && commandName(cmd) == "undo":
-		return Warn(e, Stop, EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
+		return WarnOrStop(e, Stop, EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
 	}
-	return Warn(e, Stop, UnlessQuiet, "--%s is empty; check for an unset variable", name)
+	return WarnOrStop(e, Stop, UnlessQuiet, "--%s is empty; check for an unset variable", name)
 }
 
 // IsEmptyFlag reports whether a flag is on the command line with an empty value.

@@ -96,7 +96,7 @@ func TestJSONErrorKeepsAnImportantWarningInItsHint(t *testing.T) {
 	var stderr bytes.Buffer
 	e := (&Env{Err: &stderr}).Begin([]string{"-o", "json"})
 	HoldStderr(e)
-	Warn(e, NoStop, EvenIfQuiet, "reusing a secret")
+	Warn(e, EvenIfQuiet, "reusing a secret")
 	e.End(t.Context(), store.ErrUnavailable)
 	var got struct{ Error store.Error }
 	if err := json.Unmarshal(stderr.Bytes(), &got); err != nil || got.Error.Hint != "warning: reusing a secret" {

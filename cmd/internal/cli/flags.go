@@ -35,7 +35,7 @@ type GlobalFlags struct {
 	Cert      string
 	Key       string
 
-	stopOnWarning bool // see [Warn]
+	stopOnWarning bool // see [WarnOrStop]
 
 	set    *pflag.FlagSet  // all global flags
 	filled map[string]bool // flags whose value comes from the environment

@@ -52,7 +52,7 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 				return nil, Usagef("%s; nothing was changed", e.socketConflict(c, server, id)).
 					WithHint("to use the context, run: unset CPCTL_SERVER\nto use the socket, omit --context")
 			case differs:
-				return nil, e.warnOfSocket(c, server, id)
+				return nil, WarnOrStop(e, Stop, UnlessQuiet, "%s", e.socketWarning(c, server, id))
 			}
 		}
 		checked = append(checked, server)
@@ -73,14 +73,14 @@ func (e *Env) warnOfKnownSockets(c *config.Context, servers []string) {
 	want := contextClusterID(c)
 	for _, server := range servers {
 		if id := socketClusterID(server); id != "" && want != "" && id != want {
-			e.warnOfSocket(c, server, id)
+			Warn(e, UnlessQuiet, "%s", e.socketWarning(c, server, id))
 			return
 		}
 	}
 }
 
-func (e *Env) warnOfSocket(c *config.Context, server, id string) error {
-	return Warn(e, Stop, UnlessQuiet, "%s, and takes precedence; unset one of them", e.socketConflict(c, server, id))
+func (e *Env) socketWarning(c *config.Context, server, id string) string {
+	return e.socketConflict(c, server, id) + ", and takes precedence; unset one of them"
 }
 
 // socketConflict describes a socket whose cluster ID is not that of the context.
@@ -155,38 +155,48 @@ func contextClusterID(c *config.Context) (id string) {
 }
 
 // warnOfSelectors names the cluster in use, once, if a flag that selects it is empty or contradicts --context.
-// [Env.ClientOptions] returns the error if that stops the command.
-func (e *Env) warnOfSelectors(servers []string) {
+func (e *Env) warnOfSelectors(servers []string) error {
 	target, err := e.targetCluster()
 	if err != nil || e.selectorsChecked {
-		return
+		return nil
 	}
 	e.selectorsChecked = true
 
+	for _, doubt := range e.selectorDoubts(servers) {
+		if err := WarnOrStop(e, Stop, UnlessQuiet, "%s this command uses %s", doubt, target.text(0)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// selectorDoubts returns the first clause of each warning of [Env.warnOfSelectors].
+func (e *Env) selectorDoubts(servers []string) (doubts []string) {
 	for _, flag := range []string{"context", "server", "data-dir", "config"} {
 		if s := e.GivenFlag(flag); s.Source == FromFlag && s.Value == "" {
-			Warn(e, Stop, UnlessQuiet, "--%s is empty, so this command uses %s", flag, target.text(0))
+			doubts = append(doubts, "--"+flag+" is empty, so")
 		}
 	}
 
 	if name := e.emptySelector(); name != "" && e.Flags.stopOnWarning { // otherwise, it is a common way to unset the variable
-		Warn(e, Stop, UnlessQuiet, "%s is set but empty, so this command uses %s", name, target.text(0))
+		doubts = append(doubts, name+" is set but empty, so")
 	}
 
 	if e.GivenFlag("context").Source != FromFlag {
-		return
+		return doubts
 	}
 	c, _ := e.namedContext() // a command that needs the context reports the error
 	if c == nil {
-		return
+		return doubts
 	}
 	compare := func(flag, id string) {
 		if e.GivenFlag(flag).Source == FromFlag && id != "" && id != contextClusterID(c) {
-			Warn(e, Stop, UnlessQuiet, "--context and --%s select different clusters; this command uses %s", flag, target.text(0))
+			doubts = append(doubts, "--context and --"+flag+" select different clusters;")
 		}
 	}
 	compare("server", socketClusterID(servers[0]))
 	compare("data-dir", nodeClusterID(e.Flags.DataDir))
+	return doubts
 }
 
 // emptySelector returns a variable that is set but empty, and would otherwise have selected the cluster, or "".

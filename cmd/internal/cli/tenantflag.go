@@ -130,7 +130,7 @@ func WarnOfTenantFlag(e *Env, cmd *cobra.Command) (err error) {
 
 	switch rule := TenantRules[i]; {
 	case rule.Effect == TenantIgnored:
-		err = Warn(e, Stop, UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
+		err = WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
 	case rule.Effect != TenantUnrelated && !readsEveryTenantFlag(cmd):
 		err = e.warnOfReplacedTenants()
 	}
@@ -150,14 +150,14 @@ func WarnOfTenantVariable(e *Env) error {
 	if slug == "" || e.Flags.TenantGiven || e.BoundTo() != "" {
 		return nil
 	}
-	return Warn(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
+	return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
 		commandName(e.command), store.ShellWord(slug))
 }
 
 // WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
 func WarnOfPrunedTenants(e *Env) error {
 	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
-		return Warn(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
+		return WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
 			"to delete only clients and scopes, use --prune")
 	}
 	return nil
@@ -183,7 +183,7 @@ func (e *Env) warnOfReplacedTenants() error {
 		}
 	}
 	if len(replaced) > 0 {
-		return Warn(e, Stop, UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
+		return WarnOrStop(e, Stop, UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
 	}
 	return nil
 }

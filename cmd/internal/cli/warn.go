@@ -9,16 +9,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Stopping says whether --stop-on-warning turns a warning into an error.
+// Stopping says when --stop-on-warning turns a warning into an error.
 type Stopping int
 
 const (
-	// NoStop is for a warning about a command's effect, which includes all of the leader's warnings. If
-	// those stopped a command, they would block lockouts, undos and restores.
-	NoStop Stopping = iota
-
 	// Stop is for a doubtful command line.
-	Stop
+	Stop Stopping = iota
 
 	// StopUnlessPreview is for doubtful input. A preview continues, so that a reviewer sees its effect.
 	StopUnlessPreview
@@ -38,24 +34,32 @@ const stopFlag = "stop-on-warning"
 // serverCommands ignore --stop-on-warning, so that a job's variable cannot keep a server from starting.
 var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
 
-// Warn prints a warning on stderr, or returns it as an error if it stops the command. The caller must
-// return that error before it changes, writes or prints anything. With [NoStop], the result is always nil.
-func Warn(e *Env, stopping Stopping, visibility Visibility, format string, args ...any) error {
-	text := fmt.Sprintf(format, args...)
-	if e.stopsFor(stopping) {
-		e.stopped = store.Errorf(store.CodeRefused, "stopped by a warning: %s; nothing was changed", text).
-			WithHint("if this is intended, pass --%s=false", stopFlag)
-		return e.stopped
-	}
-
+// Warn prints a warning on stderr, and never stops the command. It is for a command's effect, which includes all
+// of the leader's warnings, and for anything that a working job may do on purpose. If those stopped a command,
+// they would block lockouts, undos and restores.
+func Warn(e *Env, visibility Visibility, format string, args ...any) {
 	if e.Flags.quiet && visibility == UnlessQuiet {
-		return nil
+		return
 	}
-
+	text := fmt.Sprintf(format, args...)
 	for line := range strings.SplitSeq("warning: "+text, "\n") { // further lines are commands to run
 		PrintStderr(e, line)
 	}
-	return nil
+}
+
+// WarnOrStop is like [Warn], but returns the warning as an error if --stop-on-warning stops the command. It is
+// for a command line that is almost certainly not what its author meant.
+//
+// The caller must return the error before it changes, writes or prints anything. test/layers checks that the
+// result is used, also that of any other function whose name starts with "warn".
+func WarnOrStop(e *Env, stopping Stopping, visibility Visibility, format string, args ...any) error {
+	if !e.stopsFor(stopping) {
+		Warn(e, visibility, format, args...)
+		return nil
+	}
+	e.stopped = store.Errorf(store.CodeRefused, "stopped by a warning: %s; nothing was changed", fmt.Sprintf(format, args...)).
+		WithHint("if this is intended, pass --%s=false", stopFlag)
+	return e.stopped
 }
 
 // StopsOnWarning reports whether --stop-on-warning is in effect.
@@ -65,7 +69,7 @@ func StopsOnWarning(e *Env) bool { return e.Flags.stopOnWarning }
 func Stopped(e *Env) bool { return e.stopped != nil }
 
 func (e *Env) stopsFor(stopping Stopping) bool {
-	if !e.Flags.stopOnWarning || stopping == NoStop {
+	if !e.Flags.stopOnWarning {
 		return false
 	}
 	return stopping == Stop || !isPreview(e.command)

@@ -192,7 +192,7 @@ const minStrongSecret = 16
 // already use them.
 func NoteShort(e *cli.Env, client, secret string) {
 	if len(secret) < minStrongSecret && !MayBeUnresolved(secret) { // a reference has its own warning
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
+		cli.Warn(e, cli.UnlessQuiet, "%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
 	}
 }
 
@@ -200,7 +200,7 @@ func NoteShort(e *cli.Env, client, secret string) {
 // The secret is not trimmed, because an application may already use it as it is.
 func NoteSpace(e *cli.Env, source, secret string) {
 	if strings.Trim(secret, " \t") != secret {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s: the secret starts or ends with a space or tab, which counts as part of it", source)
+		cli.Warn(e, cli.UnlessQuiet, "%s: the secret starts or ends with a space or tab, which counts as part of it", source)
 	}
 }
 

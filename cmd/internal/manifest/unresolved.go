@@ -58,14 +58,16 @@ func UnresolvedError(source string) *store.Error {
 // WarnUnresolved warns about a secret that [MayBeUnresolved]. isNew says whether the command would make it the
 // active secret. Only then can the warning stop the command.
 func WarnUnresolved(e *cli.Env, source, secret string, isNew bool) error {
-	stopping, visibility := cli.NoStop, cli.UnlessQuiet
+	const format = "%s: the secret looks like an unresolved reference; %s"
 	if isNew {
-		stopping = cli.StopUnlessPreview
+		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, format, source, resolveAdvice)
 	}
-	if isNew || IsVariable(secret) {
+	visibility := cli.UnlessQuiet
+	if IsVariable(secret) {
 		visibility = cli.EvenIfQuiet
 	}
-	return cli.Warn(e, stopping, visibility, "%s: the secret looks like an unresolved reference; %s", source, resolveAdvice)
+	cli.Warn(e, visibility, format, source, resolveAdvice)
+	return nil
 }
 
 // SuspectSettings has the secrets in one object's settings that [MayBeUnresolved], by path. They are never

@@ -53,7 +53,7 @@ func (a *ListFlags) parseSelector(e *cli.Env, selector string) error {
 			return cli.Usagef("--field-selector: %v", err)
 		}
 		if doubt := a.layout.Doubt(condition); doubt != "" {
-			if err := cli.Warn(e, cli.Stop, cli.UnlessQuiet, "%s", doubt); err != nil {
+			if err := cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s", doubt); err != nil {
 				return err
 			}
 		}
@@ -97,7 +97,7 @@ func (a *ListFlags) warnOfMistakenID(e *cli.Env, objects []Listed) error {
 			if a.layout.Kind == kinds.Tenant {
 				column = "slug"
 			}
-			return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s; use %s instead", c.Name, objects[i].Name, column)
+			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s; use %s instead", c.Name, objects[i].Name, column)
 		}
 	}
 	return nil
@@ -111,7 +111,7 @@ func (a *ListFlags) warnOfMisspelledLabel(e *cli.Env, objects []Listed) error {
 	}
 	for _, c := range a.conditions {
 		if near := c.SimilarLabel(docs); near != "" {
-			return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "no object has %s, so that term selects all of them; did you mean labels.%s?", c.Name, near)
+			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "no object has %s, so that term selects all of them; did you mean labels.%s?", c.Name, near)
 		}
 	}
 	return nil

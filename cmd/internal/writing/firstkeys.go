@@ -102,7 +102,7 @@ func (w *Wait) CheckKeys(ctx context.Context, e *cli.Env, c cli.Cluster, slugs [
 		NoteKeylessTenants(ctx, e, c, slugs)
 	default:
 		if err := waitForKeys(ctx, e, c, slugs); err != nil {
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "signing keys may not be in effect yet (%v); to list tenants without keys: cpctl lint", err)
+			cli.Warn(e, cli.UnlessQuiet, "signing keys may not be in effect yet (%v); to list tenants without keys: cpctl lint", err)
 		}
 	}
 }

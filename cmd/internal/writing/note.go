@@ -22,7 +22,7 @@ func ShowNote(e *cli.Env, note string) {
 // showLeaderLine prints one note or warning from the leader.
 func showLeaderLine(e *cli.Env, line string) {
 	if warning, ok := strings.CutPrefix(line, "warning: "); ok {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s", warning)
+		cli.Warn(e, cli.UnlessQuiet, "%s", warning)
 		return
 	}
 	e.Note("%s", line)

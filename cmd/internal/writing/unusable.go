@@ -67,7 +67,7 @@ func (w *Wait) WarnUnmirrored(ctx context.Context, e *cli.Env, c cli.Cluster, sl
 	if len(missing) > 1 {
 		who += " and " + output.Plural(len(missing)-1, "other new tenant")
 	}
-	cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "no connected mirror receives %s; give a mirror a new token with -t %s or --all-tenants: cpctl token create --role mirror",
+	cli.Warn(e, cli.UnlessQuiet, "no connected mirror receives %s; give a mirror a new token with -t %s or --all-tenants: cpctl token create --role mirror",
 		who, store.ShellWord(missing[0]))
 }
 
@@ -83,7 +83,7 @@ func WarnUngated(ctx context.Context, e *cli.Env, c cli.Cluster, slugs []string)
 			return
 		}
 		if !t.Gated {
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "tenant %s is not gated, so gates refuse all its access tokens; to change that: cpctl tenant update %s --set gated=true",
+			cli.Warn(e, cli.UnlessQuiet, "tenant %s is not gated, so gates refuse all its access tokens; to change that: cpctl tenant update %s --set gated=true",
 				slug, store.ShellWord(slug))
 			warnings++
 		}
@@ -116,10 +116,10 @@ func WarnRejectedClients(ctx context.Context, e *cli.Env, c cli.Cluster, clients
 			continue
 		}
 		if warnings++; warnings > maxClientWarnings {
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "cpctl-provider rejects more clients; to list them, run it with --check")
+			cli.Warn(e, cli.UnlessQuiet, "cpctl-provider rejects more clients; to list them, run it with --check")
 			return
 		}
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "cpctl-provider rejects %s, because %s", client.Ref, reason)
+		cli.Warn(e, cli.UnlessQuiet, "cpctl-provider rejects %s, because %s", client.Ref, reason)
 	}
 }
 

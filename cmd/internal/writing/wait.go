@@ -290,14 +290,14 @@ func (w *Wait) printWarnings(e *cli.Env) {
 		if len(slugs) > 1 {
 			noun = "tenants"
 		}
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "no mirror of %s %s has confirmed the change; only providers that read a node's files are known to have it",
+		cli.Warn(e, cli.EvenIfQuiet, "no mirror of %s %s has confirmed the change; only providers that read a node's files are known to have it",
 			noun, listSome(slugs, len(slugs)))
 	}
 	if w.all && !w.answer.MirrorsRemembered {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
+		cli.Warn(e, cli.EvenIfQuiet, "a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
 	}
 	if w.all && w.answer.Stopped.Absent > 0 {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s", stoppedWarning(&w.answer.Stopped))
+		cli.Warn(e, cli.EvenIfQuiet, "%s", stoppedWarning(&w.answer.Stopped))
 	}
 }
 

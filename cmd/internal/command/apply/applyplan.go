@@ -81,7 +81,7 @@ func warnOfOtherOrigin(ctx context.Context, e *cli.Env, c cli.Cluster, origin st
 	if id == "" {
 		return warnOfUnknownCluster(e, err)
 	}
-	return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s); create a new plan for this one (%s)", origin, id)
+	return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s); create a new plan for this one (%s)", origin, id)
 }
 
 // warnOfUnknownCluster handles the error of a request for the cluster's ID, which may be nil. Only a warning
@@ -90,7 +90,8 @@ func warnOfUnknownCluster(e *cli.Env, err error) error {
 	if err == nil || cli.StopsOnWarning(e) {
 		return err
 	}
-	return cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "cannot get the cluster's ID, so the plan is not checked against it: %v", err)
+	cli.Warn(e, cli.UnlessQuiet, "cannot get the cluster's ID, so the plan is not checked against it: %v", err)
+	return nil
 }
 
 // savePlan writes a plan file.
@@ -158,7 +159,7 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) (err error
 
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if saved := flag.Value.String(); saved != typed[flag.Name] && err == nil {
-			err = cli.Warn(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
+			err = cli.WarnOrStop(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
 				flag.Name, store.ShellWord(typed[flag.Name]), flag.Name, store.ShellWord(saved))
 		}
 	})

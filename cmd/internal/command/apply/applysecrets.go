@@ -100,7 +100,7 @@ func (m *manifests) generateSecrets(e *cli.Env, dir string, objects []plan.Objec
 		}
 	}
 	if len(reused) > 0 {
-		err := cli.Warn(e, cli.StopUnlessPreview, cli.EvenIfQuiet,
+		err := cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet,
 			"reusing %s, starting with %s; rotate any that belonged to another cluster or an earlier client, and use a separate directory for each cluster",
 			output.Plural(len(reused), "existing secret"), reused[0])
 		if err != nil {

@@ -110,7 +110,7 @@ func warnOfFailedClients(e *cli.Env, r *importing.Result) error {
 	if len(failed) > 1 {
 		which += " and " + output.Plural(len(failed)-1, "more client")
 	}
-	return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "cannot convert %s", output.OneLine(which))
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "cannot convert %s", output.OneLine(which))
 }
 
 // printImport prints the manifests to stdout and the report to stderr.

@@ -128,7 +128,7 @@ func (m *manifestFlags) checkTenantFlag(all *manifests) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return cli.Warn(m.env, cli.Stop, cli.UnlessQuiet, "the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant",
+	return cli.WarnOrStop(m.env, cli.Stop, cli.UnlessQuiet, "the manifests name %s, which -t %s does not exclude; the flag applies only to manifests without a tenant",
 		nameTenants(others), store.ShellWord(selected))
 }
 
@@ -181,7 +181,7 @@ func (m *manifestFlags) warn(err error) {
 		return
 	}
 	for _, warning := range m.warnings {
-		cli.Warn(m.env, cli.NoStop, cli.UnlessQuiet, "%s", warning)
+		cli.Warn(m.env, cli.UnlessQuiet, "%s", warning)
 	}
 	m.warnings = nil
 }
@@ -270,7 +270,7 @@ func (m *manifests) warnOfEmptiedTenants(e *cli.Env, result *cluster.Applied) er
 	}
 	for _, lacking := range []string{"client or scope", kinds.Client, kinds.Scope} {
 		if slugs := emptied[lacking]; len(slugs) > 0 {
-			return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet,
+			return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet,
 				"--prune deletes from %s, for which the manifests have no %s; check that -f names the whole directory", nameTenants(slugs), lacking)
 		}
 	}

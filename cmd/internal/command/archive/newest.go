@@ -38,7 +38,7 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 	}
 	slices.SortFunc(files, func(a, b candidate) int { return cmp.Or(newestFirst(a, b), b.modified.Compare(a.modified)) })
 	if len(rank) > 1 {
-		err := cli.Warn(e, cli.Stop, cli.EvenIfQuiet, "%s has archives of several clusters; to choose one, pass its newest file: %s", dir, describeClusters(files))
+		err := cli.WarnOrStop(e, cli.Stop, cli.EvenIfQuiet, "%s has archives of several clusters; to choose one, pass its newest file: %s", dir, describeClusters(files))
 		if err != nil {
 			return "", err
 		}
@@ -47,7 +47,7 @@ func newestArchive(e *cli.Env, dir string) (string, error) {
 
 	if len(misnamed) > 0 {
 		if newest := slices.MinFunc(misnamed, newestFirst); chosen < 0 || newestFirst(newest, files[chosen]) < 0 {
-			cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "skipping the newest archive, %s, because its name does not end in .tgz; to copy it, pass its file", newest.path)
+			cli.Warn(e, cli.EvenIfQuiet, "skipping the newest archive, %s, because its name does not end in .tgz; to copy it, pass its file", newest.path)
 		}
 	}
 	if chosen < 0 {
@@ -112,7 +112,7 @@ func listCandidates(e *cli.Env, dir string) (files, misnamed []candidate, err er
 func verifyOrWarn(e *cli.Env, path string) bool {
 	_, err := snapshot.Verify(path)
 	if err != nil {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "skipping %s: %v", path, err)
+		cli.Warn(e, cli.EvenIfQuiet, "skipping %s: %v", path, err)
 	}
 	return err == nil
 }

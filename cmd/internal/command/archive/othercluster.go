@@ -34,7 +34,7 @@ func warnOfOtherCluster(ctx context.Context, e *cli.Env, file, source, requestID
 		if err == nil && earlier.State == cluster.RequestApplied { // a retry changes nothing
 			return nil
 		}
-		return cli.Warn(e, cli.StopUnlessPreview, cli.UnlessQuiet,
+		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet,
 			"%s is from another cluster (%s), and this cluster (%s) already has tenants", file, source, target)
 	})
 }

@@ -168,7 +168,7 @@ func (u *undo) show(a *cluster.Applied) error {
 		u.env.Note("also check the manifests of %s", output.Plural(more, "more object"))
 	}
 	if len(u.excluded) > 0 {
-		cli.Warn(u.env, cli.NoStop, cli.EvenIfQuiet, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())
+		cli.Warn(u.env, cli.EvenIfQuiet, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())
 	}
 	return err
 }

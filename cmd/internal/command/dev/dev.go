@@ -137,7 +137,7 @@ func (o *options) run(ctx context.Context, env *cli.Env, version string) (err er
 	}
 	p.serve(listener, s)
 	if !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
-		cli.Warn(env, cli.NoStop, cli.EvenIfQuiet, "anyone who can reach %s can log in as anyone, and knows the clients' secret", o.listen)
+		cli.Warn(env, cli.EvenIfQuiet, "anyone who can reach %s can log in as anyone, and knows the clients' secret", o.listen)
 	}
 	if err := s.print(env); err != nil {
 		return err

@@ -41,7 +41,7 @@ func (o *options) gatedServer(env *cli.Env) string {
 	last := o.gates[len(o.gates)-1]
 	for _, other := range o.gates {
 		if other != last && other != "" {
-			cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "--gate %s is ignored, because only the last one counts; start more gates with: cpctl gate", store.ShellWord(other))
+			cli.Warn(env, cli.UnlessQuiet, "--gate %s is ignored, because only the last one counts; start more gates with: cpctl gate", store.ShellWord(other))
 		}
 	}
 	return last
@@ -95,7 +95,7 @@ func (g *localGate) join(env *cli.Env, m manifests) error {
 		g.api.Scopes = t.RegistrationScopes
 	}
 	if t.Registration != "open" && len(t.ClientMetadataHosts) == 0 {
-		cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "MCP clients cannot register in tenant %s; add \"registration: open\" to its manifest", t.Slug)
+		cli.Warn(env, cli.UnlessQuiet, "MCP clients cannot register in tenant %s; add \"registration: open\" to its manifest", t.Slug)
 	}
 
 	resources := t.Resources

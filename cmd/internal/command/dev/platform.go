@@ -124,7 +124,7 @@ func createTenants(ctx context.Context, env *cli.Env, client *rpc.Client, m mani
 		return manifest.LocateObjects(err, m.documents)
 	}
 	for _, warning := range applied.Warnings {
-		cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "%s", warning)
+		cli.Warn(env, cli.UnlessQuiet, "%s", warning)
 	}
 	for _, w := range m.wanted {
 		if w.Kind == kinds.Tenant {

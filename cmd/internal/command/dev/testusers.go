@@ -70,7 +70,7 @@ func unblockClient(env *cli.Env, w *plan.Wanted) {
 	edit(w, []string{"identity_providers"}) // they name the old server's upstreams
 	if c.BackchannelLogoutURI != "" || c.FrontchannelLogoutURI != "" {
 		edit(w, []string{"backchannel_logout_uri", "backchannel_logout_session_required", "frontchannel_logout_uri", "frontchannel_logout_session_required"})
-		cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "%s: ignoring its back-channel or front-channel logout URI, for which cpctl-provider would reject it", w.Ref())
+		cli.Warn(env, cli.UnlessQuiet, "%s: ignoring its back-channel or front-channel logout URI, for which cpctl-provider would reject it", w.Ref())
 	}
 	if c.Enabled || c.Annotations["import.disabled"] == "" || len(c.RedirectURIs) == 0 {
 		return
@@ -80,7 +80,7 @@ func unblockClient(env *cli.Env, w *plan.Wanted) {
 		edit(w, nil, field("redirect_uris", c.RedirectURIs), field("application_type", "native"))
 	}
 	edit(w, []string{"enabled"})
-	cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "%s: enabled only here, with the redirect URI %s; set its redirect_uris", w.Ref(), c.RedirectURIs[0])
+	cli.Warn(env, cli.UnlessQuiet, "%s: enabled only here, with the redirect URI %s; set its redirect_uris", w.Ref(), c.RedirectURIs[0])
 }
 
 // claimsBesides returns the sorted names of the users' claims that neither passedOn nor a system scope covers.
@@ -117,7 +117,7 @@ func (m *manifests) extendProfile(env *cli.Env, tenant string, names []string) {
 		extended := m.wanted[i]
 		edit(&extended, nil, field("claims", append(doc.(*store.Scope).Claims, name)))
 		if _, err := manifest.Complete(extended); err != nil {
-			cli.Warn(env, cli.NoStop, cli.UnlessQuiet, "tokens of %s lack the claim %q: %v", tenant, name, err)
+			cli.Warn(env, cli.UnlessQuiet, "tokens of %s lack the claim %q: %v", tenant, name, err)
 			continue
 		}
 		m.wanted[i], added = extended, append(added, name)

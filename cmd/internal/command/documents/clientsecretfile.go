@@ -125,12 +125,12 @@ func (o *secretOut) warnOfOtherSecret(ctx context.Context, e *cli.Env, c cli.Clu
 		return nil
 	}
 
-	stopping := cli.Stop
+	const format = "no secret is generated for %s, and %s holds one whose hint is not this client's; use a separate file for each client"
 	if ans.Outcome == mutation.Created && !ans.DryRun && !ans.Replayed { // it is too late to stop
-		stopping = cli.NoStop
+		cli.Warn(e, cli.UnlessQuiet, format, ans.Name, o.flags.out)
+		return nil
 	}
-	return cli.Warn(e, stopping, cli.UnlessQuiet, "no secret is generated for %s, and %s holds one whose hint is not this client's; use a separate file for each client",
-		ans.Name, o.flags.out)
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, format, ans.Name, o.flags.out)
 }
 
 // refusePrintedSecret returns the error for an empty --secret-out, unless req generates no secret. Only the
@@ -190,7 +190,7 @@ func (o *secretOut) deliver(ctx context.Context, e *cli.Env, c cli.Cluster, ans 
 			e.Note("%s: no secret was generated", ans.Name)
 		}
 	case o.hidesSecret(e):
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: the secret was not shown; to replace it:\n%s", ans.Name, o.replacementOfNew(ans))
+		cli.Warn(e, cli.EvenIfQuiet, "%s: the secret was not shown; to replace it:\n%s", ans.Name, o.replacementOfNew(ans))
 	case o.file != nil:
 		return o.save(e, ans)
 	default:

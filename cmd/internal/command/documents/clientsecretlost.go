@@ -51,7 +51,7 @@ func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, 
 	case !o.flags.cmd.Flags().Changed("request-id") && !o.hidesSecret(e): // no other process has sent this request
 		return lost("the response that had it was lost")
 	}
-	cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s: a repeated request cannot show its secret again; if it never arrived, replace it:\n%s", ans.Name, commands)
+	cli.Warn(e, cli.EvenIfQuiet, "%s: a repeated request cannot show its secret again; if it never arrived, replace it:\n%s", ans.Name, commands)
 	return nil
 }
 

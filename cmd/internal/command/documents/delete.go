@@ -101,7 +101,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 func warnOfMissingTenant(ctx context.Context, e *cli.Env, c cli.Cluster, slug string) {
 	_, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Tenant, Tenant: slug, Name: slug})
 	if errors.Is(err, store.ErrNotFound) {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "tenant %q does not exist", slug)
+		cli.Warn(e, cli.UnlessQuiet, "tenant %q does not exist", slug)
 	}
 }
 

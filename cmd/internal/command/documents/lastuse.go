@@ -78,7 +78,7 @@ func warnIfInUse(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, 
 	uses, _ := c.Usage(ctx, cluster.UsageRequest{Tenant: ref.Tenant, ClientID: ref.Name})
 	for _, u := range uses {
 		if age := max(e.CurrentTime().Sub(u.Time.Std()), 0); u.SecretID == secretID && u.ClientID != "" && age < recentUse {
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "the last reported use of secret %s was %s ago; applications that still use it will fail", secretID, output.Span(age))
+			cli.Warn(e, cli.UnlessQuiet, "the last reported use of secret %s was %s ago; applications that still use it will fail", secretID, output.Span(age))
 		}
 	}
 }
@@ -105,7 +105,7 @@ func warnOfExpiry(e *cli.Env, stillUsed []listedSecret) {
 	}
 	now := e.CurrentTime()
 	for _, s := range stillUsed {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "secret %s of client/%s/%s expires in %s, but was used %s ago",
+		cli.Warn(e, cli.EvenIfQuiet, "secret %s of client/%s/%s expires in %s, but was used %s ago",
 			s.ID, s.Tenant, s.ClientID, output.Span(s.ExpiresAt.Std().Sub(now)), output.Span(max(now.Sub(s.Time.Std()), 0)))
 	}
 	first := stillUsed[0]

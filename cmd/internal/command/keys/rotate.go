@@ -116,7 +116,7 @@ func warnOfOtherAlg(e *cli.Env, alg string, ans *mutation.Answer) {
 	}
 	for _, key := range keyset.Keys {
 		if key.State == state && key.Alg != alg {
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "this rotation activates a key for %s, and --alg applies only to its successor%s", key.Alg, advice)
+			cli.Warn(e, cli.UnlessQuiet, "this rotation activates a key for %s, and --alg applies only to its successor%s", key.Alg, advice)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func keepReplacedKey(e *cli.Env, path string, exported pki.Keyring) error {
 	}
 	kept, err := saveWithoutReplacing(path+"."+suffix, content)
 	if err == nil {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "%s had %s; it is kept as %s", path, what, kept)
+		cli.Warn(e, cli.EvenIfQuiet, "%s had %s; it is kept as %s", path, what, kept)
 	}
 	return err
 }

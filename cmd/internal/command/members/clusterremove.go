@@ -146,16 +146,16 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives loca
 		noteCanLose(e, r.Voters, r.CanLose)
 	}
 	if r.AuditLogMissing != "" {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "the audit log of node %q was not copied to the other members; keep audit/ from its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
+		cli.Warn(e, cli.UnlessQuiet, "the audit log of node %q was not copied to the other members; keep audit/ from its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
 	}
 	if slices.Equal(archives.backupNodes, []string{r.Removed.ID}) {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "node %q was the only node with scheduled backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
+		cli.Warn(e, cli.UnlessQuiet, "node %q was the only node with scheduled backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
 	}
 	if n := archives.deletions[r.Removed.Name]; n > 0 {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "node %q has the only copy of %s saved before tenant deletions; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
+		cli.Warn(e, cli.UnlessQuiet, "node %q has the only copy of %s saved before tenant deletions; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
 	}
 	if slices.Contains(archives.listMirrors, r.Removed.ID) {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "--wait-all forgets the mirrors and gates that were last connected to node %q, even if they still serve old data; compare your servers with: cpctl cluster mirrors", r.Removed.Name)
+		cli.Warn(e, cli.UnlessQuiet, "--wait-all forgets the mirrors and gates that were last connected to node %q, even if they still serve old data; compare your servers with: cpctl cluster mirrors", r.Removed.Name)
 	}
 	return nil
 }

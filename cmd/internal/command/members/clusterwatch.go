@@ -53,7 +53,7 @@ func watchStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		case forPeople && e.CanRedraw():
 			err = screen.Draw(view.text(e), e.Height())
 		case view.err != nil:
-			cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "%s", outageText(view.err))
+			cli.Warn(e, cli.UnlessQuiet, "%s", outageText(view.err))
 		case forPeople:
 			e.Skimmable = true
 			_, err = fmt.Fprintln(e.Out, view.text(e))

@@ -256,7 +256,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		return err
 	}
 	if access.Role(args.Role) != access.Node && time.Duration(args.TTL) > defaultTokenTTL {
-		cli.Warn(e, cli.NoStop, cli.UnlessQuiet, "--ttl limits only the token; the login renews itself until you run: cpctl cert revoke %s", store.ShellWord(args.Name))
+		cli.Warn(e, cli.UnlessQuiet, "--ttl limits only the token; the login renews itself until you run: cpctl cert revoke %s", store.ShellWord(args.Name))
 	}
 	noteNextStep(ctx, e, c, args, out, "the token can be used once, until "+created.ExpiresAt.Std().Format(time.RFC3339))
 	return err

@@ -205,7 +205,7 @@ func warnIfUnowned(e *cli.Env, t *mutation.Trust) error {
 	if known == nil || slices.ContainsFunc(t.Claims, identifies) {
 		return nil
 	}
-	return cli.Warn(e, cli.Stop, cli.UnlessQuiet, "anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "anyone can get a JWT from %s, and none of the trust's claims is known to identify an owner; "+
 		"unless you are sure that one does, the trust needs a claim such as %s", t.Issuer, known[0])
 }
 

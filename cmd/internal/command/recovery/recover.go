@@ -142,7 +142,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 	}
 
 	if target, err := os.Readlink(r.Aside); err == nil {
-		cli.Warn(e, cli.NoStop, cli.EvenIfQuiet, "raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir)
+		cli.Warn(e, cli.EvenIfQuiet, "raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir)
 	}
 
 	message := fmt.Sprintf("generation %d, recovery %s; excluded members: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -22,12 +23,7 @@ func TestArchiveOfAnyPhaseShowsTheOlderKey(t *testing.T) {
 		{"after the switch", newer, mutation.Rollover{Old: older}},
 		{"after the rekey", newer, mutation.Rollover{Past: []mutation.PastKey{{KeyName: older}}}},
 	} {
-		tx := store.NewImage().Begin()
-		err := errors.Join(tx.PutSystem(applier.ClusterPath, mutation.Found{KeyCheck: tt.active.Check}), tx.PutSystem(applier.RekeyPath, tt.roll))
-		if err != nil {
-			t.Fatal(err)
-		}
-		archive, _ := tx.Freeze(1, 1)
+		archive := archiveWithKeys(t, tt.active, tt.roll)
 		if !isOlderKey(archive, older.Check, newer.Check) {
 			t.Errorf("%s: isOlderKey(older, newer) = false", tt.name)
 		}
@@ -35,4 +31,36 @@ func TestArchiveOfAnyPhaseShowsTheOlderKey(t *testing.T) {
 			t.Errorf("%s: isOlderKey(newer, older) = true", tt.name)
 		}
 	}
+}
+
+func TestArchiveOfARebuiltClusterShowsNoOrderOfItsInheritedKeys(t *testing.T) {
+	first, second, own := mutation.KeyName{Check: "first"}, mutation.KeyName{Check: "second"}, mutation.KeyName{Check: "own"}
+	finished := []mutation.PastKey{{KeyName: second, Roll: records.InheritedRoll}}
+	for name, roll := range map[string]mutation.Rollover{
+		"before a rekey":               {Roll: records.InheritedRoll, Old: second},
+		"after the inherited rotation": {Past: finished},
+		"in its own rotation":          {Roll: "r", Next: own, Past: finished},
+	} {
+		archive := archiveWithKeys(t, first, roll)
+		if isOlderKey(archive, first.Check, second.Check) || isOlderKey(archive, second.Check, first.Check) {
+			t.Errorf("%s: isOlderKey = true for an inherited key", name)
+		}
+	}
+
+	// The cluster's own rotation is an ordinary one, which a rekey resumes.
+	archive := archiveWithKeys(t, own, mutation.Rollover{Roll: "r", Old: first, Past: finished})
+	if !isOlderKey(archive, first.Check, own.Check) {
+		t.Error("isOlderKey(first, own) = false")
+	}
+}
+
+func archiveWithKeys(t *testing.T, active mutation.KeyName, roll mutation.Rollover) *store.Image {
+	t.Helper()
+	tx := store.NewImage().Begin()
+	err := errors.Join(tx.PutSystem(applier.ClusterPath, mutation.Found{KeyCheck: active.Check}), tx.PutSystem(applier.RekeyPath, roll))
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive, _ := tx.Freeze(1, 1)
+	return archive
 }

@@ -309,6 +309,11 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 // every voter has the new one.
 func isOlderKey(archive *store.Image, a, b string) bool {
 	roll, active := records.Rollover(archive), records.Found(archive).KeyCheck
+	// An inherited rotation shows nothing, even once it has finished, because its cluster did not know the order.
+	retired, _ := roll.Done(records.InheritedRoll)
+	if roll.Roll == records.InheritedRoll || retired.Check == a || retired.Check == b {
+		return false
+	}
 	isFormer := func(check string) bool {
 		wasActive := func(key mutation.PastKey) bool { return key.Check == check && !key.Replaced }
 		return check == roll.Old.Check || slices.ContainsFunc(roll.Past, wasActive)

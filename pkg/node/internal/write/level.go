@@ -2,11 +2,8 @@ package write
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -51,16 +48,4 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	}
 	pending.OmitNewDefaults = true
 	return true, nil
-}
-
-// noteLevel adds the request's effect on the cluster level to the response's note.
-func noteLevel(answer *mutation.Answer, pending *complete.PendingRequest) {
-	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
-	notes := effects.LevelNotes(answer.DryRun)
-	if strings.Contains(answer.Note, "warning: ") { // whatever follows a warning is printed as part of it
-		notes = append(notes, answer.Note)
-	} else if answer.Note != "" {
-		notes = slices.Insert(notes, 0, answer.Note)
-	}
-	answer.Note = strings.Join(notes, "; ")
 }

@@ -59,6 +59,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 		return w.answerFromState(ctx, pending)
 	}
 
+	completed.NoteLevel(pending)
 	answer, err := completed.Answer(img, img.Index, result)
 	if err != nil {
 		return nil, err
@@ -66,7 +67,6 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 
 	answer.DryRun = true
 	answer.Secret = ""
-	noteLevel(answer, pending)
 	return answer, nil
 }
 

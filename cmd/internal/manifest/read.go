@@ -20,8 +20,8 @@ type Limits struct {
 	Documents int // total number of documents; default 20,000
 }
 
-// maxSkippedListed is the maximum number of skipped files listed in a note.
-const maxSkippedListed = 5
+// maxNamedFiles is the maximum number of files that a note names.
+const maxNamedFiles = 5
 
 const (
 	defaultBytes     = 64 << 20
@@ -211,6 +211,22 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 	return docs, unclear
 }
 
+// Blank returns the manifests in the directories of -f that contain only white space. [Read] accepts those.
+func Blank(e *cli.Env, paths []string) (blank []string) {
+	for _, path := range paths {
+		files, _, _ := sources(path) // Read has already reported any error
+		for _, file := range files {
+			if !file.found { // it cannot be blank, and may be a pipe
+				continue
+			}
+			if b, err := e.ReadText(file.name, maxDocument); err == nil && len(bytes.TrimSpace(b)) == 0 {
+				blank = append(blank, file.name)
+			}
+		}
+	}
+	return blank
+}
+
 // documentsOf parses an arbitrary file as a manifest and reports whether that succeeded.
 func documentsOf(e *cli.Env, path string, values *Values, room *budget) ([]*Document, bool) {
 	b, err := e.ReadText(path, maxDocument)
@@ -228,9 +244,14 @@ func noteSkipped(e *cli.Env, skipped []string) {
 	if len(skipped) == 0 {
 		return
 	}
-	named := strings.Join(skipped[:min(len(skipped), maxSkippedListed)], ", ")
-	if more := len(skipped) - maxSkippedListed; more > 0 {
+	e.Note("skipped %s (in a directory, only non-hidden files ending in %s are read)", NameFiles(skipped), strings.Join(cli.ManifestEndings, ", "))
+}
+
+// NameFiles lists the first few paths, and counts the others.
+func NameFiles(paths []string) string {
+	named := strings.Join(paths[:min(len(paths), maxNamedFiles)], ", ")
+	if more := len(paths) - maxNamedFiles; more > 0 {
 		named += fmt.Sprintf(" and %d more", more)
 	}
-	e.Note("skipped %s (in a directory, only non-hidden files ending in %s are read)", named, strings.Join(cli.ManifestEndings, ", "))
+	return named
 }

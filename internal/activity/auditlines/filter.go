@@ -31,7 +31,7 @@ func (f *Filter) Match(l *audit.Line) bool {
 		return false
 	case f.By != "" && !history.IsBy(l.Actor, f.By):
 		return false
-	case len(f.Types) > 0 && !slices.ContainsFunc(f.Types, func(t string) bool { return isType(l.Type, t) }):
+	case len(f.Types) > 0 && !slices.ContainsFunc(f.Types, func(t string) bool { return IsType(l.Type, t) }):
 		return false
 	case !f.Until.IsZero() && l.Time.After(f.Until):
 		return false
@@ -97,8 +97,8 @@ func Owner(actor, target string) string {
 	return slug
 }
 
-// isType reports whether eventType matches pattern, which is a full type, a kind or a verb.
-func isType(eventType, pattern string) bool {
+// IsType reports whether eventType matches pattern, which is a full type, a kind or a verb.
+func IsType(eventType, pattern string) bool {
 	pattern = strings.TrimSuffix(pattern, ".*")
 	return eventType == pattern || strings.HasPrefix(eventType, pattern+".") || strings.HasSuffix(eventType, "."+pattern)
 }

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,7 +117,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	}
 
 	result, err := m.compare(ctx, c, wanted)
-	wanted.warnUnresolved(m.env, result) // which does not stop a preview
+	stop := wanted.warnUnresolved(m.env, result)
 	switch {
 	case wanted.againstArchive:
 	case missing != nil:
@@ -127,7 +128,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	case !result.Checked && !result.Replayed:
 		m.env.Note("the leader runs an earlier version, so this diff skips some of the checks that apply performs")
 	}
-	return result, err
+	return result, cmp.Or(err, stop)
 }
 
 // compare requests the diff, including the checks that an apply performs.
@@ -139,6 +140,7 @@ func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *m
 	wanted.willGenerate = m.secretsOut != ""
 
 	result, err := wanted.apply(ctx, m.env, c, args)
+	m.warnOfBlankFiles(result)
 	switch {
 	case wanted.plan != nil && errors.Is(err, store.ErrConflict):
 		return m.doneAlready(ctx, c, wanted, wanted.plan.Difference, err)

@@ -35,7 +35,8 @@ type manifestFlags struct {
 	strict      bool           // drift counts as a difference
 	offline     bool           // no apply will follow, so secrets are not needed
 
-	warnings []string // about placeholders; printed by warn
+	warnings      []string // about placeholders; printed by warn
+	blanksChecked bool     // warnOfBlankFiles has read the files
 }
 
 func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
@@ -238,6 +239,19 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 		}
 	}
 	return nil
+}
+
+// warnOfBlankFiles warns once if objects are pruned while a manifest is blank, as it is after "sed <f >f". That
+// does not stop the command, because a template may produce nothing on purpose. result may be nil.
+func (m *manifestFlags) warnOfBlankFiles(result *cluster.Applied) {
+	if result == nil || result.Deleted == 0 || m.blanksChecked {
+		return
+	}
+	m.blanksChecked = true
+	if blank := manifest.Blank(m.env, m.files); len(blank) > 0 {
+		cli.Warn(m.env, cli.EvenIfQuiet, "pruning deletes %s; check that no manifest was emptied by mistake, because there is nothing in %s",
+			output.Plural(result.Deleted, "object"), manifest.NameFiles(blank))
+	}
 }
 
 // warnOfEmptiedTenants warns if --prune deletes from a tenant for which the manifests have no client or scope,

@@ -5,9 +5,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/activity/auditlines"
 )
 
-// eventTypes lists the types of audit records for completion. docs/formats.md describes them.
+// eventTypes lists the types of audit records. docs/formats.md describes them.
 var eventTypes = strings.Fields(`
 	apply undo restore recover snapshot.save
 	tenant.create tenant.update tenant.delete
@@ -22,6 +25,27 @@ var eventTypes = strings.Fields(`
 	check.repair state.drift state.repair state.give sys.level sys.time
 	connect secret.check read call
 	node.start audit.handover audit.lost audit.recovered audit.reopened`)
+
+// warnOfUnknownTypes warns about each value of --type that matches no known type. That does not stop the command,
+// because a newer node may log further types.
+func warnOfUnknownTypes(e *cli.Env, patterns []string) {
+	for _, pattern := range patterns {
+		if len(matchingTypes(pattern)) > 0 {
+			continue
+		}
+		advice := "to see the types in use, omit --type"
+		kind, _, _ := strings.Cut(pattern, ".")
+		if related := matchingTypes(kind); len(related) > 0 {
+			advice = "the related types are " + strings.Join(related, ", ")
+		}
+		cli.Warn(e, cli.UnlessQuiet, "--type %q matches no known type; %s", pattern, advice)
+	}
+}
+
+// matchingTypes returns the types that a value of --type selects.
+func matchingTypes(pattern string) []string {
+	return slices.DeleteFunc(slices.Clone(eventTypes), func(name string) bool { return !auditlines.IsType(name, pattern) })
+}
 
 // completeTypes completes the last element of a comma-separated list of event types.
 func completeTypes(_ *cobra.Command, _ []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {

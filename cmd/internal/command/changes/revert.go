@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/activity/history"
@@ -21,7 +22,8 @@ import (
 
 // prepare reads the changes made at the revision and builds the patches that revert them.
 func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
-	u.wanted, u.notes, u.manifestNotes, u.managed, u.newest = nil, nil, nil, nil, map[string]uint64{}
+	u.wanted, u.notes, u.manifestNotes, u.rotations, u.managed = nil, nil, nil, nil, nil
+	u.newest = map[string]uint64{}
 	revision := u.args.Undo
 	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: revision - 1}, Last: revision}}, 0)
 	if err != nil {
@@ -67,12 +69,13 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 			u.newest[c.Object] = later[c.Object][n-1].Revision
 		}
 	}
+	reasons := slices.Concat(u.notes, u.rotations)
 	if len(u.wanted) == 0 && len(u.excluded) > 0 {
 		return store.Errorf(store.CodeRefused, "revision %d has no changes in tenant %q that can be reverted; nothing was changed", revision, u.tenant).
-			WithHint("%s", strings.Join(append(u.notes, u.excludedHint()), "\n"))
+			WithHint("%s", strings.Join(append(reasons, u.excludedHint()), "\n"))
 	}
 	if len(u.wanted) == 0 {
-		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
+		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(reasons, "\n"))
 	}
 	return u.noteOverwrites(ctx, c)
 }
@@ -137,13 +140,17 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 		return err
 	}
 	u.notes = append(u.notes, notes...)
+	rotation := rotationWarning(c, currentDocument(c, later), u.env.CurrentTime())
+	if rotation != "" {
+		u.rotations = append(u.rotations, rotation)
+	}
 	if len(patch) == 0 && len(notes) > 0 {
 		return nil
 	}
 	if len(patch) == 0 {
 		if lost := lostSecrets(c); lost != "" {
 			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored (%s); see: cpctl history %[1]s", store.ShellWord(c.Object), lost))
-		} else if len(secretDifference(c)) > 0 {
+		} else if rotation == "" && len(secretDifference(c)) > 0 {
 			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored; see: cpctl history %[1]s", store.ShellWord(c.Object)))
 		}
 		return nil // nothing to revert: only the secrets or the owner changed
@@ -163,10 +170,7 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 // noteLater adds notes about the steps that the user must take after the undo.
 func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	ref := c.Ref()
-	current := c.After
-	if len(later) > 0 {
-		current = later[len(later)-1].After
-	}
+	current := currentDocument(c, later)
 	switch lost := lostSecrets(c); {
 	case lost == "":
 	case c.After == nil:
@@ -194,6 +198,46 @@ func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	if len(fields) > 0 {
 		u.managed = append(u.managed, managedRevert{change: c, later: later, owner: now.Applied.Owner, fields: fields})
 	}
+}
+
+// currentDocument returns an object as it is after c and its later changes.
+func currentDocument(c *history.Change, later []history.Change) json.RawMessage {
+	if len(later) == 0 {
+		return c.After
+	}
+	return later[len(later)-1].After
+}
+
+// rotationWarning returns a warning if c began a rotation of a client's secret that is still running, or "". An
+// application that is rolled back with the undo would fail when its secret expires.
+func rotationWarning(c *history.Change, current json.RawMessage, now time.Time) string {
+	old := secretIn(current, store.SecretRetiring)
+	isRunning := old.ID != "" && old.ExpiresAt > store.TimeOf(now)
+	if !isRunning {
+		return ""
+	}
+	beganIt := secretIn(c.Before, store.SecretActive).ID == old.ID && secretIn(c.After, store.SecretRetiring).ID == old.ID
+	if !beganIt {
+		return ""
+	}
+	ref := c.Ref()
+	return fmt.Sprintf("%s keeps its new secret, and the old one (%s) expires at %s; to cancel the rotation, unless the old secret has leaked:\n"+
+		"cpctl client secret revoke %s %s -t %s", c.Object, old.ID, old.ExpiresAt,
+		store.ShellWord(ref.Name), store.ShellWord(secretIn(current, store.SecretActive).ID), store.ShellWord(ref.Tenant))
+}
+
+// secretIn returns a client's secret that has the given state, or the zero value.
+func secretIn(doc json.RawMessage, state string) store.Secret {
+	var client struct {
+		Secrets []store.Secret `json:"secrets"`
+	}
+	_ = json.Unmarshal(doc, &client) // a missing document has none
+	for _, secret := range client.Secrets {
+		if secret.State == state {
+			return secret
+		}
+	}
+	return store.Secret{}
 }
 
 // lostSecrets lists the IDs of the secrets that c removed from a client.

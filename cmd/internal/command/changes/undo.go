@@ -80,6 +80,9 @@ type undo struct {
 	by      string // who made the change
 	restore string // how to restore the tenants that the change deleted
 
+	// rotations has a warning for each rotation of a secret that the change began, and that is still running.
+	rotations []string
+
 	// manifestNotes has one note for each object that the next apply may change again.
 	manifestNotes []string
 
@@ -166,6 +169,9 @@ func (u *undo) show(a *cluster.Applied) error {
 	}
 	if more := len(u.manifestNotes) - maxNamed; more > 0 {
 		u.env.Note("also check the manifests of %s", output.Plural(more, "more object"))
+	}
+	for _, warning := range u.rotations {
+		cli.Warn(u.env, cli.EvenIfQuiet, "%s", warning)
 	}
 	if len(u.excluded) > 0 {
 		cli.Warn(u.env, cli.EvenIfQuiet, "this undo covers only tenant %q; %s", u.tenant, u.excludedHint())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -46,6 +48,8 @@ type secretOut struct {
 	flags *secretFlags
 	req   *mutation.Request
 	file  *cli.PendingFile // nil for stdout
+
+	warned bool // the file holds an earlier secret of the client, and a warning has said so
 }
 
 // prepare reads the secret to import, or opens the file for the generated secret. It runs before
@@ -102,13 +106,12 @@ func (o *secretOut) checkFileFirst(ctx context.Context, e *cli.Env, c cli.Cluste
 }
 
 // warnOfOtherSecret warns if the creation that ans responds to generates no secret, and the file holds one that
-// is not the client's. A job would deliver that secret to the wrong customer. Only hints are compared, so the
-// file's content is not sent anywhere.
+// is not the client's. A job would deliver that secret to the wrong customer.
 func (o *secretOut) warnOfOtherSecret(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
-	secrets := secretsOf(ans.Document)
-	mayHaveSecret := ans.Secret != "" || len(secrets) > 0 || ans.Changed // checkReplay handles a changed client
+	client := parseSecrets(ans.Document)
+	mayHaveSecret := ans.Secret != "" || len(client.Secrets) > 0 || ans.Changed // checkReplay handles a changed client
 	generates := ans.Outcome == mutation.Created && o.req.Secret == nil && mayHaveSecret
-	if o.req.Op != mutation.OpClientCreate || generates {
+	if o.req.Op != mutation.OpClientCreate || generates || o.warned {
 		return nil
 	}
 	stored := o.storedHint(e)
@@ -118,19 +121,52 @@ func (o *secretOut) warnOfOtherSecret(ctx context.Context, e *cli.Env, c cli.Clu
 	if ref, err := store.ParseRef(ans.Name); err == nil && ans.Replayed { // a replay may lack the document
 		// If this request fails, the warning is the safe choice.
 		if now, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name}); err == nil {
-			secrets = secretsOf(now.Document)
+			client = parseSecrets(now.Document)
 		}
 	}
-	if slices.ContainsFunc(secrets, func(s secretItem) bool { return s.Hint == stored }) {
+	if slices.ContainsFunc(client.Secrets, func(s secretItem) bool { return s.Hint == stored }) {
 		return nil
 	}
 
-	const format = "no secret is generated for %s, and %s holds one whose hint is not this client's; use a separate file for each client"
-	if ans.Outcome == mutation.Created && !ans.DryRun && !ans.Replayed { // it is too late to stop
-		cli.Warn(e, cli.UnlessQuiet, format, ans.Name, o.flags.out)
+	warning := fmt.Sprintf("no secret is generated for %s, and %s holds one", ans.Name, o.flags.out)
+	// Searches are rate limited and audited, so there is one only if it can prevent a stop.
+	if cli.StopsOnWarning(e) && isEndedSecret(ctx, c, client, o.storedSecret(e)) {
+		o.warned = true
+		cli.Warn(e, cli.UnlessQuiet, "%s of its earlier secrets, which is revoked or expired; do not deploy that file", warning)
 		return nil
 	}
-	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, format, ans.Name, o.flags.out)
+
+	warning += " whose hint is not this client's; use a separate file for each client"
+	if len(client.Ended) > 0 {
+		warning += ", or delete the file if it has an earlier secret"
+	}
+	if ans.Outcome == mutation.Created && !ans.DryRun && !ans.Replayed { // it is too late to stop
+		cli.Warn(e, cli.UnlessQuiet, "%s", warning)
+		return nil
+	}
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s", warning)
+}
+
+// isEndedSecret reports whether the node confirms that a secret, which is not a current one of the client, once
+// was. It comes from an arbitrary file, so it is sent only if cpctl may have generated it.
+func isEndedSecret(ctx context.Context, c cli.Cluster, client clientSecrets, secret string) bool {
+	if len(client.Ended) == 0 || !hasGeneratedForm(secret) {
+		return false
+	}
+	// Generated secrets have fast hashes, which the first page covers.
+	page, err := c.IdentifySecret(ctx, cluster.IdentifyRequest{Tenant: client.Tenant, Secret: secret})
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(page.Matches, func(m cluster.SecretMatch) bool {
+		ofDeletedClient := m.ExpiresAt != 0 && m.ExpiresAt < client.CreatedAt
+		return m.ClientID == client.ClientID && !ofDeletedClient
+	})
+}
+
+// hasGeneratedForm reports whether a text has the form of the secrets that cpctl generates.
+func hasGeneratedForm(text string) bool {
+	return strings.HasPrefix(text, pki.SecretPrefix) && pki.IsGenerated(text)
 }
 
 // refusePrintedSecret returns the error for an empty --secret-out, unless req generates no secret. Only the

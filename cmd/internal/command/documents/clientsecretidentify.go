@@ -14,7 +14,6 @@ import (
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -44,7 +43,7 @@ func newSecretIdentify(env *cli.Env) *cobra.Command {
 		if args.Secret == "" {
 			return cli.Usagef("the input is empty").WithHint("pass the secret on stdin: %s < FILE", cmd.CommandPath())
 		}
-		if copied := strings.Trim(args.Secret, " \t\r\n\"'"); strings.HasPrefix(copied, pki.SecretPrefix) && pki.IsGenerated(copied) {
+		if copied := strings.Trim(args.Secret, " \t\r\n\"'"); hasGeneratedForm(copied) {
 			args.Secret = copied // a generated secret has no spaces or quotes of its own
 		}
 		if env.Flags.TenantGiven {

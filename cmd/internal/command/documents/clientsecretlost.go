@@ -90,15 +90,25 @@ func newestSecret(doc json.RawMessage) secretItem {
 }
 
 // secretsOf returns the secrets in a client's document, newest first.
-func secretsOf(doc json.RawMessage) []secretItem {
-	var client clientSecrets
+func secretsOf(doc json.RawMessage) []secretItem { return parseSecrets(doc).Secrets }
+
+// parseSecrets decodes the part of a client document that describes its secrets.
+func parseSecrets(doc json.RawMessage) (client clientSecrets) {
 	_ = json.Unmarshal(doc, &client) // a missing document has none
-	return client.Secrets
+	return client
 }
 
-// storedHint returns the hint of the secret that the destination already holds, or "" unless the destination
-// is a readable regular file with a secret.
+// storedHint returns the hint of [secretOut.storedSecret], or "" if there is none.
 func (o *secretOut) storedHint(e *cli.Env) string {
+	if secret := o.storedSecret(e); secret != "" {
+		return pki.SecretHint(secret)
+	}
+	return ""
+}
+
+// storedSecret returns the secret that the destination already holds, or "" unless the destination is a readable
+// regular file with a secret.
+func (o *secretOut) storedSecret(e *cli.Env) string {
 	if o.file == nil || o.file.Direct {
 		return ""
 	}
@@ -107,7 +117,7 @@ func (o *secretOut) storedHint(e *cli.Env) string {
 	if err != nil {
 		return ""
 	}
-	return pki.SecretHint(secret)
+	return secret
 }
 
 // replacement returns the commands that replace a secret that nobody has, one per line. They keep the

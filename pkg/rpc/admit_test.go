@@ -75,7 +75,7 @@ func TestUnauthorizedStreamIsDeniedWithAReason(t *testing.T) {
 	streams := map[string]func(context.Context, *Client) error{
 		"snapshot": func(ctx context.Context, c *Client) error { return err2(c.Snapshot(ctx, io.Discard)) },
 		"state": func(ctx context.Context, c *Client) error {
-			return err2(c.stream(ctx, wire.StreamRequest{Op: "state"}, func(net.Conn) error { return nil }))
+			return err2(c.beginDownload().attempt(ctx, wire.StreamRequest{Op: "state"}, func(net.Conn) error { return nil }))
 		},
 		wire.StreamStaleSnapshot:      func(ctx context.Context, c *Client) error { return err2(c.StaleSnapshot(ctx, io.Discard)) },
 		wire.StreamRestore:            restore(false),
@@ -115,7 +115,7 @@ func TestNoOpApplyByAReaderDoesNotFloodTheAuditLog(t *testing.T) {
 
 	burst := int(server.DeniedRate.AtOnce)
 	for i := range 2 * burst {
-		_, err := reader.sendManifests(soon(t), nil, cluster.ApplyRequest{RequestID: fmt.Sprint(i)})
+		_, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{RequestID: fmt.Sprint(i)})
 		if err != nil && (i < burst || !errors.Is(err, store.ErrUnavailable)) {
 			t.Fatalf("apply %d: %v", i, err)
 		}
@@ -123,7 +123,7 @@ func TestNoOpApplyByAReaderDoesNotFloodTheAuditLog(t *testing.T) {
 	if n := log.count(); n < burst || n > burst*3/2 {
 		t.Errorf("%d audit records for %d applies", n, 2*burst)
 	}
-	if _, err := reader.sendManifests(soon(t), nil, cluster.ApplyRequest{DryRun: true}); err != nil {
+	if _, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{DryRun: true}); err != nil {
 		t.Errorf("a diff is not audited, so it is not limited: %v", err)
 	}
 }

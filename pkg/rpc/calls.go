@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"strings"
 	"time"
 
@@ -36,51 +35,19 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 		req.Seed = make([]byte, 32)
 		rand.Read(req.Seed) // crypto/rand never fails
 	}
-	unknown := false
-	final := func(last *store.Error) *store.Error {
-		if !unknown {
-			return last
-		}
 
-		e := store.Errorf(store.CodeUnknown, "it is not known whether the change was made (request ID %s)", req.ID)
-		e.Hint = last.Hint
-		if !errors.Is(last, store.ErrUnavailable) { // the retries were rejected, so add the reason to the hint
-			e.Hint = strings.Trim(last.Hint+"\n"+last.Message, "\n")
-		}
-		return e
-	}
-	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (*mutation.Answer, error) {
+	a := c.begin(server.ClusterWrite.MayChange(req), unknownWrite(req.ID))
+	return retry(ctx, a, func(conn *wire.Conn) (*mutation.Answer, error) {
 		req.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
-		return server.ClusterWrite.Send(ctx, conn, *req)
-	}, func(err error) (bool, error) {
-		switch {
-		case errors.Is(err, wire.ErrBroken), errors.Is(err, store.ErrUnknown):
-			unknown, req.Again = true, true
-			return true, nil
-		case errors.Is(err, store.ErrUnavailable):
-			return true, nil
-		case unknown && !isFinalDecision(err):
-			return c.hasMultipleServers(), final(wire.ErrorOf(err)) // another server may know the outcome
-		}
-
-		return false, err
-	}, final)
+		req.Again = req.Again || a.lost
+		return send(ctx, conn, server.ClusterWrite, *req)
+	})
 }
 
 // Get returns one document in the form shown to users, without hashes or encrypted values.
 func (c *Client) Get(ctx context.Context, args cluster.GetRequest) (*cluster.GetAnswer, error) {
 	r, err := callRetrying(ctx, c, server.ClusterGet, args)
 	return r, suggestStale(args.Read, err)
-}
-
-// suggestStale adds a hint about --stale to the error of a read that found no leader.
-func suggestStale(o cluster.ReadOptions, err error) error {
-	var e *store.Error
-	noLeader := errors.As(err, &e) && errors.Is(e, errNoLeader)
-	if !noLeader || o.Stale {
-		return err
-	}
-	return e.WithHint("%s\nto read a node's last known state, run the same command with --stale", e.Hint)
 }
 
 // List returns the documents of one kind, sorted by name. It returns all of them unless args.Limit
@@ -256,8 +223,10 @@ func (c *Client) Transfer(ctx context.Context, args cluster.TransferRequest) (*c
 	return callRetrying(ctx, c, server.ClusterTransfer, args)
 }
 
-// Rekey rotates the cluster key and waits for the rotation to finish. It calls progress after each
-// step. If a rotation is already in progress, Rekey resumes it.
+// Rekey rotates the cluster key and waits for the rotation to finish. It calls progress, if not nil,
+// after each step. If a rotation is already in progress, Rekey resumes it.
+//
+// Call [Client.ExportClusterKey] again afterward, because the old key cannot decrypt new archives.
 func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*cluster.Rekeyed, error) {
 	var args cluster.RekeyRequest
 	ensureRequestID(&args.Roll)
@@ -269,7 +238,9 @@ func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*c
 		}
 		if err == nil {
 			last, args.Roll = r, r.Roll
-			progress(r)
+			if progress != nil {
+				progress(r)
+			}
 			if ctx.Err() == nil {
 				continue
 			}
@@ -302,7 +273,12 @@ func (c *Client) Request(ctx context.Context, args cluster.RequestQuery) (*clust
 
 // CreateToken registers a token.
 func (c *Client) CreateToken(ctx context.Context, args cluster.TokenRequest) (*cluster.ChangedToken, error) {
-	return callRetrying(ctx, c, server.ClusterCreateToken, args)
+	advice := "run the command again; this attempt may have created a token that nobody received, so revoke it with: " +
+		"cpctl token revoke " + store.ShellWord(args.ID)
+	a := c.begin(server.ClusterCreateToken.MayChange(&args), unknownRequest(advice))
+	return retry(ctx, a, func(conn *wire.Conn) (*cluster.ChangedToken, error) {
+		return send(ctx, conn, server.ClusterCreateToken, args)
+	})
 }
 
 // RevokeToken revokes a token.
@@ -331,10 +307,11 @@ func (c *Client) Remove(ctx context.Context, args cluster.RemoveRequest) (*clust
 	createdAt, noTime := ensureRequestID(&args.RequestID)
 	args.NoTime = noTime
 	sent := args.Again
-	return callRetryingWith(ctx, c, server.ClusterRemove, func() cluster.RemoveRequest {
+	a := c.begin(server.ClusterRemove.MayChange(&args), unknownRequest(runAgain))
+	return retry(ctx, a, func(conn *wire.Conn) (*cluster.RemoveAnswer, error) {
 		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		args.Again, sent = sent, true
-		return args
+		return send(ctx, conn, server.ClusterRemove, args)
 	})
 }
 
@@ -363,16 +340,12 @@ func (c *Client) SetAutoremove(ctx context.Context, args cluster.AutoremoveReque
 func (c *Client) Leave(ctx context.Context, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
 	createdAt, noTime := ensureRequestID(&args.RequestID)
 	args.NoTime = noTime
-	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (*cluster.RemoveAnswer, error) {
+	a := c.begin(server.ClusterLeave.MayChange(&args), unknownLeave)
+	a.unrepeatable = true
+	return retry(ctx, a, func(conn *wire.Conn) (*cluster.RemoveAnswer, error) {
 		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
-		return server.ClusterLeave.Send(ctx, conn, args)
-	}, func(err error) (bool, error) {
-		if errors.Is(err, wire.ErrBroken) { // includes a timeout after the request was sent
-			return false, store.Errorf(store.CodeUnknown, "the node was asked to leave but did not respond").
-				WithHint("check on another node whether it has left: cpctl cluster members --server HOST:PORT")
-		}
-		return errors.Is(err, store.ErrUnavailable), err
-	}, func(last *store.Error) *store.Error { return last })
+		return send(ctx, conn, server.ClusterLeave, args)
+	})
 }
 
 // rekeyUnfinished returns the error for a cluster key rotation that timed out.

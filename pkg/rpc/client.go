@@ -3,7 +3,6 @@ package rpc
 import (
 	"bytes"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Options configures a [Client].
@@ -74,15 +72,9 @@ type Client struct {
 	current      int                    // index of the server in use, or of the next one to try
 	round        int                    // number of completed passes through servers; -1 before the first begins
 	outcomes     map[string]lastAttempt // keyed by server
+	recorded     uint64                 // number of outcomes so far
 	waitReported bool                   // opts.Waiting was called
 }
-
-// Bounds of the delay between attempts. The delay starts short, so that a call succeeds soon after
-// an election, and grows to limit the load from waiting scripts.
-const (
-	firstPause = 20 * time.Millisecond
-	maxPause   = 100 * time.Millisecond
-)
 
 // waitNotice is how long a call waits before opts.Waiting is called.
 const waitNotice = 2500 * time.Millisecond
@@ -154,23 +146,6 @@ func (c *Client) closeConn() error {
 	err := c.conn.Close()
 	c.conn = nil
 	return err
-}
-
-// isTransient reports whether err means that the cluster is unavailable or that the outcome is unknown.
-func isTransient(err error) bool {
-	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
-}
-
-// isFinalDecision reports whether err is the cluster's final decision on a request, as opposed to
-// the failure of a single attempt. A node that was removed or has failed does not know the outcome
-// of earlier attempts.
-func isFinalDecision(err error) bool {
-	for _, attempt := range []error{store.ErrDenied, store.ErrIntegrity, store.ErrNewer, store.ErrInternal} {
-		if errors.Is(err, attempt) {
-			return false
-		}
-	}
-	return true
 }
 
 // ensureRequestID generates a request ID if *id is empty, and returns the time when the request was

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -19,9 +20,8 @@ func contextError(ctx context.Context) error {
 	return cmp.Or(ctx.Err(), context.DeadlineExceeded)
 }
 
-// matchContext makes *err match the error of ctx, if ctx has ended the call. Every function that loops over
-// attempts defers it. The code stays, and so does the text after a timeout. A rejection is left alone, because
-// more time would not have changed it.
+// matchContext makes *err match the error of ctx, if ctx has ended the call. The code stays, and so does the
+// text after a timeout. A rejection is left alone, because more time would not have changed it.
 func matchContext(ctx context.Context, err *error) {
 	e, ok := errors.AsType[*store.Error](*err)
 	if !ok || !isTransient(e) {
@@ -47,4 +47,11 @@ func withCause(err, cause error) error {
 	both := store.Errorf(e.Code, "%s%.0w", e.Message, errors.Join(err, cause))
 	both.Hint, both.Fields = e.Hint, e.Fields
 	return both
+}
+
+// deadlinePassed reports whether ctx is done or its deadline has passed. A dial can notice the
+// deadline before the context does. Callers use this to prefer an earlier, more useful error to a
+// timeout.
+func deadlinePassed(ctx context.Context) bool {
+	return ctx.Err() != nil || stall.Expired(ctx)
 }

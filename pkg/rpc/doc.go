@@ -7,11 +7,13 @@
 // cluster and mutation define the requests and responses. Calls retry until their context is done, so give
 // them a deadline. The error then matches both the context's error and store.ErrUnavailable or
 // store.ErrUnknown. Test for store.ErrUnknown first, because it means that a change may have been made.
+// A read or a dry run never returns it.
 //
 // Most other types, such as [GetArgs], are aliases for types of package cluster, and exist only for
 // compatibility. The rest, such as [Server] and [Call], are for the node and the wire format.
 //
-// calls.go has a method for each call, and retry.go decides when to retry.
+// calls.go has a method for each call. attempts.go decides when to retry, and whether an outcome is unknown.
+// retry.go applies that rule to calls, and stream.go to archives and manifests. errors.go words the failures.
 // The other parts are under internal/:
 //
 //	server        handles calls; created by NewServer

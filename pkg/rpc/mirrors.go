@@ -56,7 +56,7 @@ func (c *Client) DismissMirrors(ctx context.Context, args cluster.DismissRequest
 }
 
 // Wait reports on which nodes and mirrors a change is in effect. It waits at most args.WaitMS for
-// those that are pending.
+// those that are pending. The error is nil even if some lack the change, so check the answer's tallies.
 //
 // If the server runs an earlier version, Wait does not wait, and derives the result from the
 // cluster's status. For a caller that may not read the status, the result then counts no nodes.

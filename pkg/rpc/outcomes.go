@@ -1,17 +1,17 @@
 package rpc
 
 import (
-	"context"
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// lastAttempt is the outcome of the most recent attempt to call a server.
+// lastAttempt is the outcome of the most recent attempt to call a server. Concurrent calls share these, because they
+// take turns at the servers, so that one call may never try them all.
 type lastAttempt struct {
+	number   uint64       // counts the client's outcomes, from 1
 	refusal  *store.Error // set if the server rejected the client, or the client rejected the server
 	answered bool         // the server accepted a call
 }
@@ -47,6 +47,8 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 	if c.outcomes == nil {
 		c.outcomes = map[string]lastAttempt{}
 	}
+	c.recorded++
+	o.number = c.recorded
 	c.outcomes[server] = o
 	return o.refusal
 }
@@ -64,14 +66,15 @@ func (c *Client) refusalAfterClose(server string, raw *wire.RawConn) *store.Erro
 // at least one has rejected the client, and the rest are unreachable. It returns nil while a server
 // may still accept the client. Two kinds of rejection do not end the attempts while another server is
 // merely unreachable: an unknown host name, and a server whose state has diverged.
-func (c *Client) finalRefusal() *store.Error {
+func (a *attempts) finalRefusal() *store.Error {
+	c := a.client
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	var refusal *store.Error
 	unreached := false
 	for _, server := range c.servers {
-		o, asked := c.outcomes[server.String()]
+		o, asked := a.outcomeLocked(server.String())
 		switch {
 		case !asked || o.answered:
 			return nil
@@ -92,46 +95,18 @@ func (c *Client) finalRefusal() *store.Error {
 	return refusal
 }
 
-// hasRefused reports whether a server rejected the client's most recent attempt.
-func (c *Client) hasRefused(server string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.outcomes[server].refusal != nil
+// hasRefused reports whether a server rejected the client's most recent attempt during this call.
+func (a *attempts) hasRefused(server string) bool {
+	a.client.mu.Lock()
+	defer a.client.mu.Unlock()
+	o, asked := a.outcomeLocked(server)
+	return asked && o.refusal != nil
 }
 
-// findLiveServer pings the servers and makes the first one that responds the current server. It is
-// called before opening a stream. A server sends nothing until a stream ends, so the stream itself
-// cannot tell a busy server from a hung one. If no server responds, findLiveServer retries until ctx
-// is done. It ignores other errors, which the stream will report.
-func (c *Client) findLiveServer(ctx context.Context) error {
-	began, failures := time.Now(), map[string]string{}
-	for {
-		clear(failures)
-		for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
-			conn, server, err := c.connection(ctx)
-			if err == nil {
-				_, err = wire.Do[struct{}, struct{}](ctx, conn, "Cluster."+wire.PingMethod, nil, struct{}{})
-				if goodbye := new(wire.Goodbye); errors.As(err, &goodbye) {
-					c.dropConn(conn)
-				}
-				if !errors.Is(err, wire.ErrBroken) {
-					return nil // any response shows that the server is alive
-				}
-				c.nextServer(conn, true)
-			}
-			if why := wire.Reason(err); why == wire.NoAnswer {
-				failures[server] = why
-				if !deadlinePassed(ctx) {
-					c.reportWait(began, server, why, conn != nil)
-				}
-			}
-		}
-
-		if len(failures) < len(c.allServers()) {
-			return nil
-		}
-		if deadlinePassed(ctx) {
-			return c.timedOut(failures, time.Since(began))
-		}
-	}
+// outcomeLocked returns a server's last outcome, and whether that is from after the call began. Earlier ones do
+// not count, because the client may have a new certificate by now, or the server may have been repaired. The
+// caller holds the client's mu.
+func (a *attempts) outcomeLocked(server string) (o lastAttempt, asked bool) {
+	o = a.client.outcomes[server]
+	return o, o.number > a.earlier
 }

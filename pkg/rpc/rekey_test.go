@@ -59,7 +59,7 @@ func TestRekeyTimeoutNamesWhatItWaitsFor(t *testing.T) {
 			return &cluster.Rekeyed{Roll: roll, Phase: "begun", KeyID: "4ew", Waiting: []string{"n3 does not answer"}}, nil
 		}}
 		c, _ := serveFake(t, f)
-		_, err := c.Rekey(within(t, 200*time.Millisecond), func(*cluster.Rekeyed) {})
+		_, err := c.Rekey(within(t, 200*time.Millisecond), nil)
 		var e *store.Error
 		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Message, "n3 does not answer") || !strings.Contains(e.Hint, "cpctl cluster rekey") {
 			t.Errorf("err = %v", err)

@@ -6,8 +6,10 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -110,4 +112,84 @@ func (c *Client) allServers() []endpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.servers)
+}
+
+// connection returns the connection in use, or connects to the next server. It also
+// returns the name of the server for messages.
+func (c *Client) connection(ctx context.Context) (*wire.Conn, string, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.conn != nil {
+		return c.conn, c.servers[c.current].String(), nil
+	}
+
+	if err := c.checkServers(); err != nil {
+		return nil, "", err
+	}
+	to := c.currentLocked(ctx)
+	server := to.String()
+	within, cancel := context.WithTimeout(ctx, c.connectTimeout())
+	defer cancel()
+	conn, err := c.dial(within, to, wire.ProtocolRPC)
+	if err != nil {
+		c.current++
+		return nil, server, err
+	}
+
+	c.opts.Log.Debug("connected", "server", server)
+	c.conn = wire.NewConn(conn, nil, logResponses(c.opts.Log, server))
+	return c.conn, server, nil
+}
+
+// connectTimeout returns the timeout for one connection attempt. With several servers it starts short
+// and doubles in each round, so that slow links succeed eventually.
+func (c *Client) connectTimeout() time.Duration {
+	if len(c.servers) == 1 {
+		return dialTimeout
+	}
+	return min(firstDialTimeout<<min(c.round, 8), dialTimeout)
+}
+
+// nextServer closes conn and moves on to the next server. A working connection to the only server
+// stays open.
+func (c *Client) nextServer(conn *wire.Conn, broken bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.conn != conn {
+		return // another call has already moved on
+	}
+	if broken || len(c.servers) > 1 {
+		c.closeConn()
+		c.current++
+	}
+}
+
+// dropConn closes a connection that the server has rejected or closed, without moving on to the next server.
+// The server would not read further calls on it, so their outcome would appear unknown.
+func (c *Client) dropConn(conn *wire.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.conn == conn {
+		c.closeConn()
+	}
+}
+
+// serversInOrder returns the servers, beginning with the current one.
+func (c *Client) serversInOrder(ctx context.Context) []endpoint {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.currentLocked(ctx)
+	return slices.Concat(c.servers[c.current:], c.servers[:c.current])
+}
+
+// switchServer moves on to the next server, if there are several. Calls in progress on the current
+// connection fail and are retried.
+func (c *Client) switchServer() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.servers) > 1 {
+		c.closeConn()
+		c.current++
+	}
 }

@@ -44,7 +44,7 @@ func TestStaleSnapshotIsDeniedOverTheNetwork(t *testing.T) {
 
 	// Another node's socket does not count.
 	local := access.Local("0")
-	_, err := connect(access.Node, "n2").stream(soon(t), wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}, func(conn net.Conn) error {
+	_, err := connect(access.Node, "n2").beginDownload().attempt(soon(t), wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}, func(conn net.Conn) error {
 		if err := wire.AwaitReady(conn, ""); err != nil {
 			return err
 		}

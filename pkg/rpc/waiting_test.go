@@ -48,20 +48,21 @@ func TestUnknownHostIsNotRetried(t *testing.T) {
 	t.Parallel()
 	nowhere := &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "nowhere", IsNotFound: true}}
 	c := NewClient(Options{Servers: []string{"nowhere:7700", "10.0.0.1:7700"}})
+	call := c.beginRead()
 	c.recordAttempt("nowhere:7700", nil, nowhere)
-	if err := c.finalRefusal(); err != nil {
+	if err := call.finalRefusal(); err != nil {
 		t.Errorf("before the other one was asked: %v", err)
 	}
 	c.recordAttempt("10.0.0.1:7700", nil, errors.New("connection refused"))
-	if err := c.finalRefusal(); err != nil {
+	if err := call.finalRefusal(); err != nil {
 		t.Errorf("while the other one may come: %v", err)
 	}
 	c.recordAttempt("10.0.0.1:7700", nil, nowhere)
-	if err := c.finalRefusal(); err == nil || err.Code != store.CodeUnavailable {
+	if err := call.finalRefusal(); err == nil || err.Code != store.CodeUnavailable {
 		t.Errorf("with no host at all: %v", err)
 	}
 	c.recordAttempt("10.0.0.1:7700", nil, store.Errorf(store.CodeDenied, "another cluster"))
-	if err := c.finalRefusal(); err == nil || err.Code != store.CodeDenied {
+	if err := call.finalRefusal(); err == nil || err.Code != store.CodeDenied {
 		t.Errorf("when the other one refuses: %v", err)
 	}
 }

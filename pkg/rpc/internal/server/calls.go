@@ -7,6 +7,7 @@ import (
 	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -35,7 +36,7 @@ var (
 	ClusterCheckSecret    = reads("Cluster.CheckSecret", mayInTenant(access.Verify), (*Server).checkSecret)
 	ClusterIdentifySecret = reads("Cluster.IdentifySecret", mayInTenant(access.Verify), (*Server).identifySecret)
 	ClusterRequest        = reads("Cluster.Request", mayInTenant(access.Read), (*Server).request)
-	ClusterWrite          = changes("Cluster.Write", mayWrite, (*Server).write, writeEvent, writeOutcome).reserves(documentMemory).deniedWith(denyWrite)
+	ClusterWrite          = changes("Cluster.Write", mayWrite, (*Server).write, writeEvent, writeOutcome).reserves(documentMemory).deniedWith(denyWrite).readsIf(isDryRun)
 	peerWrite             = changes("Peer.Write", anyNode, (*Server).writeHere, writeEvent, writeOutcome)
 
 	// Keys.
@@ -44,7 +45,7 @@ var (
 	ClusterCheckKeys        = reads("Cluster.CheckKeys", mayInTenant(access.Read), (*Server).checkKeys)
 	peerKeySet              = reads("Peer.KeySet", anyNode, (*Server).keySet)
 	ClusterRekey            = leader("Rekey", may(access.Rotate), nodeHandler(Node.Rekey), rekeyEvent, rekeyOutcome)
-	ClusterExportClusterKey = changes("Cluster.ExportClusterKey", may(access.Export), (*Server).exportClusterKey, clusterKeyExportEvent, noOutcome)
+	ClusterExportClusterKey = changes("Cluster.ExportClusterKey", may(access.Export), (*Server).exportClusterKey, clusterKeyExportEvent, noOutcome).readsIf(always)
 	peerClusterKey          = changes("Peer.ClusterKey", anyNode, (*Server).clusterKey, clusterKeyEvent, noOutcome)
 
 	// Cluster health.
@@ -56,8 +57,8 @@ var (
 	peerLastReports  = reads("Peer.LastReports", anyNode, (*Server).lastReportsHere)
 	peerReady        = reads("Peer.Ready", anyNode, (*Server).readyHere)
 	peerReadIndex    = reads("Peer.ReadIndex", anyNode, (*Server).readIndexHere)
-	ClusterCheck     = changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, checkEvent, noOutcome)
-	peerCheck        = reads("Peer.Check", anyNode, (*Server).checkHere) // any repairs are logged by the Cluster.Check call
+	ClusterCheck     = changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, checkEvent, noOutcome).readsIf(always) // even with repairs, the result is only a report
+	peerCheck        = reads("Peer.Check", anyNode, (*Server).checkHere)                                                        // any repairs are logged by the Cluster.Check call
 	peerDigest       = reads("Peer.Digest", anyNode, (*Server).digest)
 
 	// Members.
@@ -70,7 +71,7 @@ var (
 	ClusterRemove        = changes("Cluster.Remove", may(access.Members), (*Server).remove, removeEvent, removeOutcome)
 	peerRemove           = changes("Peer.Remove", anyNode, (*Server).removeHere, removeEvent, removeOutcome)
 	ClusterLeave         = changes("Cluster.Leave", may(access.Members), (*Server).leave, leaveEvent, removeOutcome)
-	ClusterSetAutoremove = changes("Cluster.SetAutoremove", may(access.Status), (*Server).setAutoremove, autoremoveEvent, autoremoveOutcome)
+	ClusterSetAutoremove = changes("Cluster.SetAutoremove", may(access.Status), (*Server).setAutoremove, autoremoveEvent, autoremoveOutcome).readsIf(keepsAutoremove)
 	peerSetAutoremove    = changes("Peer.SetAutoremove", anyNode, (*Server).setAutoremoveHere, autoremoveEvent, autoremoveOutcome)
 
 	// Mirrors, and waiting for a change to take effect.
@@ -86,7 +87,7 @@ var (
 	peerUsage    = reads("Peer.Usage", anyNode, (*Server).usageHere)
 
 	// Cluster policy.
-	ClusterPolicy = leader("Policy", mayInTenant(access.Read), nodeHandler(fullnode.Policy.Policy), policyEvent, policyOutcome).
+	ClusterPolicy = leader("Policy", mayInTenant(access.Read), nodeHandler(fullnode.Policy.Policy), policyEvent, policyOutcome).readsIf(keepsPolicy).
 			ifLeaderIsOlder("cannot restrict who imports signing keys, so operators can still import them")
 
 	// Tokens and certificates.
@@ -98,7 +99,7 @@ var (
 	ClusterCerts       = reads("Cluster.Certs", may(access.Certs), (*Server).certs).reserves(wire.PageBytes)
 	ClusterRenew       = leader("Renew", mayInTenant(access.Renew), (*Server).renewHere, renewEvent, enrolOutcome)
 	ClusterRevoke      = leader("Revoke", may(access.Certs), (*Server).revokeHere, revokeEvent, revokeOutcome)
-	ClusterRotate      = leader("Rotate", may(access.Rotate), nodeHandler(Node.Rotate), rotateEvent, rotateOutcome)
+	ClusterRotate      = leader("Rotate", may(access.Rotate), nodeHandler(Node.Rotate), rotateEvent, rotateOutcome).readsIf(keepsCA)
 
 	// Trusts. Logins arrive without a certificate; see [Server.login].
 	ClusterTrusts      = reads("Cluster.Trusts", may(access.Trusts), (*Server).listTrusts)
@@ -241,6 +242,18 @@ func (c *Method[A, R]) reserves(bytes int) *Method[A, R] {
 	c.response = bytes
 	return c
 }
+
+// readsIf declares the arguments with which an audited call changes nothing; see [Method.MayChange].
+func (c *Method[A, R]) readsIf(isRead func(*A) bool) *Method[A, R] {
+	c.isRead = isRead
+	return c
+}
+
+func always[A any](*A) bool                             { return true }
+func isDryRun(r *mutation.Request) bool                 { return r.DryRun }
+func keepsAutoremove(r *cluster.AutoremoveRequest) bool { return r.Set == nil }
+func keepsPolicy(r *cluster.PolicyRequest) bool         { return r.Set == nil || r.DryRun }
+func keepsCA(r *cluster.RotateRequest) bool             { return r.Look }
 
 // deniedWith sets a function that derives a more precise denial from the arguments.
 func (c *Method[A, R]) deniedWith(denial func(access.Actor, *A) error) *Method[A, R] {

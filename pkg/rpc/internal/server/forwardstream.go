@@ -67,11 +67,12 @@ func forwardStream[R any](ctx context.Context, dial streamDialer, payload string
 		return fail(store.CodeUnavailable, err)
 	}
 	answer, sent, err := transfer(conn)
+	dryRun := req.Restore.DryRun || (req.Apply != nil && req.Apply.DryRun)
 	switch {
 	case err == nil, errors.As(err, new(*store.Error)):
 		return answer, err
-	case sent:
+	case sent && !dryRun:
 		return fail(store.CodeUnknown, err)
 	}
-	return fail(store.CodeUnavailable, err) // the leader did not receive the whole payload
+	return fail(store.CodeUnavailable, err) // the leader has changed nothing
 }

@@ -53,6 +53,7 @@ type Method[A, R any] struct {
 	event   func(*A) audit.Event  // describes the request in the audit log; nil if the call only reads
 	outcome func(*audit.Event, R) // adds a successful response to the event
 
+	isRead      func(*A) bool                // see [Method.readsIf]; may be nil
 	peer        *Method[A, R]                // the method under which the call is forwarded; see [leader]
 	response    int                          // see [Method.reserves]
 	denial      func(access.Actor, *A) error // see [Method.deniedWith]; may be nil
@@ -63,6 +64,14 @@ func (c *Method[A, R]) Messages() (call, reply any)  { return new(wire.Call[A]),
 func (c *Method[A, R]) OnlyReads() bool              { return c.event == nil }
 func (c *Method[A, R]) Allows(by access.Actor) error { return c.may.check(by) }
 func (c *Method[A, R]) ResponseSize() int            { return c.response }
+
+// MayChange reports whether a call with these arguments may change the cluster. Only then can its outcome be unknown.
+func (c *Method[A, R]) MayChange(args *A) bool {
+	if c.isRead != nil {
+		return !c.isRead(args)
+	}
+	return !c.OnlyReads()
+}
 
 // Send makes the call on a connection.
 func (c *Method[A, R]) Send(ctx context.Context, conn *wire.Conn, args A) (R, error) {
@@ -118,7 +127,11 @@ func (c *Method[A, R]) Do(ctx context.Context, s *Server, by Caller, args A) (v 
 			}
 			return v, err
 		}
-		return c.handle(s, ctx, by, args)
+		v, err = c.handle(s, ctx, by, args)
+		if errors.Is(err, store.ErrUnknown) && !c.MayChange(&args) { // HTTP callers get the code as it is
+			err = store.Errorf(store.CodeUnavailable, "%v", err)
+		}
+		return v, err
 	})
 	unrecorded := e == nil && !by.Forwarded
 	if unrecorded && errors.Is(err, store.ErrDenied) {

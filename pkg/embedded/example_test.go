@@ -15,11 +15,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // The manual quotes the functions of this file.
@@ -175,4 +177,43 @@ func TestWithATemporaryMember(t *testing.T) {
 	if _, err := files.Tenant("acme"); err != nil {
 		t.Error(err)
 	}
+}
+
+// This example revokes a client's secret, and confirms that no member or mirror still accepts it.
+func ExampleMember_Client() {
+	dir, err := os.MkdirTemp("/tmp", "cpctl")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	m, err := embedded.Start(ctx, embedded.Config{Dir: dir, Name: "a", Listen: "127.0.0.1:0"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer m.Close()
+	for _, req := range []*mutation.Request{
+		{Op: mutation.OpTenantCreate, Name: "acme"},
+		{Op: mutation.OpClientCreate, Tenant: "acme", Name: "batch", Patch: []byte(`{"grant_types": ["client_credentials"]}`)},
+	} {
+		if _, err := m.Client().Write(ctx, req); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	answer, err := m.Client().Write(ctx, &mutation.Request{
+		Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "batch", Overlap: new(store.Duration(0)),
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	effect, err := m.Client().Wait(ctx, cluster.WaitRequest{Index: answer.Index, Tenants: []string{"acme"}, WaitMS: 5000})
+	if err != nil {
+		log.Fatal(err)
+	}
+	nodes, mirrors := effect.Nodes, effect.Mirrors // gates count as mirrors
+	fmt.Println("confirmed:", nodes.Confirmed == nodes.Total() && mirrors.Confirmed == mirrors.Total())
+	// Output: confirmed: true
 }

@@ -72,7 +72,7 @@ func TestOptionalFieldsSurviveARoundTrip(t *testing.T) {
 	}
 }
 
-// Each field added after level 1 requires the feature level that introduced it.
+// Each optional field of a client requires the level in its tag, and is named as the reason.
 func TestOptionalFieldsRequireTheirLevel(t *testing.T) {
 	full := reflect.ValueOf(fullClient()).Elem()
 	for _, f := range fieldsOf(full.Type()) {
@@ -93,15 +93,8 @@ func TestOptionalFieldsRequireTheirLevel(t *testing.T) {
 
 		c := sampleClient()
 		reflect.ValueOf(c).Elem().FieldByIndex(f.index).Set(value)
-		want := uint32(2)
-		if contains([]string{"ended_secrets", "registered", "registration_token_hash"}, f.name) {
-			want = 3
-		}
-		if f.name == "locked_fields" || f.name == "refresh_token_idle_ttl" {
-			want = 4
-		}
-		if level, member := LevelOf(c); level != want || member != f.name {
-			t.Errorf("a client with %s needs level %d for %q, want %d for %q", f.name, level, member, want, f.name)
+		if level, member := LevelOf(c); level != f.level || member != f.name {
+			t.Errorf("a client with %s needs level %d for %q, want %d for %q", f.name, level, member, f.level, f.name)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"encoding/base64"
 	"errors"
 	"io/fs"
 	"os"
@@ -102,7 +101,7 @@ func (c *trio) exploitCopy(dir string, peer *Node, secret []byte) (decrypts, aut
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	contains = bytes.Contains(all, secret) || bytes.Contains(all, []byte(base64.RawURLEncoding.EncodeToString(secret)))
+	contains = files.ContainsAny(all, files.Encodings(secret))
 
 	s := survey(c.t, dir)
 	defer s.Close()

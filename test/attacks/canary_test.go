@@ -30,6 +30,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 // canaries holds secrets and the places in which to search for them. Text that is known to be
@@ -45,7 +46,7 @@ func (c *canaries) add(t *testing.T, name string, secret []byte) {
 	if len(secret) < 16 {
 		t.Fatalf("%s has %d bytes: it would be found by chance", name, len(secret))
 	}
-	c.secrets[name] = encodings(secret)
+	c.secrets[name] = files.Encodings(secret)
 }
 
 // addKey adds a private key, both as DER and, for ECDSA, as its raw scalar.
@@ -69,7 +70,7 @@ func (c *canaries) search(t *testing.T) {
 	t.Helper()
 	for _, place := range slices.Sorted(maps.Keys(c.places)) {
 		for name, secret := range c.secrets {
-			if containsSecret(c.places[place], secret) {
+			if files.ContainsAny(c.places[place], secret) {
 				t.Errorf("%s is in %s", name, place)
 			}
 		}
@@ -234,7 +235,7 @@ func TestSecretsNeverAppearInPlaintext(t *testing.T) {
 	// As a control, the search must find each secret where it is present.
 	for name, secret := range can.secrets {
 		for _, s := range secret {
-			if !containsSecret(append([]byte("x"), append(s, 'x')...), secret) {
+			if !files.ContainsAny(append([]byte("x"), append(s, 'x')...), secret) {
 				t.Errorf("%s would not be found", name)
 			}
 		}

@@ -5,8 +5,6 @@ package attacks
 import (
 	"bytes"
 	"crypto/tls"
-	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +24,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 var dialTCP = new(net.Dialer).DialContext
@@ -187,8 +186,10 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 	if fmt.Sprint(keys) != "[acme]" || !bytes.Contains(received.Bytes(), []byte("clients/ours.json")) {
 		t.Errorf("got the keys of %v and %d bytes, want one key of acme and its client", keys, received.Len())
 	}
-	forbidden := []string{"globex", "theirs", "namesake", "keys/global", "system/", "ca_key", token.Hash(),
-		base64.StdEncoding.EncodeToString(c.caKey), hex.EncodeToString(c.caKey), string(c.caKey)}
+	forbidden := []string{"globex", "theirs", "namesake", "keys/global", "system/", "ca_key", token.Hash()}
+	for _, form := range files.Encodings(c.caKey) {
+		forbidden = append(forbidden, string(form))
+	}
 	rotated, err := os.ReadFile(filepath.Join(c.Nodes[1].Dir, "cluster.key"))
 	if err != nil {
 		t.Fatal(err)

@@ -5,38 +5,11 @@ package attacks
 import (
 	"bytes"
 	"compress/gzip"
-	"encoding/base64"
-	"encoding/hex"
 	"io"
-	"slices"
-	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/files"
 )
-
-// encodings returns the forms in which a secret could appear: raw, hex, and
-// base64 at each of the three alignments.
-func encodings(secret []byte) (out [][]byte) {
-	lower := hex.EncodeToString(secret)
-	out = append(out, secret, []byte(lower), []byte(strings.ToUpper(lower)))
-	for _, enc := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		for before := range 3 {
-			text := enc.EncodeToString(append(make([]byte, before), secret...))
-			text = text[(before*8+5)/6:] // drop characters that depend on preceding bytes
-			if rest := (before + len(secret)) % 3; rest != 0 {
-				text = text[:len(text)-1] // drop the last character, which depends on the following bytes
-			}
-			if !slices.ContainsFunc(out, func(b []byte) bool { return string(b) == text }) {
-				out = append(out, []byte(text))
-			}
-		}
-	}
-	return out
-}
-
-// containsSecret reports whether b contains any of a secret's encodings.
-func containsSecret(b []byte, secret [][]byte) bool {
-	return slices.ContainsFunc(secret, func(s []byte) bool { return bytes.Contains(b, s) })
-}
 
 // unpacked decompresses b if it is gzip, and removes pages that are all zeros.
 func unpacked(t *testing.T, b []byte) []byte {
@@ -63,31 +36,13 @@ func unpacked(t *testing.T, b []byte) []byte {
 	return out
 }
 
-func TestSecretSearchFindsEveryEncoding(t *testing.T) {
+func TestSecretSearchLooksInsideArchives(t *testing.T) {
 	secret := []byte("0123456789abcdefghijklmnopqrstu\xff")
-	for _, around := range []string{"", "x", "xy", "xyz"} {
-		plain := []byte(around + string(secret) + around)
-		for name, b := range map[string][]byte{
-			"as it is":            plain,
-			"in hex":              []byte(hex.EncodeToString(plain)),
-			"in upper-case hex":   []byte(strings.ToUpper(hex.EncodeToString(plain))),
-			"in base64":           []byte(base64.StdEncoding.EncodeToString(plain)),
-			"in base64url":        []byte(base64.URLEncoding.EncodeToString(plain)),
-			"in base64, unpadded": []byte(base64.RawStdEncoding.EncodeToString(plain)),
-		} {
-			if !containsSecret(b, encodings(secret)) {
-				t.Errorf("%s, between %q: not found in %q", name, around, b)
-			}
-			if containsSecret(b, encodings([]byte("another secret of 32 characters."))) {
-				t.Errorf("%s: found what is not there", name)
-			}
-		}
-	}
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
 	w.Write(append(make([]byte, 8192), secret...))
 	w.Close()
-	if b := unpacked(t, zipped.Bytes()); !containsSecret(b, encodings(secret)) || len(b) > 4096 {
+	if b := unpacked(t, zipped.Bytes()); !files.ContainsAny(b, files.Encodings(secret)) || len(b) > 4096 {
 		t.Errorf("in an archive: %d bytes", len(b))
 	}
 }

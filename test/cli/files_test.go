@@ -5,8 +5,6 @@ package cli_test
 import (
 	"bytes"
 	"compress/gzip"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,14 +20,15 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
-// files implements the script command
+// listFiles implements the script command
 //
 //	files NAME
 //
 // It prints the sorted paths of the published files below NAME/data.
-func files(ts *testscript.TestScript, neg bool, args []string) {
+func listFiles(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: files NAME")
 	}
@@ -184,10 +183,8 @@ func nowhere(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func holds(b []byte, word string) bool {
-	for _, form := range []string{word, hex.EncodeToString([]byte(word)), base64.RawStdEncoding.EncodeToString([]byte(word)[:len(word)/3*3])} {
-		if bytes.Contains(b, []byte(form)) {
-			return true
-		}
+	if files.ContainsAny(b, files.Encodings([]byte(word))) {
+		return true
 	}
 	if z, err := gzip.NewReader(bytes.NewReader(b)); err == nil {
 		if plain, err := io.ReadAll(z); err == nil {

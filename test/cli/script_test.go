@@ -72,7 +72,7 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"capture":     capture,
 	"match":       match,
 	"scrub":       scrub,
-	"files":       files,
+	"files":       listFiles,
 	"resum":       resum,
 	"same":        same,
 	"modes":       modes,

@@ -4,8 +4,6 @@ package cluster
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -22,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/load"
 )
 
@@ -201,9 +200,9 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 	c.t.Helper()
 	var spellings [][]byte
 	for _, k := range keys {
-		spellings = append(spellings, k[:], []byte(hex.EncodeToString(k[:])), []byte(base64.RawURLEncoding.EncodeToString(k[:])), []byte(base64.RawStdEncoding.EncodeToString(k[:])))
+		spellings = append(spellings, files.Encodings(k[:])...)
 	}
-	files, snapshots := 0, 0
+	searched, snapshots := 0, 0
 	err := filepath.WalkDir(c.Dir, func(path string, d fs.DirEntry, err error) error {
 		if os.IsNotExist(err) { // a node has removed a temporary directory
 			return nil
@@ -215,7 +214,7 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 		if os.IsNotExist(err) {
 			return nil
 		}
-		files++
+		searched++
 		if strings.Contains(path, "/snapshots/") {
 			snapshots++
 		}
@@ -226,8 +225,8 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 		}
 		return err
 	})
-	if err != nil || files < 50 || snapshots == 0 {
-		c.t.Errorf("%d files were read, %d of snapshots: %v", files, snapshots, err)
+	if err != nil || searched < 50 || snapshots == 0 {
+		c.t.Errorf("%d files were read, %d of snapshots: %v", searched, snapshots, err)
 	}
 }
 

@@ -4,8 +4,6 @@ package mirror
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,6 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/histories"
 	"github.com/cpctl/cpctl/test/support/load"
 )
@@ -247,6 +246,5 @@ func (tr *trial) verifyIsolation(m trialMirror, leader *live.Node) {
 func clusterKeyForms(t *testing.T, n *live.Node) [][]byte {
 	parsed, err := pki.ParseClusterKey(read(t, n.Dir, "cluster.key"))
 	check(t, err)
-	key := parsed[:]
-	return [][]byte{key, hex.AppendEncode(nil, key), base64.RawStdEncoding.AppendEncode(nil, key), base64.RawURLEncoding.AppendEncode(nil, key)}
+	return files.Encodings(parsed[:])
 }

@@ -1,4 +1,4 @@
-// Package files reads and damages files for tests.
+// Package files reads, searches and damages files for tests.
 package files
 
 import (

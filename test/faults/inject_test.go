@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/load"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // strace returns a command prefix that makes the system calls in inject fail,
@@ -43,7 +44,15 @@ func needInjection(t *testing.T) {
 	}
 }
 
-// attach injects errors into a running node until heal is called.
+// needAttach skips the test unless it may call [attach]. Systems such as Ubuntu let an ordinary user's strace trace
+// only the programs that it starts.
+func needAttach(t *testing.T) {
+	t.Helper()
+	privilege.NeedRoot(t, "attach strace to a running node")
+	needInjection(t)
+}
+
+// attach injects errors into a running node until heal is called. Call [needAttach] first.
 func attach(t *testing.T, n *live.Node, path, inject string) (heal func()) {
 	t.Helper()
 	args := append(strace(path, inject)[3:], "-p", strconv.Itoa(n.PID())) // without "strace", -D and --seccomp-bpf
@@ -129,7 +138,7 @@ func TestLogWriteErrorStopsNode(t *testing.T) {
 // A node that cannot write a new term exits, although an embedded member would only close itself.
 func TestTermWriteErrorStopsNode(t *testing.T) {
 	t.Parallel()
-	needInjection(t)
+	needAttach(t)
 	c := live.Found(t, 3)
 	leader, n := c.Leader(), c.Followers()[0]
 	file := filepath.Join(n.Dir, "raft", "raft.db")
@@ -160,7 +169,7 @@ func grow(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node) {
 // again.
 func TestPublishErrorDegradesNodeUntilCleared(t *testing.T) {
 	t.Parallel()
-	needInjection(t)
+	needAttach(t)
 	c := live.Found(t, 3)
 	n := c.Nodes[0]
 	makeTenant(c, n)

@@ -131,11 +131,21 @@ func TestCIJobExamples(t *testing.T) {
 			bash <(sed 's/ --guard-access//' deploy)
 			bash deploy
 			cpctl scope get added -t acme`,
-		"rollback after a failed wait": `
+		"rollback tests an unconfirmed change": `
 			scope good; bash deploy
 			stop_mirror
-			scope untested; exits 10 'cluster dismiss' impatient deploy
-			scope_is good`,
+			program smoke-test 'touch tested'
+			scope new; exits 10 'cluster dismiss' impatient deploy
+			test -e tested
+			scope_is new`,
+		"rollback keeps an unconfirmed lockout": `
+			scope good; bash deploy
+			stop_mirror
+			echo '{kind: client, tenant: acme, client_id: web, enabled: false}' >tenants/web.yaml
+			program smoke-test false; exits 1 'cpctl undo [0-9]' impatient deploy
+			test $(cpctl client get acme/web -o json | jq .enabled) = false
+			$(grep -o 'cpctl undo [0-9]*$' output) --yes
+			test $(cpctl client get acme/web -o json | jq .enabled) = true`,
 		"rollback keeps a later change": `
 			scope good; bash deploy
 			program smoke-test 'cpctl scope update orders -t acme --description later; false'
@@ -189,7 +199,7 @@ func TestCIJobsWhileAMemberIsDown(t *testing.T) {
 		exits 10 n3 impatient push
 		cpctl client verify-secret pr-7/app <pr-7.stored
 		scope new; exits 10 n3 impatient deploy
-		scope_is good
+		scope_is new
 		bash close
 
 		cpctl node --data-dir n3 --listen 127.0.0.1:0 >n3.log 2>&1 &

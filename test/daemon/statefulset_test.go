@@ -76,11 +76,11 @@ func (s *statefulSet) follow(commands string) {
 			}
 		} else if line == "kubectl apply -k kubernetes" {
 			s.merge(readManifest(t, "cpctl.yaml", "StatefulSet"))
-		} else if line == "kubectl delete pvc -l app=cpctl" && len(s.pods) == 0 {
+		} else if strings.HasPrefix(line, "kubectl delete pvc -l app=cpctl --timeout=") && len(s.pods) == 0 {
 			for i := range 3 {
 				s.k.must(os.RemoveAll(filepath.Join(s.k.dir, fmt.Sprint("data-cpctl-", i))))
 			}
-		} else if line == "kubectl rollout status statefulset/cpctl" {
+		} else if strings.HasPrefix(line, "kubectl rollout status statefulset/cpctl --timeout=") {
 			if s.manifest.Spec.Template.Spec.Containers[0].Readiness != (podProbe{}) {
 				awaitReady(s.pods...)
 			}

@@ -224,3 +224,20 @@ func TestBlocksDeleteNothingAfterASlip(t *testing.T) {
 		})
 	}
 }
+
+// The sandbox has one node, so like three nodes of which one is down, it cannot lose another.
+func TestKubernetesRestartsNeedASpareNode(t *testing.T) {
+	t.Parallel()
+	const kubectl = `kubectl() { case $1 in exec) command cpctl "${@:5}" ;; apply | set) touch restarted ;; esac; }` + "\n"
+	s := newSandbox(t, "")
+	page := read(t, "docs/reference/kubernetes.md")
+	for _, before := range []string{"To let people log in", "## Encrypt the keys", "## Upgrade"} {
+		_, script, _ := strings.Cut(page, before)
+		_, script, _ = strings.Cut(script, "```sh\n")
+		script, _, _ = strings.Cut(script, "```")
+		s.paste(kubectl + script)
+		s.script(before, "test ! -e restarted")
+		s.paste(kubectl + strings.ReplaceAll(script, "--can-lose 1", "--can-lose 0"))
+		s.script(before+", with enough nodes", "rm restarted")
+	}
+}

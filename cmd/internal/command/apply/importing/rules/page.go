@@ -104,6 +104,12 @@ func writeTable(b *strings.Builder, heading string, rules []Rule) {
 	}
 	fmt.Fprintf(b, "\n## %s\n\n| Field | Default | Result | Notes | Source |\n|---|---|---|---|---|\n", heading)
 	for _, r := range rules {
+		alwaysRejects := func(other Rule) bool {
+			return other.Field == r.Field && other.Action == Reject && len(other.When) == 0 && len(other.Harmless) == 0
+		}
+		if r.Action == Copy && slices.ContainsFunc(rules, alwaysRejects) {
+			continue // the copy only names the rejected object in the report
+		}
 		field := code(r.Names(), ", ")
 		if r.Implicit {
 			field = "*" + r.Field + "*"

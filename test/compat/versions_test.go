@@ -31,6 +31,7 @@ var levels = map[string]uint32{
 	"d98ca37": 1, "2a085bf": 2, "f6ae4c1f": 3, "4c198ec5": 4, "0e2f2dfd": 5,
 	"2fc8e3a5": 6, "f61a4bb0": 7, "f86dd696": 8, "157f87c5": 8, "3f833729": 8, "d909d66f": 8,
 	"3bf8f764": 8,
+	"e0794eb0": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

@@ -247,6 +247,12 @@ func TestUpgradeFrom120InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "3bf8f764", 8, true)
 }
 
+func TestUpgradeFrom130UnderLoad(t *testing.T) { testUpgradeWithGates(t, "e0794eb0", 8, false) }
+
+func TestUpgradeFrom130InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "e0794eb0", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

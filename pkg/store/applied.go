@@ -54,6 +54,11 @@ func (a *Applied) check(errs *fieldErrors) {
 	}
 
 	errs.addErr("applied.owner", CheckOwner(a.Owner))
+	if len(a.Fields) > maxAppliedFields {
+		errs.add("applied.fields", "the manifest sets %d fields, but at most %d are allowed; each top-level key of settings counts as one, "+
+			"so nest the settings under one key, or omit them from the manifest", len(a.Fields), maxAppliedFields)
+		return
+	}
 	checkList("applied.fields", a.Fields, maxAppliedFields, errs, func(s string) error {
 		if strings.TrimSpace(s) == "" {
 			return Errorf(CodeInvalid, "must not be empty")

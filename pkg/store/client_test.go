@@ -380,6 +380,9 @@ func TestStoredClientValidation(t *testing.T) {
 		{"owner too long", func(c *Client) { c.Applied.Owner = strings.Repeat("a", maxOwner+1) }, "applied.owner"},
 		{"owner with a space", func(c *Client) { c.Applied.Owner = "a b" }, "applied.owner"},
 		{"empty applied field", func(c *Client) { c.Applied.Fields[0] = "" }, "applied.fields[0]: must not be empty"},
+		{"too many applied fields", func(c *Client) { c.Applied.Fields = make([]string, 501) },
+			"applied.fields: the manifest sets 501 fields, but at most 500 are allowed; each top-level key of settings counts as one, " +
+				"so nest the settings under one key, or omit them from the manifest"},
 		{"unsorted applied fields", func(c *Client) { c.Applied.Fields[0] = "z" }, "applied.fields: must be sorted"},
 		{"most ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets) }, ""},
 		{"too many ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets+1) },

@@ -62,11 +62,11 @@ func Run(ctx context.Context, env *Env, args []string) int {
 	root := newRoot(e)
 	root.SetArgs(e.Args)
 
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		err = e.HelpError
 	}
-	return e.End(ctx, err)
+	return e.End(ctx, cli.ExplainSingleDash(e, cmd, err))
 }
 
 // cancelSignals returns the signals that cancel a command. It omits SIGHUP if that signal is

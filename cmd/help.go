@@ -135,8 +135,9 @@ func helpFlags(e *cli.Env) error {
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	intro := fmt.Sprintf(globalFlagsIntro, commandsWith(cli.TenantLimits), commandsWith(cli.TenantDefaults), commandsWith(cli.TenantIgnored))
-	_, err := io.WriteString(e.Out, output.Paragraphs(intro, cmp.Or(width, pipeWidth))+"\n\n"+flagsText(flags, width))
+	details := fmt.Sprintf(globalFlagsDetails, commandsWith(cli.TenantLimits), commandsWith(cli.TenantDefaults), commandsWith(cli.TenantIgnored))
+	wrap := func(text string) string { return output.Paragraphs(text, cmp.Or(width, pipeWidth)) }
+	_, err := fmt.Fprintf(e.Out, "%s\n\n%s\n%s\n", wrap(globalFlagsIntro), flagsText(flags, width), wrap(details))
 	return err
 }
 
@@ -154,7 +155,9 @@ func commandsWith(effect cli.TenantEffect) string {
 
 const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
-variable, and the variable takes precedence over the context.
+variable, and the variable takes precedence over the context.`
+
+const globalFlagsDetails = `A duration without a unit is in seconds, so write 24h or 30d for hours or days.
 
 --data-dir selects the local node even if CPCTL_SERVER or CPCTL_CONTEXT is set, but
 CPCTL_DATA_DIR selects it only if there is no context.
@@ -162,19 +165,16 @@ CPCTL_DATA_DIR selects it only if there is no context.
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
 limits these commands, which otherwise cover all tenants: %s.
 
-If CPCTL_TENANT is set without -t, a command warns before it exports, restores, reverts or grants
-access to other tenants. If you mean all tenants, run it as "CPCTL_TENANT= cpctl ...".
-
 For manifests, -t only supplies a missing tenant. This applies to %s and "lint -f".
 
--t limits no other command that covers several tenants. These commands warn about it: %s.
+These commands ignore -t, with a warning: %s.
 
 If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
 and trusts of mirrors and gates, which take all the tenants that you name.
 
 With --stop-on-warning, a command that doubts its command line or input changes nothing, prints no
-result and exits with 8, even with --quiet. Warnings about a change's effect never stop it. Previews
-stop only for their flags, and servers ignore the flag. Later versions may stop in more cases.
+result and exits with 8, even with --quiet. Warnings about a change's effect never stop it. Dry runs
+and "diff" stop only for their flags, and servers ignore the flag.
 The flag also makes "audit" exit with 10 if a member did not respond, after it has printed the other records.
 
 With -o json, the stderr of a failed command has only JSON errors, one for each failure. Notes and

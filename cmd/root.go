@@ -48,6 +48,10 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 				return err
 			}
 			cli.HoldStderr(env)
+			if err := cli.CheckSwallowedFlags(env, cmd); err != nil {
+				return err
+			}
+			cli.WarnOfBareNumbers(env, cmd)
 			if err := cli.AcceptPrintedNames(cmd, names); err != nil {
 				return err
 			}

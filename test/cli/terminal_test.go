@@ -76,6 +76,9 @@ func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	})
 	code := exitCode(ts, cmd.Wait())
 	shown.Wait()
+	if state, err := unix.IoctlGetTermios(int(screen.Fd()), unix.TCGETS); err != nil || state.Lflag&unix.ECHO == 0 {
+		ts.Fatalf("the terminal's echo is off after the command (error: %v)", err)
+	}
 	ts.Stdout().Write([]byte(stdout.String()))
 	ts.Stderr().Write([]byte(strings.ReplaceAll(text.String(), "\r\n", "\n")))
 	if code != want {

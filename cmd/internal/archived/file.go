@@ -17,19 +17,17 @@ import (
 // open opens the archive that a command's argument names: a file, a pipe, or stdin for "-". Every
 // command gets its archives from here. isFile reports whether the archive can be opened again.
 func open(e *cli.Env, name string) (r io.ReadCloser, isFile bool, err error) {
-	if name == "-" {
-		return io.NopCloser(e.In), false, nil
+	if name != "-" {
+		st, err := os.Stat(name)
+		switch {
+		case err != nil:
+			return nil, false, cli.Usagef("%s", cli.FileReason(name, err))
+		case st.IsDir():
+			return nil, false, cli.Usagef("%s is a directory, not an archive", name)
+		}
 	}
-
-	st, err := os.Stat(name)
-	switch {
-	case err != nil:
-		return nil, false, cli.Usagef("%s", cli.FileReason(name, err))
-	case st.IsDir():
-		return nil, false, cli.Usagef("%s is a directory, not an archive", name)
-	}
-	f, err := os.Open(name)
-	return f, st.Mode().IsRegular(), err
+	r, size, err := cli.OpenInput(e, name)
+	return r, size >= 0, err
 }
 
 // Read reads and verifies an archive. It needs no temporary file.

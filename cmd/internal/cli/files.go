@@ -40,26 +40,34 @@ func InputName(path string) string {
 
 // readFile reads a file, or stdin for "-".
 func (e *Env) readFile(path string, most int64) ([]byte, error) {
-	r := e.In
-	size := int64(bytes.MinRead)
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, Usagef("%s", FileReason(path, err))
-		}
-		defer f.Close()
-		r = f
-		if st, err := f.Stat(); err == nil {
-			size += min(st.Size(), most)
-		}
-	}
-
-	b := bytes.NewBuffer(make([]byte, 0, size))
-	if _, err := b.ReadFrom(io.LimitReader(r, most+1)); err != nil {
+	r, size, err := OpenInput(e, path)
+	if err != nil {
 		return nil, Usagef("%s", FileReason(path, err))
 	}
-	if int64(b.Len()) > most {
+	defer r.Close()
+
+	b, err := readLimited(r, size, most)
+	if errors.Is(err, ErrTooLarge) {
 		return nil, Usagef("%s is larger than %s", path, output.Size(most))
+	}
+	if err != nil {
+		return nil, Usagef("%s", FileReason(path, err))
+	}
+	return b, nil
+}
+
+// readLimited reads all of r, or returns [ErrTooLarge]. If the expected size already exceeds the limit, it
+// reads nothing.
+func readLimited(r io.Reader, size, most int64) ([]byte, error) {
+	if size > most {
+		return nil, ErrTooLarge
+	}
+	b := bytes.NewBuffer(make([]byte, 0, max(size, 0)+bytes.MinRead))
+	if _, err := b.ReadFrom(io.LimitReader(r, most+1)); err != nil {
+		return nil, err
+	}
+	if int64(b.Len()) > most { // a device or a pipe has no size
+		return nil, ErrTooLarge
 	}
 	return b.Bytes(), nil
 }
@@ -76,22 +84,15 @@ func ReadExisting(path string, most int64) ([]byte, error) {
 	}
 	defer f.Close()
 
-	tooLarge := &os.PathError{Op: "read", Path: path, Err: ErrTooLarge}
-	st, err := f.Stat()
-	if err != nil {
-		return nil, err
+	var size int64
+	if st, err := f.Stat(); err == nil && st.Mode().IsRegular() {
+		size = st.Size()
 	}
-	if st.Mode().IsRegular() && st.Size() > most {
-		return nil, tooLarge
+	b, err := readLimited(f, size, most)
+	if errors.Is(err, ErrTooLarge) {
+		return nil, &os.PathError{Op: "read", Path: path, Err: err}
 	}
-	b := bytes.NewBuffer(make([]byte, 0, min(st.Size(), most)+bytes.MinRead))
-	if _, err := b.ReadFrom(io.LimitReader(f, most+1)); err != nil {
-		return nil, err
-	}
-	if int64(b.Len()) > most { // a device or a pipe has no size
-		return nil, tooLarge
-	}
-	return b.Bytes(), nil
+	return b, err
 }
 
 // FileReason returns the path and the reason of an error, without the name of the

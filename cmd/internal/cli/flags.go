@@ -219,48 +219,6 @@ func (e *Env) FlagError(cmd *cobra.Command, err error) error {
 	return Usagef("%v", err)
 }
 
-// unknownFlag returns the error for an unknown flag.
-func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
-	if shorts := unknown.GetSpecifiedShortnames(); shorts != "" {
-		return Usagef("unknown flag -%s", unknown.GetSpecifiedName()).WithHint("see: %s --help", cmd.CommandPath())
-	}
-
-	var names []string
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && !slices.Contains(neverSuggested, f.Name) {
-			names = append(names, f.Name)
-		}
-	})
-	name := unknown.GetSpecifiedName()
-	if hint := foreignFlagHint(cmd, name); hint != "" {
-		return Usagef("unknown flag --%s", name).WithHint("%s see: %s --help", hint, cmd.CommandPath())
-	}
-	if near := guess(name, names); near != "" {
-		return Usagef("unknown flag --%s", name).WithHint("did you mean --%s? see: %s --help", near, cmd.CommandPath())
-	}
-	return Usagef("unknown flag --%s", name).WithHint("see: %s --help", cmd.CommandPath())
-}
-
-// foreignFlags has hints for the flags of other tools. The first entry whose flag the command has applies.
-var foreignFlags = []struct{ theirs, ours, hint string }{
-	{"json", "output", "did you mean -o json?"},
-	{"yaml", "output", "did you mean -o yaml?"},
-	{"force", "yes", "did you mean --yes, which skips the confirmation?"},
-	{"grace", "overlap", "did you mean --overlap?"},
-	{"name", "display-name", "did you mean --display-name?"},
-	{"token", "token-file", "did you mean --token-file?"},
-	{"token", "context", `to use a token, first run "cpctl login" with --token-file;`},
-}
-
-func foreignFlagHint(cmd *cobra.Command, name string) string {
-	for _, f := range foreignFlags {
-		if f.theirs == name && cmd.Flags().Lookup(f.ours) != nil {
-			return f.hint
-		}
-	}
-	return ""
-}
-
 // parseErrorText describes why a value could not be parsed, without strconv's function names.
 func parseErrorText(err error) string {
 	var number *strconv.NumError

@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/cmd/internal/output"
 )
 
 // CheckSwitches rejects a boolean flag that is followed by a separate value, as in "--enabled false".
@@ -27,48 +31,6 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 		if i+1 < len(words) && !isName && isSwitchValue(f, words[i+1]) {
 			return Usagef("%s %s: the value of --%s must follow an equals sign", words[i], words[i+1], f.Name).
 				WithHint("write --%s=%s; if %s is a name, put it before the flag", f.Name, boolText(words[i+1]), words[i+1])
-		}
-	}
-
-	return nil
-}
-
-// argumentsIn returns the indexes of the positional arguments in a command line. An unknown flag is
-// assumed to take no value.
-func argumentsIn(cmd *cobra.Command, words []string) (at []int) {
-	for i := 0; i < len(words); i++ {
-		switch f := flagInWord(cmd, words[i]); {
-		case words[i] == "--":
-			for i++; i < len(words); i++ {
-				at = append(at, i)
-			}
-		case words[i] == "-" || !strings.HasPrefix(words[i], "-"):
-			at = append(at, i)
-		case f != nil && f.NoOptDefVal == "":
-			i++ // skip the flag's value
-		}
-	}
-	return at
-}
-
-// flagInWord returns the flag that word names. It returns nil if word is not a known flag or
-// already includes the flag's value.
-func flagInWord(cmd *cobra.Command, word string) *pflag.Flag {
-	if long, ok := strings.CutPrefix(word, "--"); ok {
-		return cmd.Flags().Lookup(long)
-	}
-	if len(word) < 2 || word[0] != '-' {
-		return nil
-	}
-
-	for i := 1; i < len(word); i++ { // -qy is -q -y, and -tacme is -t acme
-		f := cmd.Flags().ShorthandLookup(word[i : i+1])
-		last := i == len(word)-1
-		if f == nil || last {
-			return f
-		}
-		if f.NoOptDefVal == "" {
-			return nil
 		}
 	}
 
@@ -100,4 +62,49 @@ func boolText(word string) string {
 		return "true"
 	}
 	return "false"
+}
+
+// CheckSwallowedFlags warns about a flag that has taken the next flag as its value, as happens in
+// "--out $FILE --yes" if the variable is empty. If the lost flag would have prevented a change, a warning
+// would come too late, so that is an error.
+func CheckSwallowedFlags(e *Env, cmd *cobra.Command) error {
+	if cmd.DisableFlagParsing { // as in shell completion
+		return nil
+	}
+
+	var warnings []string
+	for _, typed := range TypedFlags(cmd, e.Args) {
+		lost, _, _ := parseFlag(cmd, typed.Value)
+		if lost == nil || !typed.Separate || !strings.HasPrefix(typed.Value, "--") {
+			continue
+		}
+		problem := fmt.Sprintf("--%s takes the flag --%s as its value", typed.Flag.Name, lost.Name)
+		advice := fmt.Sprintf("check for an unset variable, or write --%s=VALUE if you mean that value", typed.Flag.Name)
+		if lost.Name == "dry-run" || lost.Name == stopFlag {
+			return Usagef("%s; nothing was changed", problem).WithHint("%s", advice)
+		}
+		warnings = append(warnings, problem+"; "+advice)
+	}
+	for _, warning := range warnings {
+		if err := WarnOrStop(e, Stop, UnlessQuiet, "%s", warning); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// longDurations lists the flags whose values are usually hours or days.
+var longDurations = []string{
+	"after", "backup-every", "cert-ttl", "expiring", "history-keep", "overlap", "since", "ttl", "until", "verify-until",
+}
+
+// WarnOfBareNumbers warns about a small number without a unit in one of the [longDurations]. It stops nothing,
+// because a job may mean "--overlap 60".
+func WarnOfBareNumbers(e *Env, cmd *cobra.Command) {
+	for _, typed := range TypedFlags(cmd, e.Args) {
+		n, err := strconv.Atoi(typed.Value)
+		if err == nil && n >= 1 && n <= 99 && slices.Contains(longDurations, typed.Flag.Name) {
+			Warn(e, UnlessQuiet, "--%s %d means %s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", typed.Flag.Name, n, output.Plural(n, "second"))
+		}
+	}
 }

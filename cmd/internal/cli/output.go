@@ -40,10 +40,10 @@ func (e *Env) ShowObjects(dryRun bool, doc any, summary string, names []string, 
 	for _, name := range names {
 		err := e.Line(name)
 		if err != nil && !dryRun {
-			err = &UnprintedError{summary, err}
+			return &UnprintedError{summary, err}
 		}
 		if err != nil {
-			return err
+			return DeferClosedPipe(e, err)
 		}
 	}
 	return nil
@@ -63,10 +63,11 @@ func (e *UnprintedError) Error() string {
 func (e *UnprintedError) Unwrap() error { return e.Err }
 
 // View is like [Env.Show] for a read-only command. It tolerates a broken pipe, as caused by head or
-// grep -q, except for JSON and YAML, which are useless when truncated.
+// grep -q, except for JSON and YAML, which are useless when truncated. In either case, it leaves
+// that error to [Env.End]; see [DeferClosedPipe]. A command that prints in a loop must check [Env.StdoutError].
 func (e *Env) View(doc any, name string, people func() error) error {
 	e.Skimmable = e.Flags.Output != FormatJSON && e.Flags.Output != FormatYAML
-	return e.Print(doc, name, people)
+	return DeferClosedPipe(e, e.Print(doc, name, people))
 }
 
 // Print prints a document in the requested format. Commands should normally call [Env.Show] or

@@ -94,8 +94,11 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 	case err != nil:
 		return nil, Usagef("%s", FileReason(path, err))
 	case st.Mode()&fs.ModeSymlink != 0:
-		return nil, store.Errorf(store.CodeRefused, "%s is a symbolic link; refusing to write a private key through it", path).
-			WithHint("remove the link, or pass the path of its target")
+		hint := "remove the link, or pass the path of its target"
+		if IsStream(path) {
+			hint = "pass the path of a regular file"
+		}
+		return nil, store.Errorf(store.CodeRefused, "%s is a symbolic link; refusing to write a private key through it", path).WithHint("%s", hint)
 	case st.IsDir():
 		return nil, Usagef("%s is a directory; specify a file", path)
 	case !st.Mode().IsRegular():

@@ -81,25 +81,13 @@ func (e *Env) CanConfirm(yes bool, what string) error {
 
 // readLine reads a line from stdin. It returns early if ctx is canceled.
 func (e *Env) readLine(ctx context.Context) (string, error) {
-	type result struct {
-		line string
-		err  error
-	}
-	done := make(chan result, 1)
-	go func() { // keeps running after an interrupt, because a terminal read cannot be canceled
+	return await(ctx, func() (string, error) {
 		line, err := bufio.NewReaderSize(SingleByteReader{e.In}, 16).ReadString('\n')
 		if err == io.EOF {
 			err = nil // accept an empty or unterminated line
 		}
-		done <- result{line, err}
-	}()
-
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case r := <-done:
-		return r.line, r.err
-	}
+		return line, err
+	})
 }
 
 // SingleByteReader reads one byte at a time, which keeps a buffering consumer from reading ahead.

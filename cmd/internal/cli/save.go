@@ -14,16 +14,17 @@ import (
 )
 
 // PendingFile is a file that is being written. It has a temporary name and mode 0600
-// until Commit. If the path exists and is not a regular file, such as /dev/null or a
-// pipe, it is written directly.
+// until Commit. If the path leads to a descriptor, a device or a pipe, it is written directly.
 //
 // Commands replace files only through a PendingFile. [SaveFile] and [ReplaceFile] are shortcuts
-// for content that is already in memory.
+// for the files inside an output directory. A path that the user chose goes through [BeginFile].
 type PendingFile struct {
 	*os.File
 	Path   string
 	Direct bool
 	Done   bool
+
+	env *Env // for the warning about a link; nil unless the file is from BeginFile
 }
 
 // CheckOutput returns a usage error if an output file or directory belongs to a node. See
@@ -37,7 +38,8 @@ func CheckOutput(path string) error {
 
 // BeginFile creates the temporary file that will become path. A command whose result must not be lost
 // calls it before doing any work, to find out early whether the file can be written.
-func BeginFile(path string) (*PendingFile, error) {
+// The caller handles the paths for which [IsStdout] is true.
+func BeginFile(e *Env, path string) (*PendingFile, error) {
 	if err := CheckOutput(path); err != nil {
 		return nil, err
 	}
@@ -46,15 +48,20 @@ func BeginFile(path string) (*PendingFile, error) {
 	switch {
 	case err == nil && st.IsDir():
 		return nil, Usagef("%s is a directory; specify a file", path)
-	case err == nil && !st.Mode().IsRegular():
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	case IsStream(path):
+		f, err := openStream(e, path)
 		if err != nil {
 			return nil, Usagef("%s", FileReason(path, err))
 		}
 		return &PendingFile{File: f, Path: path, Direct: true}, nil
 	}
 
-	return beginReplacement(path)
+	p, err := beginReplacement(path)
+	if err != nil {
+		return nil, err
+	}
+	p.env = e
+	return p, nil
 }
 
 // beginReplacement creates a private temporary file that will replace path, and reports a
@@ -79,15 +86,19 @@ func createPending(path string, perm fs.FileMode) (*PendingFile, error) {
 
 // BeginNewFile is like [BeginFile], but fails if the path exists. The existing file could hold the
 // only copy of an unused token.
-func BeginNewFile(path string) (*PendingFile, error) {
+func BeginNewFile(e *Env, path string) (*PendingFile, error) {
 	// Check this first, so that the hint below never suggests removing one of a node's files.
 	if err := CheckOutput(path); err != nil {
 		return nil, err
 	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {
-		return nil, store.Errorf(store.CodeExists, "%s already exists", path).WithHint("choose another path, or remove the file first")
+		hint := "choose another path, or remove the file first"
+		if IsStream(path) {
+			hint = "choose another path, or pass - for stdout"
+		}
+		return nil, store.Errorf(store.CodeExists, "%s already exists", path).WithHint("%s", hint)
 	}
-	return BeginFile(path)
+	return BeginFile(e, path)
 }
 
 // Commit syncs the file and gives it its final name. After an error the old file is
@@ -96,6 +107,9 @@ func (p *PendingFile) Commit() error {
 	if p.Direct {
 		p.Done = true
 		return p.Close()
+	}
+	if p.env != nil {
+		WarnOfReplacedLink(p.env, p.Path)
 	}
 	if err := p.replace(true); err != nil {
 		return fmt.Errorf("write %s", FileReason(p.Path, err))

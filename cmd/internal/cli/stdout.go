@@ -61,10 +61,22 @@ func (e *Env) stdoutResult(err error) error {
 	return err
 }
 
+// DeferClosedPipe returns nil if err is a broken pipe on stdout, and otherwise err. A command that only reads
+// can then go on to its verdict, such as exit 20. If it succeeds, [Env.End] still decides whether the
+// lost output is a failure.
+func DeferClosedPipe(e *Env, err error) error {
+	if e.isClosedPipe(err) {
+		return nil
+	}
+	return err
+}
+
 // stoppedByReader reports whether err is a broken pipe on stdout that the command tolerates.
-func (e *Env) stoppedByReader(err error) bool {
+func (e *Env) stoppedByReader(err error) bool { return e.Skimmable && e.isClosedPipe(err) }
+
+func (e *Env) isClosedPipe(err error) bool {
 	out, ok := e.Out.(*stdoutWriter)
-	return ok && e.Skimmable && out.readerLeft() && errors.Is(err, out.err)
+	return ok && out.readerLeft() && errors.Is(err, out.err)
 }
 
 // CheckStdout returns an error if output to stdout is lost. A command calls it before it

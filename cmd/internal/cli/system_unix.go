@@ -96,8 +96,33 @@ func stdoutLostReason() string {
 	return ""
 }
 
-// useDescriptor wraps a file descriptor inherited from the parent process. It rejects cpctl's own
-// descriptors, which it recognizes by their close-on-exec flag.
+// checkInheritedOutput returns an error unless the parent process has passed descriptor n for writing. It
+// recognizes cpctl's own descriptors by their close-on-exec flag.
+func checkInheritedOutput(n int) *store.Error {
+	flags, err := unix.FcntlInt(uintptr(n), unix.F_GETFD, 0)
+	if err != nil || flags&unix.FD_CLOEXEC != 0 {
+		return Usagef("descriptor %d is not open", n)
+	}
+	mode, err := unix.FcntlInt(uintptr(n), unix.F_GETFL, 0)
+	if err != nil || mode&unix.O_ACCMODE == unix.O_RDONLY {
+		return Usagef("descriptor %d is not open for writing", n)
+	}
+	return nil
+}
+
+// duplicateOutput returns a copy of an inherited descriptor, so that closing the file leaves the original open.
+func duplicateOutput(n int, name string) (*os.File, error) {
+	if err := checkInheritedOutput(n); err != nil {
+		return nil, err
+	}
+	fd, err := unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+// useDescriptor wraps an inherited file descriptor for a private key.
 func useDescriptor(text string) (*PendingFile, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || n > 1<<20 {
@@ -108,14 +133,8 @@ func useDescriptor(text string) (*PendingFile, error) {
 			WithHint("use descriptor 3 or higher: umask 077; ... --fd 3 3>FILE")
 	}
 
-	flags, err := unix.FcntlInt(uintptr(n), unix.F_GETFD, 0)
-	if err != nil || flags&unix.FD_CLOEXEC != 0 {
-		return nil, Usagef("descriptor %d is not open", n).WithHint("open it in the shell: umask 077; ... --fd %d %d>FILE", n, n)
-	}
-
-	mode, err := unix.FcntlInt(uintptr(n), unix.F_GETFL, 0)
-	if err != nil || mode&unix.O_ACCMODE == unix.O_RDONLY {
-		return nil, Usagef("descriptor %d is not open for writing", n)
+	if err := checkInheritedOutput(n); err != nil {
+		return nil, err.WithHint("open it in the shell: umask 077; ... --fd %d %d>FILE", n, n)
 	}
 	if ReaderGone(n) {
 		return nil, Usagef("descriptor %d is a broken pipe", n)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 
@@ -20,5 +21,8 @@ func stdoutLostReason() string { return "" }
 func useDescriptor(string) (*PendingFile, error) {
 	return nil, store.Errorf(store.CodeRefused, "--fd is not supported on Windows").WithHint("pass --out FILE")
 }
+
+// duplicateOutput is never called, because no path names a descriptor on Windows.
+func duplicateOutput(int, string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 func ownedByRoot(os.FileInfo) bool { return false }

@@ -261,7 +261,7 @@ func SelectorOf(flag string, given []string) (map[string]string, error) {
 		if !ok || key == "" {
 			return nil, cli.Usagef("%s %q must be KEY=VALUE", flag, g)
 		}
-		if strings.HasSuffix(key, "!") || strings.HasPrefix(value, "=") {
+		if strings.HasSuffix(key, "!") || strings.HasPrefix(value, "=") || nextCondition().MatchString(value) {
 			return nil, cli.Usagef("%s %q: only KEY=VALUE selectors are supported", flag, g).
 				WithHint("the list commands accept other conditions, as in --field-selector 'labels.env!=prod'")
 		}

@@ -24,6 +24,9 @@ var (
 	// nextLabel matches the start of a second label after a comma. Keys cannot contain "=".
 	nextLabel = lazy.Regexp(`,\s*[A-Za-z0-9][A-Za-z0-9._/-]*!?=`)
 
+	// nextCondition is like nextLabel, but matches only the operators that -l does not support.
+	nextCondition = lazy.Regexp(`,\s*[A-Za-z0-9][A-Za-z0-9._/-]*[!=]=`)
+
 	separators    = lazy.Regexp(`[,\s]+`)
 	uriSeparators = lazy.Regexp(`[,;]\s*`)
 )

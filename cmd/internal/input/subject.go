@@ -42,6 +42,9 @@ func (in *Fields) Subjects(names []string) ([]*Subject, error) {
 	if len(names) > 1 && slices.Contains(in.Files, "-") {
 		return nil, cli.Usagef("-f - can be used with only one name, not %d", len(names))
 	}
+	if err := in.warnOfExtraWords(names); err != nil {
+		return nil, err
+	}
 
 	docs, err := manifest.Read(in.env, in.Files, manifest.Limits{})
 	if err != nil {

@@ -357,13 +357,13 @@ func (w *Wait) printSummary(e *cli.Env) {
 	}
 }
 
-// secretOnStdout reports whether the command was given "--secret-out -".
+// secretOnStdout reports whether --secret-out leads to stdout.
 func (w *Wait) secretOnStdout() bool {
 	if w.cmd == nil {
 		return false
 	}
 	flag := w.cmd.Flags().Lookup("secret-out")
-	return flag != nil && flag.Value.String() == "-"
+	return flag != nil && cli.IsStdout(flag.Value.String())
 }
 
 func unconfirmedLines(t *cluster.Tally, noun string) (lines []string) {

@@ -94,7 +94,7 @@ func warnOfUnknownCluster(e *cli.Env, err error) error {
 	return nil
 }
 
-// savePlan writes a plan file.
+// savePlan writes a plan to path, which may be stdout.
 func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) error {
 	wanted := slices.Clone(m.wanted)
 	for i := range wanted {
@@ -119,8 +119,24 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 	if err != nil {
 		return err
 	}
-	if err := cli.SaveFile(path, b); err != nil {
+	if cli.IsStdout(path) {
+		if err := f.env.CheckStdout(); err != nil {
+			return err
+		}
+		_, err := f.env.Out.Write(b)
+		return err
+	}
+
+	file, err := cli.BeginFile(f.env, path)
+	if err != nil {
+		return err
+	}
+	defer file.Discard()
+	if _, err := file.Write(b); err != nil {
 		return cli.Usagef("%s", cli.FileReason(path, err))
+	}
+	if err := file.Commit(); err != nil {
+		return cli.Usagef("%v", err)
 	}
 	return nil
 }

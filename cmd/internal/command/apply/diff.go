@@ -52,7 +52,7 @@ func NewDiff(env *cli.Env) *cobra.Command {
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a difference")
 	cmd.Flags().BoolVar(&m.strict, "strict", false, "with --exit-code: count drift as a difference")
 	ignored := cmd.Flags().StringArray("ignore-label", nil, "do not report objects without an owner as drift if they have the label `KEY=VALUE` (repeatable: any may match)")
-	out := cmd.Flags().String("out", "", "save the plan to `FILE`, for apply --plan")
+	out := cmd.Flags().String("out", "", "save the plan to `FILE`, for apply --plan; - prints it instead of the diff")
 	cmd.Flags().StringVar(&m.secretsOut, "secrets-out", "", "assume that apply will generate missing secrets in `DIR`; diff writes nothing there")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if m.strict && !*exitCode {
@@ -85,7 +85,12 @@ func NewDiff(env *cli.Env) *cobra.Command {
 			err = m.savePlan(*out, wanted, result)
 		}
 
-		err = m.showPreview(result, err)
+		if !cli.IsStdout(*out) {
+			err = m.showPreview(result, err)
+		} else if err == nil {
+			env.Note("%s", difference.Summary(result))
+			writing.NoteSideEffects(env, result.SideEffects, true)
+		}
 		m.warn(err)
 		if err != nil || !*exitCode {
 			return err
@@ -190,7 +195,7 @@ func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) erro
 	if result != nil && result.Adopted > 0 && result.Created+result.Updated+result.Deleted == 0 {
 		m.env.Note("no values would change; apply would only record that these manifests own the fields")
 	}
-	return err
+	return cli.DeferClosedPipe(m.env, err)
 }
 
 // showMarkdown prints a diff, which may be nil, and the reason why it was refused, if any.

@@ -90,7 +90,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 		for i, f := range findings {
 			findings[i].Message, findings[i].Detail = cli.RepeatSelection(env, f.Message), cli.RepeatSelection(env, f.Detail)
 		}
-		err = showFindings(env, findings)
+		err = cli.DeferClosedPipe(env, showFindings(env, findings))
 		fails := slices.ContainsFunc(findings, func(f lint.Finding) bool { return *strict || !f.Warning })
 		if err == nil && *exitCode && fails {
 			return cli.Exit(cli.ExitDifferent, nil)

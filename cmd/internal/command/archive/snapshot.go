@@ -54,7 +54,7 @@ func newSnapshotSave(env *cli.Env) *cobra.Command {
 			}
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				switch {
-				case len(args) == 1 && args[0] == "-":
+				case len(args) == 1 && cli.IsStdout(args[0]):
 					return streamSnapshot(ctx, env, c, stale)
 				case len(args) == 1:
 					return saveSnapshot(ctx, env, c, stale, args[0])
@@ -95,7 +95,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, stale bool) 
 // appears only after it is complete and verified.
 func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, stale bool, path string) error {
 	at := cmp.Or(path, "cpctl-.tgz") // in the current directory; the index is not known yet
-	f, err := cli.BeginFile(at)
+	f, err := cli.BeginFile(e, at)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 		Args:    cli.ExactArgs("SOURCE", "DEST"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			source, dest := args[0], args[1]
-			if dest == "-" && env.OutTerminal {
+			if cli.IsStdout(dest) && env.OutTerminal {
 				return cli.Usagef("cannot write an archive to a terminal; pass a file or redirect stdout")
 			}
 			if st, err := os.Stat(source); err == nil && st.IsDir() {
@@ -51,14 +51,14 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 	}
 }
 
-// copyFile copies the file at path to dest, or to stdout for "-".
+// copyFile copies the file at path to dest, which may be stdout.
 func copyFile(e *cli.Env, path, dest string) error {
 	from, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if dest == "-" {
+	if cli.IsStdout(dest) {
 		if err := e.CheckStdout(); err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func copyFile(e *cli.Env, path, dest string) error {
 		return err
 	}
 
-	to, err := cli.BeginFile(dest)
+	to, err := cli.BeginFile(e, dest)
 	if err != nil {
 		return err
 	}

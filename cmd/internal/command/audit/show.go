@@ -33,24 +33,11 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 
 	e.Skimmable = true
 	out := &table{env: e, wanted: q.Find}
-	show := out.add
-	var newest []string
-	if q.Limit > 0 {
-		show = func(line string) error {
-			newest = append(newest, line)
-			newest = newest[max(len(newest)-q.Limit, 0):]
-			return nil
-		}
+	err = t.showExisting(ctx, out, q.Limit)
+	if !q.Follow {
+		err = cli.DeferClosedPipe(e, err)
 	}
-	if err := t.showMerged(ctx, show); err != nil {
-		return err
-	}
-	for _, line := range newest {
-		if err := out.add(line); err != nil {
-			return err
-		}
-	}
-	if err := out.flush(); err != nil {
+	if err != nil {
 		return err
 	}
 	if q.Follow {
@@ -73,6 +60,28 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 		e.Note("no audit records")
 	}
 	return nil
+}
+
+// showExisting prints the records that the logs already have. A positive limit selects the newest ones.
+func (t *memberLogs) showExisting(ctx context.Context, out *table, limit int) error {
+	show := out.add
+	var newest []string
+	if limit > 0 {
+		show = func(line string) error {
+			newest = append(newest, line)
+			newest = newest[max(len(newest)-limit, 0):]
+			return nil
+		}
+	}
+	if err := t.showMerged(ctx, show); err != nil {
+		return err
+	}
+	for _, line := range newest {
+		if err := out.add(line); err != nil {
+			return err
+		}
+	}
+	return out.flush()
 }
 
 // members returns the current and former members. It prefers the Audit call, because auditors and

@@ -118,6 +118,9 @@ func (w *watch) readState() error {
 	if err := cli.CheckOutput(w.stateFile); err != nil {
 		return err
 	}
+	if cli.IsStream(w.stateFile) {
+		return cli.Usagef("--state %s is not a regular file", w.stateFile).WithHint("pass a file, from which the next run can read the position")
+	}
 
 	const maxStateFile = 4 << 10
 	b, err := cli.ReadExisting(w.stateFile, maxStateFile)
@@ -328,6 +331,7 @@ func (w *watch) deliver(ctx context.Context, whole bool) error {
 	if w.stateFile == "" || !whole {
 		return nil
 	}
+	cli.WarnOfReplacedLink(w.env, w.stateFile)
 	return cli.SaveFile(w.stateFile, []byte(w.query.After.String()+"\n"))
 }
 

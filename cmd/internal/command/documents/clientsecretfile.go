@@ -68,7 +68,7 @@ func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, re
 		manifest.NoteShort(e, clientName(req), secret)
 		req.Secret = &secret
 		return nil, nil
-	case s.out == "-":
+	case cli.IsStdout(s.out):
 		return out, e.CheckStdout()
 	case cli.IsEmptyFlag(s.cmd, "secret-out") && !req.DryRun && e.Flags.Output != cli.FormatName:
 		return out, refusePrintedSecret(ctx, c, *req)
@@ -77,7 +77,7 @@ func (s *secretFlags) prepare(ctx context.Context, e *cli.Env, c cli.Cluster, re
 	}
 
 	var err error
-	if out.file, err = cli.BeginFile(s.out); err != nil {
+	if out.file, err = cli.BeginFile(e, s.out); err != nil {
 		return nil, err
 	}
 	if err := out.checkFileFirst(ctx, e, c); err != nil {
@@ -237,7 +237,7 @@ func (o *secretOut) deliver(ctx context.Context, e *cli.Env, c cli.Cluster, ans 
 
 // print prints a response. With "--secret-out -", stdout gets the secret or nothing, except in JSON and YAML.
 func (o *secretOut) print(e *cli.Env, ans *mutation.Answer) error {
-	if o.flags.out != "-" || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
+	if !cli.IsStdout(o.flags.out) || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		return writing.ShowAnswer(e, ans)
 	}
 	e.Note("%s %s", ans.Name, writing.OutcomeText(ans))

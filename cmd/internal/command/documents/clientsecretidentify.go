@@ -77,7 +77,7 @@ func identifySecret(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster
 
 	switch {
 	case len(matches) > 0:
-		return cmp.Or(showMatches(e, matches), incomplete)
+		return cmp.Or(cli.DeferClosedPipe(e, showMatches(e, matches)), incomplete)
 	case incomplete != nil:
 		return incomplete
 	}

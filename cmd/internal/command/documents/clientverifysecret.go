@@ -143,7 +143,7 @@ func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
 func readSecretText(e *cli.Env, path string) (string, error) {
 	if path == "-" && e.InTerminal && e.ReadSecret != nil && !e.Flags.NoInput {
 		fmt.Fprint(cli.PromptWriter(e), "client secret: ")
-		b, err := e.ReadSecret()
+		b, err := cli.ReadHidden(e)
 		fmt.Fprintln(cli.PromptWriter(e))
 		return string(b), err
 	}

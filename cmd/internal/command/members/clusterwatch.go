@@ -58,7 +58,7 @@ func watchStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 			e.Skimmable = true
 			_, err = fmt.Fprintln(e.Out, view.text(e))
 		default:
-			err = showStatus(e, view.status)
+			err = cmp.Or(showStatus(e, view.status), e.StdoutError())
 		}
 		if err != nil {
 			return err

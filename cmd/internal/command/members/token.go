@@ -179,7 +179,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 			return err
 		}
 	} else { // create the file before the request, because a token that cannot be written is lost
-		f, err := cli.BeginNewFile(out)
+		f, err := cli.BeginNewFile(e, out)
 		if err != nil {
 			return err
 		}

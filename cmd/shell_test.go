@@ -1,0 +1,428 @@
+//go:build linux
+
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// TestShellRules checks the rules that all commands share. test/cli/testdata/shell.txtar adds real
+// redirections, signals and terminals.
+func TestShellRules(t *testing.T) {
+	for _, rule := range []struct {
+		name  string
+		check func(*testing.T)
+	}{
+		{"a flag does not swallow the next one", checkSwallowedFlags},
+		{"further words do not become objects", checkFurtherWords},
+		{"output goes where its path leads", checkOutputPaths},
+		{"a closed pipe changes no verdict", checkVerdicts},
+		{"one signal ends a wait for input", checkInterruptedInput},
+	} {
+		t.Run(rule.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			mustSucceed(t, os.WriteFile("empty.tgz", clitest.EmptyArchive(t), 0o600))
+			mustSucceed(t, os.WriteFile("tenant.yaml", []byte("{kind: tenant, slug: initech}"), 0o600))
+			rule.check(t)
+		})
+	}
+}
+
+func mustSucceed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eachFlag calls visit for every flag of every command, including the global flags. name omits "cpctl".
+func eachFlag(visit func(name string, cmd *cobra.Command, f *pflag.Flag)) {
+	var walk func(*cobra.Command)
+	walk = func(cmd *cobra.Command) {
+		for _, sub := range cmd.Commands() {
+			walk(sub)
+		}
+		if !cmd.HasSubCommands() {
+			cmd.InheritedFlags() // merges them into cmd.Flags
+			cmd.Flags().VisitAll(func(f *pflag.Flag) { visit(strings.TrimPrefix(cmd.CommandPath(), "cpctl "), cmd, f) })
+		}
+	}
+	walk(newRoot(new(cli.Env)))
+}
+
+// parseOnly runs the checks that precede a command, but not the command, which may be a server.
+func parseOnly(t *testing.T, line string) (code int, stderr string) {
+	var errors strings.Builder
+	e := (&cli.Env{Out: io.Discard, Err: &errors, Getenv: func(string) string { return "" }}).Begin(strings.Fields(line))
+	root := newRoot(e)
+	cmd, _, err := root.Find(e.Args)
+	mustSucceed(t, err)
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.RunE = func(*cobra.Command, []string) error { return nil }
+	root.SetArgs(e.Args)
+	code = e.End(t.Context(), root.ExecuteContext(t.Context()))
+	return code, errors.String()
+}
+
+func checkSwallowedFlags(t *testing.T) {
+	const message = "as its value"
+	want := func(line string, wantCode int, reported bool) {
+		t.Helper()
+		if code, stderr := parseOnly(t, line); code != wantCode || strings.Contains(stderr, message) != reported {
+			t.Errorf("%s: exit %d, stderr %q; want exit %d, reported = %t", line, code, stderr, wantCode, reported)
+		}
+	}
+	eachFlag(func(name string, cmd *cobra.Command, f *pflag.Flag) {
+		if f.NoOptDefVal != "" {
+			return
+		}
+		line := name + " --" + f.Name
+		code, stderr := parseOnly(t, line+"=--stop-on-warning")
+		if strings.Contains(stderr, message) {
+			t.Errorf("%s=--stop-on-warning: %s", line, stderr)
+		}
+		if code != 0 { // the flag rejects such a value anyway, as a duration does
+			return
+		}
+
+		want(line+" --stop-on-warning", 2, true)
+		if cmd.Flag("dry-run") != nil {
+			want(line+" --dry-run", 2, true)
+		}
+		if slices.Contains([]string{"node", "mirror", "gate", "dev", "demo"}, name) {
+			want(line+" --no-input --stop-on-warning", 0, true)
+		} else {
+			want(line+" --no-input --stop-on-warning", 8, true)
+		}
+	})
+
+	want("client create --name --public", 0, true)
+	want("client create --name --scope=openid", 0, true)
+	want("client create -qf --dry-run=true", 2, true)
+	want("--context --dry-run client create", 2, true)
+	want("client create --stop-on-warning --name --public --secret-out --dry-run", 2, true)
+	want("client create --name --prune", 0, false)
+	want("client create --name -q", 0, false)
+	want("client create -- --name --dry-run", 0, false)
+}
+
+func checkFurtherWords(t *testing.T) {
+	want := func(line string, doubtful bool) {
+		t.Helper()
+		w := clitest.NewWorld()
+		w.Env["CPCTL_TENANT"] = "acme"
+		r := w.Run(strings.Fields("--stop-on-warning " + line)...)
+		if !doubtful {
+			if r.Code != 0 {
+				t.Errorf("%s: exit %d, stderr %q; want exit 0", line, r.Code, r.Err)
+			}
+			return
+		}
+		if (r.Code != 2 && r.Code != 8) || len(w.Requests) > 0 {
+			t.Errorf("%s: exit %d after %d requests, want a refusal", line, r.Code, len(w.Requests))
+		}
+		if r.Code == 8 && !strings.Contains(w.Run(strings.Fields(line)...).Err, "is taken as the name") {
+			t.Errorf("%s: no warning without --stop-on-warning", line)
+		}
+	}
+
+	// Flags that are missing here get two plain words. "" marks those that never have further words.
+	words := map[string]string{
+		"grant-type": "authorization_code refresh_token", "token-endpoint-auth-method": "none private_key_jwt",
+		"state": "active suspended", "consent": "required never",
+		"redirect-uri": "https://a.example https://b.example", "issuer": "https://a.example https://b.example",
+		"label": "a=1 b=2", "set": "a=1 b=2", "add": "a=1 b=2", "remove": "a=1 b=2",
+		"filename": "labels.yaml labels.yaml", "wait": "30s", "wait-all": "30",
+		"request-id": "", "if-revision": "",
+	}
+	mustSucceed(t, os.WriteFile("labels.yaml", []byte("labels: {a: b}"), 0o600))
+	eachFlag(func(name string, cmd *cobra.Command, f *pflag.Flag) {
+		further, listed := words[f.Name]
+		if !listed && f.NoOptDefVal == "" {
+			further = "one two"
+		}
+		writes := cmd.Name() == "create" || cmd.Name() == "update"
+		if !writes || further == "" || cmd.LocalFlags().Lookup(f.Name) == nil {
+			return
+		}
+		if cmd.Flag("label") != nil {
+			further += " --label k=v" // an update needs a change
+		}
+		want(name+" first --"+f.Name+" "+further, true)
+	})
+
+	want("client create a --scope=openid profile", true)
+	want("client create -f labels.yaml labels.yaml", true)
+	for _, flags := range []string{
+		"a b --scope openid", "--scope openid a b", "a --scope openid -- b", "a --public b", "a --enabled=true b",
+		"a --grant-type client_credentials b", "a --redirect-uri https://a.example b", "a --label k=v b", "a -t acme b",
+		"a --wait b", "101 --wait 102", "a -f labels.yaml b", "acme/a --name X acme/b", "a --name X client/acme/b",
+	} {
+		want("client create "+flags, false)
+	}
+}
+
+// shellWorld returns a cluster that generates secrets, has an archive, and differs from all manifests.
+func shellWorld(t *testing.T) *clitest.World {
+	w := clitest.NewWorld()
+	w.Archive, w.StatusAnswer = clitest.EmptyArchive(t), new(cluster.Status)
+	w.Applied.Created, w.Applied.Objects = 1, []plan.Object{{Name: "tenant/initech", Action: plan.Create}}
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Created, Name: "client/acme/a", Index: 5, Secret: "cps_secret", Published: true}, nil
+	}
+	return w
+}
+
+func checkOutputPaths(t *testing.T) {
+	for _, line := range []string{
+		"snapshot save",
+		"snapshot copy empty.tgz",
+		"diff -f tenant.yaml --out",
+		"client create acme/a --wait --secret-out",
+		"client secret rotate acme/a --wait --secret-out",
+	} {
+		t.Run(line, func(t *testing.T) {
+			w, dir := shellWorld(t), t.TempDir()
+			run := func(args ...string) clitest.Result {
+				t.Helper()
+				r := w.Run(append(strings.Fields(line), args...)...)
+				if r.Code != 0 {
+					t.Errorf("%v: exit %d, stderr %q", args, r.Code, r.Err)
+				}
+				return r
+			}
+			link := func(name, target string) string {
+				mustSucceed(t, os.Symlink(target, dir+"/"+name))
+				return dir + "/" + name
+			}
+			read := func(name string) string {
+				b, err := os.ReadFile(dir + "/" + name)
+				mustSucceed(t, err)
+				return string(b)
+			}
+			want := func(where, got, want string) {
+				t.Helper()
+				if got != want {
+					t.Errorf("%s has %.40q, want %.40q", where, got, want)
+				}
+			}
+			run(dir + "/file")
+			content := read("file")
+
+			link("fd", "/proc/self/fd")
+			stdout := link("stdout", "fd/1")
+			want("stdout", run(stdout).Out, content)
+			want("stdout with -o json", run(stdout, "-o", "json").Out, run("-", "-o", "json").Out)
+
+			fd, err := syscall.Open(dir+"/log", syscall.O_WRONLY|syscall.O_CREAT, 0o600) // like an inherited one, without close-on-exec
+			mustSucceed(t, err)
+			log := os.NewFile(uintptr(fd), "log")
+			defer log.Close()
+			log.WriteString("before\n")
+			run(link("descriptor", fmt.Sprintf("fd/%d", fd)))
+			log.WriteString("after\n")
+			want("the descriptor", read("log"), "before\n"+content+"after\n")
+
+			mustSucceed(t, syscall.Mkfifo(dir+"/pipe", 0o600))
+			pipe, err := os.OpenFile(dir+"/pipe", os.O_RDONLY|syscall.O_NONBLOCK, 0)
+			mustSucceed(t, err)
+			defer pipe.Close()
+			run(dir + "/pipe")
+			piped, err := io.ReadAll(pipe)
+			mustSucceed(t, err)
+			want("the pipe", string(piped), content)
+
+			mustSucceed(t, os.WriteFile(dir+"/old", nil, 0o600))
+			if r := run(link("latest", "old"), "-q", "--stop-on-warning"); !strings.Contains(r.Err, "warning: replacing the symbolic link") {
+				t.Errorf("stderr = %q, want a warning about the link", r.Err)
+			}
+			want("the replaced link", read("latest"), content)
+			want("the link's target", read("old"), "")
+
+			// Neither a closed descriptor nor one that cpctl has opened itself is an output.
+			own, err := os.Create(dir + "/own")
+			mustSucceed(t, err)
+			defer own.Close()
+			for _, path := range []string{link("closed", "fd/98765"), link("private", fmt.Sprintf("fd/%d", own.Fd()))} {
+				if r := w.Run(append(strings.Fields(line), path)...); r.Code != 2 {
+					t.Errorf("%s: exit %d, want 2", path, r.Code)
+				}
+			}
+		})
+	}
+
+	mustSucceed(t, os.Symlink("/proc/self/fd/1", "stdout"))
+	for line, want := range map[string]int{
+		"key export -t acme --out stdout":                  8,
+		"token create --role reader --name r --out stdout": 4,
+		"watch --state stdout":                             2,
+	} {
+		r := shellWorld(t).Run(strings.Fields(line)...)
+		st, err := os.Lstat("stdout")
+		mustSucceed(t, err)
+		if r.Code != want || r.Out != "" || strings.Contains(r.Err, "remove") || st.Mode().Type() != fs.ModeSymlink {
+			t.Errorf("%s: exit %d, stderr %q, mode %v; want exit %d, and the link to stay", line, r.Code, r.Err, st.Mode(), want)
+		}
+	}
+}
+
+// failingChecks is a cluster in which node n2 has wrong keys, and does not send its audit log.
+type failingChecks struct{ *clitest.Fake }
+
+func (failingChecks) CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {
+	return &cluster.KeyCheck{Nodes: []cluster.NodeKeyCheck{{Name: "n2", Checked: true, Refused: []string{"k1"}}}}, nil
+}
+
+func (failingChecks) Audit(_ context.Context, req cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+	if req.Node == "2" {
+		return &cluster.AuditAnswer{Silent: "no response"}, nil
+	}
+	return &cluster.AuditAnswer{
+		Members: []cluster.MemberName{{Name: "n1", ID: "1"}, {Name: "n2", ID: "2"}},
+		Page:    audit.Page{Lines: []string{`{"time":"2026-02-10T23:00:00Z","type":"tenant.create"}`}},
+	}, nil
+}
+
+// IdentifySecret finds a match, and then fails to finish the search.
+func (failingChecks) IdentifySecret(_ context.Context, req cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {
+	if req.Continue != "" {
+		return nil, store.Errorf(store.CodeUnavailable, "no response")
+	}
+	return &cluster.IdentifyAnswer{Matches: []cluster.SecretMatch{{Tenant: "acme", ClientID: "web"}}, Continue: "more"}, nil
+}
+
+func checkVerdicts(t *testing.T) {
+	const invalidClient = "{kind: client, tenant: acme, client_id: a, grant_types: [client_credentials], no_such_field: 1}"
+	mustSucceed(t, os.WriteFile("client.yaml", []byte(invalidClient), 0o600))
+	for _, tt := range []struct {
+		line, formats string
+		open, closed  int // the exit codes with and without a reader
+	}{
+		{"diff -f tenant.yaml --exit-code", "table name json markdown", 20, 20},
+		{"snapshot diff empty.tgz --exit-code", "table name json", 20, 20},
+		{"lint -f client.yaml --exit-code --strict", "table name json", 20, 20},
+		{"key check -t acme", "table name json", 11, 11},
+		{"trust test ci --token-file -", "table name json", 7, 7},
+		{"audit --stop-on-warning", "table json", 10, 10},
+		{"client secret identify", "table name json", 10, 10},
+		{"diff -f tenant.yaml", "table name", 0, 0},
+		{"lint -f client.yaml", "table name json", 0, 0},
+		{"audit", "table json", 0, 0},
+		{"client list -A", "table name json", 0, 0},
+		{"diff -f tenant.yaml --exit-code --out -", "table json", 20, 1},
+		{"snapshot save -", "table json", 0, 1},
+		{"client secret rotate acme/a --secret-out -", "table json", 0, 1},
+	} {
+		for format := range strings.FieldsSeq(tt.formats) {
+			run := func(stdout io.Writer) clitest.Result {
+				w := shellWorld(t)
+				w.Out, w.Stdin = stdout, "a.b.c"
+				dial := func(rpc.Options) cli.Cluster { return failingChecks{w.Fake} }
+				return w.With(func(e *cli.Env) { e.Dial = dial }, strings.Fields(tt.line+" -o "+format)...)
+			}
+			if open, closed := run(io.Discard), run(brokenPipe); open.Code != tt.open || closed.Code != tt.closed {
+				t.Errorf("%s -o %s: exit %d with a reader and %d without, want %d and %d; stderr %q",
+					tt.line, format, open.Code, closed.Code, tt.open, tt.closed, closed.Err)
+			}
+		}
+	}
+
+	// A command that prints until it is interrupted must still end with its reader.
+	w := shellWorld(t)
+	ctx, cancel := context.WithTimeout(t.Context(), shellPatience)
+	defer cancel()
+	w.Ctx, w.Out = ctx, brokenPipe
+	if w.Run("cluster", "status", "--watch", "-o", "json"); ctx.Err() != nil {
+		t.Error("cluster status --watch outlived its reader")
+	}
+}
+
+// shellPatience limits waits that end at once unless the test fails.
+const shellPatience = 20 * time.Second
+
+// readerFunc is an [io.Reader] that calls a function.
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func checkInterruptedInput(t *testing.T) {
+	patience, release := context.WithTimeout(t.Context(), shellPatience)
+	defer release()
+	for _, line := range []string{
+		"client secret identify", "client verify-secret acme/web",
+		"client create acme/a --secret-file -", "client secret rotate acme/web --secret-file -",
+		"tenant create -f -", "tenant update -f -", "apply -f -", "apply --plan -", "diff -f -", "lint -f -",
+		"apply -f tenant.yaml --values -", "import dex - -t acme", "key import - -t acme --verify-until 1d",
+		"trust test ci --token-file -", "restore - --yes",
+		"snapshot verify -", "snapshot inspect -", "snapshot diff -", "snapshot copy - copy.tgz",
+	} {
+		for _, terminal := range []bool{false, true} {
+			w := shellWorld(t)
+			ctx, interrupt := context.WithCancel(t.Context())
+			w.Ctx, w.Terminal = ctx, terminal
+			stall := readerFunc(func([]byte) (int, error) {
+				interrupt()
+				<-patience.Done()
+				return 0, io.EOF
+			})
+			partial := "{kind: tenant, slug: initech}\n" // valid by itself
+			if strings.HasPrefix(line, "snapshot") || strings.HasPrefix(line, "restore") {
+				partial = string(w.Archive[:20])
+			}
+			in := io.MultiReader(strings.NewReader(partial), stall)
+
+			r := w.With(func(e *cli.Env) {
+				e.In, e.ReadSecret = in, func() ([]byte, error) { return io.ReadAll(in) }
+			}, strings.Fields(line)...)
+			waited, sent := patience.Err() != nil, len(w.Requests)+len(w.Applies)
+			if r.Code != 130 || r.Out != "" || waited || sent > 0 {
+				t.Errorf("%s (terminal: %t): exit %d after %d requests, kept waiting: %t, stderr %q; want exit 130 at once",
+					line, terminal, r.Code, sent, waited, r.Err)
+			}
+		}
+	}
+}
+
+func TestBareNumberWarnsInLongDurations(t *testing.T) {
+	usuallySeconds := []string{
+		"timeout", "heartbeat-timeout", "election-timeout", "snapshot-interval", "kill-leader-every",
+		"max-age", "stream-grace", "shutdown-delay",
+	}
+	eachFlag(func(name string, _ *cobra.Command, f *pflag.Flag) {
+		if f.NoOptDefVal != "" {
+			return
+		}
+		isDuration := f.Value.Type() == "duration" || strings.Contains(strings.ToLower(f.Usage), "duration")
+		want := isDuration && !slices.Contains(usuallySeconds, f.Name)
+		code, stderr := parseOnly(t, name+" --stop-on-warning --"+f.Name+" 24")
+		if warned := code == 0 && strings.Contains(stderr, "24 means 24 seconds"); warned != want {
+			t.Errorf("%s --%s 24: exit %d, stderr %q; want a warning: %t", name, f.Name, code, stderr, want)
+		}
+	})
+	for value, want := range map[string]bool{"0": false, "1": true, "99": true, "100": false, "24s": false} {
+		if _, stderr := parseOnly(t, "client secret rotate --overlap="+value); (stderr != "") != want {
+			t.Errorf("--overlap=%s: stderr %q; want a warning: %t", value, stderr, want)
+		}
+	}
+}

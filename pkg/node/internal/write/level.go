@@ -49,3 +49,9 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	pending.OmitNewDefaults = true
 	return true, nil
 }
+
+// levelNotes describes the request's effect on the cluster level.
+func levelNotes(pending *complete.PendingRequest) []string {
+	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
+	return effects.LevelNotes(pending.Request.DryRun)
+}

@@ -59,7 +59,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 		return w.answerFromState(ctx, pending)
 	}
 
-	completed.NoteLevel(pending)
+	completed.AddNotes(levelNotes(pending))
 	answer, err := completed.Answer(img, img.Index, result)
 	if err != nil {
 		return nil, err

@@ -178,7 +178,7 @@ func (w *Writer) commit(ctx context.Context, pending *complete.PendingRequest, c
 	case outcome.Result.Refusal != nil:
 		err = outcome.Result.Refusal
 	default:
-		builder.completed.NoteLevel(pending)
+		builder.completed.AddNotes(levelNotes(pending))
 		answer, err = builder.completed.Answer(w.Node.Image(), outcome.Index, outcome.Result)
 		if err == nil {
 			answer.Saved, answer.NotSaved = (*mutation.Saved)(saved), notSaved

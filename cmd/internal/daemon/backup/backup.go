@@ -33,6 +33,7 @@ type Node interface {
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
 	Readable() error                             // returns an error if the state is a replayed one, or has diverged
+	Sound() *store.Error                         // returns an error if the state has diverged
 	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
 	Space(dir string) (spare bool, total uint64) // spare is false if the free space in dir is reserved for the Raft log
 }
@@ -113,6 +114,22 @@ func (k *Keeper) CoveredUntil() time.Time {
 // for the latest one of a lost cluster, and would postpone the first useful backup.
 func (k *Keeper) isEmpty() bool { return k.Node.Image().Revision() == 0 }
 
+// isCatchingUp reports whether the node is still replaying old states. Unlike a divergence, that is not
+// a failure.
+func (k *Keeper) isCatchingUp() bool { return k.Node.Readable() != nil && k.Node.Sound() == nil }
+
+// waitWhile polls a condition until it is false. It returns false if ctx is done first.
+func waitWhile(ctx context.Context, condition func() bool) bool {
+	for condition() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(time.Second):
+		}
+	}
+	return true
+}
+
 // Fault returns the error message of the last attempt, or "" if it did not fail.
 func (k *Keeper) Fault() string {
 	if fault := k.fault.Load(); fault != nil {
@@ -126,15 +143,14 @@ func (k *Keeper) Run(ctx context.Context) {
 	if filepath.Clean(k.Dir) == filepath.Join(k.DataDir, datadir.BackupDir) {
 		_ = os.Mkdir(k.Dir, 0o700) // Save reports it if the directory is still missing
 	}
-	for k.isEmpty() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Second):
-		}
+	if !waitWhile(ctx, k.isEmpty) {
+		return
+	}
+	k.findLast()
+	if !waitWhile(ctx, k.isCatchingUp) {
+		return
 	}
 
-	k.findLast()
 	pause := minRetry
 	for {
 		wait := pause

@@ -26,9 +26,11 @@ type node struct {
 	age           time.Duration
 	full          bool
 	unreadable    error
+	diverged      *store.Error
 }
 
-func (n *node) Readable() error { return n.unreadable }
+func (n *node) Readable() error     { return n.unreadable }
+func (n *node) Sound() *store.Error { return n.diverged }
 
 func (n *node) Image() *store.Image {
 	tx := store.NewImage().Begin()
@@ -331,4 +333,39 @@ func TestFirstBackupFollowsTheFirstChange(t *testing.T) {
 			t.Errorf("a minute after the first change: %+v, covered until %s", saved, k.CoveredUntil())
 		}
 	})
+}
+
+// lateNode becomes readable at a given time.
+type lateNode struct {
+	node
+	readableAt time.Time
+}
+
+func (n *lateNode) Readable() error {
+	if time.Now().Before(n.readableAt) {
+		return store.Errorf(store.CodeUnavailable, "not readable")
+	}
+	return nil
+}
+
+func TestBackupWaitsForAReplayButReportsADivergence(t *testing.T) {
+	for _, diverged := range []*store.Error{nil, store.Errorf(store.CodeIntegrity, "diverged")} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &lateNode{node{revision: 1, diverged: diverged}, time.Now().Add(2 * time.Minute)}
+			k := newKeeper(t.TempDir(), &n.node, nil)
+			k.Node, k.Now = n, time.Now
+			go k.Run(t.Context())
+
+			time.Sleep(time.Minute)
+			expectFiles(t, "while unreadable", k.Dir)
+			if failed, want := k.Fault() != "", diverged != nil; failed != want {
+				t.Errorf("diverged: %t, but Fault = %q", want, k.Fault())
+			}
+
+			time.Sleep(maxRetry)
+			if k.Last().IsZero() || k.Fault() != "" {
+				t.Errorf("once readable: Last = %s, Fault = %q", k.Last(), k.Fault())
+			}
+		})
+	}
 }

@@ -99,6 +99,21 @@ func TestSecondClusterIsReported(t *testing.T) {
 	poll.Until(t, live.Patience, "the warning ends", func() bool {
 		return c.Must(second.Server(), "cluster", "health", "--wait").Stderr == ""
 	})
+
+	// Its members only log that --join leads elsewhere.
+	const warning = "--join leads to another cluster"
+	if log := third.LogTail(); strings.Contains(log, warning) {
+		t.Errorf("a node warns about its own cluster:\n%s", log)
+	}
+	third.Stop()
+	third.Flags = []string{"--join", firstAddress}
+	third.Start()
+	poll.Until(t, live.Patience, "the member names both clusters", func() bool {
+		log, _ := os.ReadFile(third.Log)
+		_, rest, _ := strings.Cut(string(log), warning)
+		return strings.Contains(rest, "member of cluster "+secondID+", but --join "+firstAddress+" belongs to cluster "+firstID)
+	})
+	wantNoOtherCluster(t, c, third)
 }
 
 // A token of the node's own cluster may stay in its settings, also after its CA was retired.

@@ -25,13 +25,17 @@ import (
 )
 
 const (
-	otherClusterInterval = 2 * time.Second // delay between checks
-	otherClusterTimeout  = 3 * time.Second // limits one check, and so the delay of a start
+	otherClusterInterval  = 2 * time.Second // delay between checks
+	sharedClusterInterval = time.Minute     // the same for a node that is not the only member
+	otherClusterTimeout   = 3 * time.Second // limits one check, and so the delay of a start
 )
 
 // otherCluster detects that a node is the only member of its cluster, although its --join or its join
 // token belongs to another one. That happens if a node starts once with an empty directory and without
 // --join, for example after it has lost its disk.
+//
+// A member of a larger cluster only logs a warning, as when old members return after a rebuild. If it
+// became unready, one wiped node could take down a healthy majority.
 //
 // It only reports, because it cannot know which cluster is the real one: after a recovery or a
 // rebuild, the real cluster has one member too. For the same reason, it does not need to authenticate
@@ -62,6 +66,7 @@ func (o *otherCluster) watch(ctx context.Context, n *node.Node) {
 	}
 
 	o.check(ctx, n)
+	go o.warnIfJoinLeadsElsewhere(ctx, n)
 	go func() {
 		for {
 			select {
@@ -74,9 +79,38 @@ func (o *otherCluster) watch(ctx context.Context, n *node.Node) {
 	}()
 }
 
+func isOnlyMember(n *node.Node) bool {
+	members := n.Members()
+	return len(members) == 1 && members[0].ID == n.ID()
+}
+
+// warnIfJoinLeadsElsewhere checks --join while n is not the only member, until ctx is done. It logs each
+// new finding.
+func (o *otherCluster) warnIfJoinLeadsElsewhere(ctx context.Context, n *node.Node) {
+	logged := ""
+	for {
+		finding := ""
+		if !isOnlyMember(n) {
+			finding = o.checkServers(ctx, n.ClusterID())
+		}
+		if finding != "" && finding != logged {
+			logged = finding
+			o.log.Warn("--join leads to another cluster, and both may accept writes",
+				"problem", fmt.Sprintf("this node is a member of cluster %s, but %s", n.ClusterID(), finding),
+				"hint", "find out which cluster is the current one, and stop the nodes of the other; see: cpctl cluster status")
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(sharedClusterInterval):
+		}
+	}
+}
+
 // check updates the problem, and logs it if it is new.
 func (o *otherCluster) check(ctx context.Context, n *node.Node) {
-	if members := n.Members(); len(members) != 1 || members[0].ID != n.ID() {
+	if !isOnlyMember(n) {
 		o.joinFinding = ""
 		o.problem.Store(nil)
 		return

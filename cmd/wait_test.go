@@ -156,7 +156,7 @@ func TestWaitFlagOutput(t *testing.T) {
 			unstable + "  to wait again without repeating the change, run:\n  cpctl " + apply + " --timeout 200ms --wait --request-id r1\n"},
 		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true, AllMirrored: true}}, 0, "",
 			"unconfirmed: node n3 is unreachable\nunknown: any mirrors or gates that are connected to an unreachable node\n"},
-		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", ""},
+		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", "unconfirmed: node n3 is unreachable\n"},
 		{"rotate with mirrors", rotate, answers{{Nodes: three, Mirrors: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 mirrors\n", ""},
 		{"rotate on an earlier version", rotate, answers{{}}, 0, "", ""},
 		{"an earlier version", disable, answers{{}}, 10, "",

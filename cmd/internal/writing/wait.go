@@ -42,7 +42,7 @@ type Wait struct {
 	// all is --wait-all, which takes precedence over the options below.
 	all bool
 
-	// Terse omits the summary if there are no mirrors.
+	// Terse reduces the summary to the unconfirmed nodes, on stderr, if there are no mirrors.
 	Terse bool
 
 	// Stderr prints the summary as a note, for a command whose output is data.
@@ -133,7 +133,9 @@ func (w *Wait) finish(ctx context.Context, e *cli.Env, commandErr error) error {
 	if !w.waited {
 		err = e.WithCluster(ctx, w.Confirm)
 	}
-	w.printSummary(e)
+	if w.answer != nil {
+		w.printSummary(e, commandErr != nil || err != nil)
+	}
 	w.printWarnings(e)
 	if commandErr == nil {
 		return err
@@ -321,8 +323,14 @@ func stoppedWarning(stopped *cluster.Tally) string {
 
 // printSummary prints where the change is in effect, and where it is not. With an output format for
 // programs, it prints to stderr.
-func (w *Wait) printSummary(e *cli.Env) {
-	if w.answer == nil || (w.Terse && !w.hasMirrors()) {
+func (w *Wait) printSummary(e *cli.Env, failed bool) {
+	if w.Terse && !w.hasMirrors() {
+		if failed { // the error suffices, and programs may parse stderr as one JSON document
+			return
+		}
+		for _, line := range unconfirmedLines(&w.answer.Nodes, "node") {
+			cli.PrintStderr(e, line)
+		}
 		return
 	}
 

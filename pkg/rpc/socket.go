@@ -96,7 +96,7 @@ func (c *Client) unreachableHint() string {
 			return fmt.Sprintf("no node is running in %s, but the node in %s belongs to the user %s: %s",
 				filepath.Dir(path), other, userName(ownerOf(other)), runAsHint(userName(ownerOf(other)), other))
 		}
-		hint := "is the node running? start it with: cpctl node --data-dir " + store.ShellWord(filepath.Dir(path))
+		hint := "is the node running? " + startHint(filepath.Dir(path))
 		if c.opts.SuggestLogin {
 			hint += "\nto use a cluster on other machines, log in: cpctl login HOST:PORT --token-file FILE"
 		}
@@ -104,4 +104,13 @@ func (c *Client) unreachableHint() string {
 	}
 
 	return "check that the nodes are running and listening on these addresses: cpctl context show"
+}
+
+// startHint explains how to start a node in dir. It suggests no command for an existing node, which would
+// lose its address and its other settings without its usual flags.
+func startHint(dir string) string {
+	if _, err := os.Lstat(filepath.Join(dir, "node.json")); errors.Is(err, fs.ErrNotExist) {
+		return "start it with: cpctl node --data-dir " + store.ShellWord(dir)
+	}
+	return "start its service, or run it with its usual flags"
 }

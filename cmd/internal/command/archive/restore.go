@@ -61,7 +61,7 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 	offline := addOffline(cmd)
 	origin := archived.NewOrigin(env, cmd)
 	writing.AddWait(cmd)
-	cmd.RunE = func(cmd *cobra.Command, files []string) error {
+	cmd.RunE = func(cmd *cobra.Command, files []string) (err error) {
 		if err := offline.check(cmd); err != nil {
 			return err
 		}
@@ -76,6 +76,8 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 		if offline.on {
 			return restoreOffline(cmd.Context(), env, files[0], offline, origin, args.DryRun)
 		}
+		explain := suggestOffline(env, files[0])
+		defer func() { err = explain(err) }()
 		if cmd.Flags().Changed("expect-revision") {
 			args.ExpectRevision = &expect
 		}

@@ -204,8 +204,10 @@ func TestRemovingAnUnreachableMemberWarnsAboutItsMirrors(t *testing.T) {
 			n.Kill()
 		}
 		r := w.try("cluster remove --yes", n.Name, "-s", w.Nodes[0].Server())
-		if warns := strings.Contains(r.Stderr, "--wait-all forgets the mirrors and gates"); r.Exit != 0 || warns != lost {
-			t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
+		for _, warning := range []string{"--wait-all forgets the mirrors and gates", "stop the servers that read the files"} {
+			if warns := strings.Contains(r.Stderr, warning); r.Exit != 0 || warns != lost {
+				t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
+			}
 		}
 	}
 }

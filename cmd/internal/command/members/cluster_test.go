@@ -13,16 +13,17 @@ import (
 
 func TestMembershipCommandOutput(t *testing.T) {
 	const noneToLose = "the cluster can no longer tolerate a failure: it has 2 voters and needs 2 for a quorum\n"
+	const lost = "warning: stop the servers that read the files of node \"n3\": they get no more revocations, and --wait-all no longer covers them\n"
 	for _, tt := range []struct {
 		args    string
 		canLose int
 		out     string
 		err     string
 	}{
-		{"cluster remove n3 -y", 1, "node/n3 removed, 2 voters left\n", ""},
-		{"cluster remove n3 -y", 0, "node/n3 removed, 2 voters left\n", noneToLose},
+		{"cluster remove n3 -y", 1, "node/n3 removed, 2 voters left\n", lost},
+		{"cluster remove n3 -y", 0, "node/n3 removed, 2 voters left\n", noneToLose + lost},
 		{"cluster remove n3 -y -q", 0, "node/n3 removed, 2 voters left\n", ""},
-		{"cluster remove n3 -y -o name", 1, "node/n3\n", ""},
+		{"cluster remove n3 -y -o name", 1, "node/n3\n", lost},
 		{"cluster promote n4", 1, "node/n4 promoted, 4 voters\n", ""},
 		{"cluster promote n2", 1, "node/n2 unchanged\n", ""},
 		{"cluster leave -y", 1, "node/n1 has left, 3 voters left\n", ""},

@@ -26,7 +26,8 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +
 			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.\n\n" +
 			"The cluster forgets the mirrors and gates that were last connected to the member, so --wait-all\n" +
-			"does not wait for them until they connect to another one.",
+			"does not wait for them until they connect to another one. It no longer covers the member's own\n" +
+			"files either, so stop the servers that read them.",
 		Example: "  cpctl cluster remove n3",
 		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}
@@ -66,7 +67,11 @@ func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.R
 	if err != nil {
 		return writing.AddRetryHint(e, err, args.RequestID)
 	}
-	return showRemoved(e, r, "removed", archives)
+	err = showRemoved(e, r, "removed", archives)
+	if !slices.Contains(archives.responding, r.Removed.ID) {
+		cli.Warn(e, cli.UnlessQuiet, "stop the servers that read the files of node %q: they get no more revocations, and --wait-all no longer covers them", r.Removed.Name)
+	}
+	return err
 }
 
 func hasMember(members []cluster.Member, name string) bool {
@@ -78,6 +83,7 @@ type localArchives struct {
 	backupNodes []string       // IDs of the members with scheduled backups
 	deletions   map[string]int // number of archives of deleted tenants, by member name
 	listMirrors []string       // IDs of the members that list disconnected mirrors or gates, or may do so
+	responding  []string       // IDs of the members that are known to be reachable
 }
 
 // findLocalArchives finds out which members hold archives. It is called before a member is removed.
@@ -95,6 +101,9 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 		}
 		if mayListMirrors(status.Mirrors, n.Mirrors) || mayListMirrors(status.Gates, n.Gates) {
 			found.listMirrors = append(found.listMirrors, n.ID)
+		}
+		if n.State != "lost" {
+			found.responding = append(found.responding, n.ID)
 		}
 		if n.Name == leaving || n.ID == leaving {
 			reachable = n.State != "lost"

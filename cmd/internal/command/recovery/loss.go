@@ -3,8 +3,11 @@ package recovery
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node"
 )
 
@@ -72,4 +75,14 @@ func unsureText(n int) string {
 		return "the last change may not have been acknowledged"
 	}
 	return fmt.Sprintf("the last %d changes may not have been acknowledged", n)
+}
+
+// warnIfNeverJoined warns about a directory whose log does not list its own node. Such a log may end
+// anywhere in the cluster's past.
+func warnIfNeverJoined(e *cli.Env, s *node.Survivor) {
+	listed := slices.ContainsFunc(s.Members, func(m cluster.Member) bool { return m.ID == s.NodeID })
+	if s.Whole() && !listed {
+		cli.Warn(e, cli.EvenIfQuiet, "node %q (%s) never finished joining, or was removed: its state may be very old and lack revocations; "+
+			"check whether a backup is newer", s.Name, s.Dir)
+	}
 }

@@ -82,6 +82,9 @@ func showPlan(e *cli.Env, o *node.Outlook) error {
 		p.Next = []string{}
 	}
 	err := e.View(p, p.Best, func() error { return showPlanText(e, o, p) })
+	for _, s := range o.All {
+		warnIfNeverJoined(e, s)
+	}
 	sealed := missingKey(o.All)
 	if o.Best == nil {
 		refusal := store.Errorf(store.CodeIntegrity, "cannot recover from any of these directories")

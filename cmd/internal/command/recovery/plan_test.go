@@ -22,7 +22,8 @@ func survivor(name string, term, index, shown, revision uint64, age time.Duratio
 	tx.SetCounters(store.Counters{Revision: revision, Time: store.TimeOf(clock.Add(-age))})
 	img, _ := tx.Freeze(index, term)
 	return &node.Survivor{Dir: "/srv/" + name, Name: name, NodeID: "id-" + name, ClusterID: "c1", Generation: 1,
-		Listen: "10.0.0." + name[1:] + ":7700", Address: "10.0.0." + name[1:] + ":7700", LastTerm: term, LastIndex: index, Shown: shown, Image: img}
+		Listen: "10.0.0." + name[1:] + ":7700", Address: "10.0.0." + name[1:] + ":7700", LastTerm: term, LastIndex: index, Shown: shown, Image: img,
+		Members: []cluster.Member{{ID: "id-" + name, Name: name}}}
 }
 
 // removed returns the data directory of a node that was removed from the cluster.
@@ -192,6 +193,20 @@ func TestRecoveryPlanAdvisesRestoringTheClusterKey(t *testing.T) {
 		}
 		if advice += notes.String(); !strings.Contains(advice, "restore cluster.key from your copy") || strings.Contains(advice, "create a new cluster") {
 			t.Errorf("with %d directories got %q", len(o.All), advice)
+		}
+	}
+}
+
+func TestRecoveryPlanWarnsAboutAnUnfinishedJoin(t *testing.T) {
+	member, newcomer := survivor("n1", 4, 900, 900, 800, time.Hour), survivor("n2", 2, 128, 0, 100, time.Hour)
+	newcomer.Members = member.Members
+	for _, s := range []*node.Survivor{member, newcomer} {
+		var out, stderr bytes.Buffer
+		env := &cli.Env{Out: &out, Err: &stderr}
+		env.Flags.Output = cli.FormatJSON
+		err := showPlan(env, &node.Outlook{All: []*node.Survivor{s}, Best: s, Voters: 3})
+		if warns := strings.Contains(stderr.String(), "never finished joining"); err != nil || warns != (s == newcomer) {
+			t.Errorf("showPlan(%s) = %v, with stderr %q", s.Name, err, &stderr)
 		}
 	}
 }

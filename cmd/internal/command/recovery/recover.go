@@ -123,6 +123,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 	if err := checkCA(s, e.CurrentTime()); err != nil {
 		return err
 	}
+	warnIfNeverJoined(e, s)
 	action := fmt.Sprintf("make %s (%s) the only member of its cluster", s.Name, s.Dir)
 	warning := "all other members will be locked out: stop them first, and never restart them with their old data"
 	lost := lossDescriptions(o)
@@ -143,6 +144,9 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 
 	if target, err := os.Readlink(r.Aside); err == nil {
 		cli.Warn(e, cli.EvenIfQuiet, "raft/ was a symbolic link to %s, but the new raft/ is a directory in %s", target, s.Dir)
+	}
+	if len(r.Behind) > 0 {
+		cli.Warn(e, cli.EvenIfQuiet, "stop the servers that read the files of the old members: they get no more revocations, and --wait-all no longer covers them")
 	}
 
 	message := fmt.Sprintf("generation %d, recovery %s; excluded members: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))

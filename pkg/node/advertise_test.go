@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestOpenRejectsAnUndialableAddress(t *testing.T) {
@@ -45,4 +46,34 @@ func TestAddressErrorNamesItsFlag(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
+}
+
+func TestMoveToTheDefaultAddressWarnsUnlessRequested(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		const usual, standard = "127.0.0.1:7711", "127.0.0.1:7700"
+		dir := filepath.Join(t.TempDir(), "n1")
+		for i, start := range []struct {
+			listen, address string
+			warnings        int
+		}{
+			{"", standard, 0},
+			{usual, usual, 0},
+			{"", standard, 1},
+			{"", standard, 0},
+			{usual, usual, 0},
+			{standard, standard, 0},
+		} {
+			var log journal
+			n, err := Open(t.Context(), Config{Dir: dir, Name: "n1", Listen: start.listen, Log: log.logger()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.Close()
+			warnings := log.lines("WARN", "--listen is missing")
+			if n.Address() != start.address || len(warnings) != start.warnings || len(log.lines("--listen "+usual)) != start.warnings {
+				t.Errorf("start %d is at %s with the warnings %q, want %s and %d", i, n.Address(), warnings, start.address, start.warnings)
+			}
+		}
+	})
 }

@@ -3,12 +3,15 @@ package node
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
+	"github.com/cpctl/cpctl/pkg/publish"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // StateFault is the path reported for a problem in the state itself rather than in a file.
@@ -30,6 +33,9 @@ func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 		Advice:       n.recovery,
 	}
 	result := checker.Check(ctx, repair)
+	if err := n.checkSettled(); err != nil && result.Unchecked != "" && result.Drift == nil {
+		result.Unchecked = err.Error()
+	}
 	n.checkTime(ctx, repair, result)
 	return result
 }
@@ -108,7 +114,24 @@ func (n *Node) closeSnapshotGap() bool {
 	return true
 }
 
-// PublishedKeySet reads a tenant's public keys from this node's published files.
+// PublishedKeySet reads a tenant's public keys from this node's published files. It fails with
+// [store.ErrUnavailable] while the node has not written its first files.
 func (n *Node) PublishedKeySet(tenant string) (*cluster.KeySet, error) {
+	if n.awaitsFirstFiles() {
+		if err := n.checkSettled(); err != nil {
+			return nil, err
+		}
+		return nil, store.Errorf(store.CodeUnavailable, "node %s is joining the cluster or starting, and has not published its files yet", n.self.Name)
+	}
 	return check.PublishedKeySet(n.place.Config.Dir, tenant)
+}
+
+// awaitsFirstFiles reports whether the node has no published files yet, although nothing has failed.
+// Files from before a restart count even if they are not verified yet, because servers read them.
+func (n *Node) awaitsFirstFiles() bool {
+	if files := n.files.Status(); files.Ready || files.Degraded {
+		return false
+	}
+	applied, err := publish.ReadApplied(filepath.Join(n.place.Config.Dir, "data"))
+	return err != nil || applied.Index == 0
 }

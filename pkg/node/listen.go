@@ -72,6 +72,14 @@ func (n *Node) listen() error {
 	if n.self.Listen == listen && n.self.Advertise == advertise {
 		return nil
 	}
+	if former := n.self.Listen; n.cfg.defaultListen && former != "" && former != listen {
+		flags := "--listen " + store.ShellWord(former)
+		if n.self.Advertise != former {
+			flags += " --advertise " + store.ShellWord(n.self.Advertise)
+		}
+		n.cfg.Log.Warn("this node is moving to the default address, because --listen is missing; other hosts cannot reach it there",
+			"before", former, "now", listen, "hint", "to move it back, restart it with "+flags)
+	}
 
 	n.self.Listen = listen
 	n.self.Advertise = advertise

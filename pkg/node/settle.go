@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
 	"github.com/cpctl/cpctl/pkg/publish"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // A new node replays the cluster's past, and so does a member that has lost raft/committed. Such a
@@ -22,6 +24,21 @@ import (
 // The record of the node's certificate would not prove enough. If an enrollment is retried, the node
 // gets the cluster key of that later time. It asks for admission only after it has saved the key.
 
+// settleInterval is the delay between checks while the state does not change. Raft deletes an outdated
+// log only after a snapshot's state has become visible, so the configuration can change by itself.
+const settleInterval = 100 * time.Millisecond
+
+// checkSettled returns an error that explains why the node has not settled yet, or nil if it has.
+func (n *Node) checkSettled() error {
+	switch {
+	case n.settled.Load():
+		return nil
+	case n.newcomer:
+		return store.Errorf(store.CodeUnavailable, "node %s is joining the cluster, and has not caught up yet", n.self.Name)
+	}
+	return store.Errorf(store.CodeUnavailable, "node %s must contact a leader first: it cannot verify that it has reapplied all the changes that it had before its restart", n.self.Name)
+}
+
 // noteApplied records that the state includes a Raft configuration.
 func (n *Node) noteApplied(c raft.Configuration) {
 	isSelf := func(s raft.Server) bool { return string(s.ID) == n.self.NodeID }
@@ -30,7 +47,7 @@ func (n *Node) noteApplied(c raft.Configuration) {
 
 // settleWhenReady examines each new state until the node has settled or ctx is done.
 func (n *Node) settleWhenReady(ctx context.Context) error {
-	for !n.settled.Load() {
+	for !n.settled.Load() && ctx.Err() == nil {
 		img := n.Image()
 		if err := n.holder.CheckCluster(img); err != nil { // another cluster's log would never admit this node
 			return err
@@ -45,9 +62,10 @@ func (n *Node) settleWhenReady(ctx context.Context) error {
 		if n.admitted && n.caughtUp() {
 			return n.settle()
 		}
-		if n.fsm.Wait(ctx, img.Index+1) != nil {
-			break
-		}
+
+		brief, cancel := context.WithTimeout(ctx, settleInterval)
+		_ = n.fsm.Wait(brief, img.Index+1) // check again in either case
+		cancel()
 	}
 	return nil
 }

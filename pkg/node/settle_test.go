@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -186,5 +189,44 @@ func TestLostCommitMarkerDoesNotHideAForeignLog(t *testing.T) {
 		}
 		wantForeign(t, c.open("n3", false), "raft")
 		c.must(tenantNamed("beta"))
+	})
+}
+
+// lingeringRestore lets time pass between a snapshot's restore and the deletion of the outdated log.
+type lingeringRestore struct{ raft.BatchingFSM }
+
+func (l lingeringRestore) Restore(r io.ReadCloser) error {
+	defer time.Sleep(time.Second)
+	return l.BatchingFSM.Restore(r)
+}
+
+// No entry follows the snapshot, because the cluster is idle and a non-voter is not promoted.
+func TestJoinResumedFromASnapshotNeedsNoFurtherEntry(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		for i := range 2 * transport.Batch {
+			c.must(clientNamed("acme", fmt.Sprint("c", i)))
+		}
+		c.quiet["n2"], c.dirs["n2"] = true, filepath.Join(filepath.Dir(c.dirs["n1"]), "n2")
+		c.network().SetLatency(300 * time.Millisecond)
+		if err := c.open("n2", true).WaitApplied(c.soon(), 1); err != nil {
+			t.Fatal(err)
+		}
+		c.close("n2")
+
+		leader := c.node("n1")
+		config := leader.raft().ReloadableConfig()
+		config.TrailingLogs = 1
+		if err := errors.Join(leader.raft().ReloadConfig(config), leader.snapshotNow()); err != nil {
+			t.Fatal(err)
+		}
+		c.between = map[string]func(raft.BatchingFSM) raft.BatchingFSM{
+			"n2": func(f raft.BatchingFSM) raft.BatchingFSM { return lingeringRestore{f} },
+		}
+		if err := c.open("n2", true).WaitPublished(c.soon(), leader.Image().Index); err != nil {
+			t.Errorf("WaitPublished = %v", err)
+		}
 	})
 }

@@ -171,6 +171,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	if err := n.openRaft(birth != nil); err != nil {
 		return nil, err
 	}
+	_, listed := members.Find(n.Members(), n.self.NodeID)
+	n.newcomer = !listed
 
 	n.proposer = propose.New(propose.Options{
 		Clock:   n.clock.ForCommand,
@@ -182,7 +184,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	})
 
 	// 4. Start the background goroutines.
-	joining := n.self.Phase == home.PhaseJoining // read before a goroutine can change it
+	joining, admitted := n.self.Phase == home.PhaseJoining, n.admitted // read before a goroutine can change them
 	n.done.Go(n.proposer.Run)
 	n.done.Go(func() { n.trackLeadership(birth) })
 	n.done.Go(n.watch)
@@ -214,6 +216,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	n.done.Go(func() { n.divergence.RunRepairs(n.alive) })
 	if joining {
 		host{n}.Go(n.membership.Join)
+	} else if !admitted {
+		host{n}.Go(n.membership.ResumeJoin)
 	}
 	if cfg.Stop == nil {
 		go n.closeOnFailure()
@@ -227,7 +231,10 @@ func (c Config) withDefaults() Config {
 		c.Name, _ = os.Hostname()
 		c.hostName = true
 	}
-	c.Listen = cmp.Or(c.Listen, "127.0.0.1:7700")
+	if c.Listen == "" {
+		c.Listen = "127.0.0.1:7700"
+		c.defaultListen = true
+	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Now == nil {
 		c.Now = time.Now

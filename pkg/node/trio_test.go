@@ -243,7 +243,12 @@ func (c *trio) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.En
 func (c *trio) Ready() error { return nil }
 
 func (c *trio) Admit(ctx context.Context, req cluster.AdmitRequest, _ pki.Credentials) error {
-	return c.leader().Admit(ctx, req)
+	for _, n := range c.running() {
+		if n.Leads() {
+			return n.Admit(ctx, req)
+		}
+	}
+	return ErrNotLeader
 }
 
 func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enrolment, error) {

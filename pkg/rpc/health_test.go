@@ -104,6 +104,17 @@ func TestHealthReportsPublishingErrors(t *testing.T) {
 	}
 }
 
+func TestHealthReportsMissingFirstFiles(t *testing.T) {
+	t.Parallel()
+	for _, unpublished := range []error{nil, errors.New("timeout")} {
+		c, _ := serveFake(t, &fake{leads: true, img: store.NewImage(), files: unpublished})
+		h, err := c.Health(soon(t), false)
+		if err != nil || !h.Ready || (h.Files == "") != (unpublished == nil) {
+			t.Errorf("WaitPublished = %v, but Health = %+v, %v", unpublished, h, err)
+		}
+	}
+}
+
 // A server closes idle connections. That says nothing about its health, and is no reason to use another one.
 func TestHealthReconnectsAfterAnIdleConnectionWasClosed(t *testing.T) {
 	t.Parallel()

@@ -23,6 +23,7 @@
 // -run Regions selects the tests of three voters that are up to 230 ms apart, and -run SlowDisk
 // selects those of slow disks. -run Rotations adds rekeys and CA rotations to the faults, and
 // -run Operations lets each operation of a cluster be followed by a join and by both rotations.
+// -run InterruptedJoin stops a join at each of its stages.
 //
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //

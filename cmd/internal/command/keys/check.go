@@ -18,7 +18,7 @@ func newKeyCheck(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Long: "Check the signing keys as a relying party would: sign a test token with each key that can sign,\n" +
 			"then verify the tokens against the JWKS that each node publishes.\n\n" +
 			"Exits with 0 if all tokens verify, 11 if a node publishes a different JWKS, and 10 if no problem\n" +
-			"was found but a node did not respond.",
+			"was found but a node did not respond or is still joining.",
 		Example: "  cpctl key check -t acme",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

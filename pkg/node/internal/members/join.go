@@ -60,6 +60,44 @@ func (m *Membership) Join(ctx context.Context) {
 	m.Log.Info("admitted to the cluster", "cluster", m.Identity.ClusterID)
 }
 
+// ResumeJoin announces the address of a node that has restarted before it applied its admission.
+// [Membership.KeepAddress] cannot tell whether such a node has moved, because its log may not list it yet.
+//
+// It returns once a leader has contacted the node. Unlike in [Membership.Join], a refusal is not fatal:
+// the node is a member already, and --join may lead to another cluster by now.
+func (m *Membership) ResumeJoin(ctx context.Context) {
+	var logged limit.Once
+	var lastErr error
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(movePause):
+		}
+		if m.Raft.SinceContact() >= 0 {
+			return
+		}
+		if lastErr != nil && logged.Changed(firstHint(lastErr)) {
+			m.Log.Warn("this node has not caught up, and cannot send its address to a leader", "error", lastErr, "advertise", m.Identity.Advertise,
+				"hint", "retrying; check that --join names a running member")
+		}
+		lastErr = m.announceAnywhere(ctx)
+	}
+}
+
+// announceAnywhere sends this node's address through the members in its log. Those may be long gone, so
+// it falls back to the ones that it was asked to join.
+func (m *Membership) announceAnywhere(ctx context.Context) error {
+	all, _, err := m.Raft.Configuration()
+	if err == nil {
+		err = m.notifyLeader(all)
+	}
+	if err != nil && m.Joiner != nil {
+		return m.askToBeAdmitted(ctx)
+	}
+	return err
+}
+
 // askToBeAdmitted sends one membership request to the cluster.
 func (m *Membership) askToBeAdmitted(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinWait)

@@ -95,6 +95,10 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 		return &Obstacle{Reason: "its certificate is invalid (" + p.Standing + ")"}
 	}
 
+	// A replay can stall within MaxBehind entries of its end. A node publishes only after that replay.
+	if _, index, err := m.Raft.Configuration(); p.Published == 0 && (err != nil || p.Applied < index) {
+		return &Obstacle{Soon: true, Reason: "it is still joining"}
+	}
 	if well := m.KeptUpFor(over, member.ID); well < m.SteadyFor {
 		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it caught up with the leader only %s ago and must keep up for %s", well.Round(100*time.Millisecond), m.SteadyFor)}
 	}

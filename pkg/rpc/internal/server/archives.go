@@ -50,6 +50,9 @@ func (s *Server) authenticateArchive(ctx context.Context, by Caller, proof snaps
 // archives lists the archives of all members. It needs no leader, and names the members that do
 // not respond.
 func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	if err := s.checkJoined(); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, archiveListTimeout)
 	defer cancel()
 

@@ -39,6 +39,9 @@ func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (
 		r = &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: a.Behind}, Silent: silent}
 	}
 	if err == nil && a.End && a.Node == "" {
+		if err := s.checkJoined(); err != nil {
+			return nil, err
+		}
 		for _, m := range s.node.Members() {
 			r.Members = append(r.Members, cluster.MemberName{Name: m.Name, ID: m.ID})
 		}

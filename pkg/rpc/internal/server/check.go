@@ -15,10 +15,10 @@ const settleTimeout = 2 * time.Second
 
 // check runs the self-check on all members concurrently and compares their state digests.
 func (s *Server) check(ctx context.Context, _ Caller, args cluster.CheckRequest) (*cluster.CheckReport, error) {
-	members := s.node.Members()
-	if len(members) == 0 { // this node has not joined yet
-		return nil, s.noLeaderError()
+	if err := s.checkJoined(); err != nil {
+		return nil, err
 	}
+	members := s.node.Members()
 	out := &cluster.CheckReport{FormatVersion: store.FormatVersion, Kind: "check_report", ClusterID: s.node.ClusterID(),
 		Repair: args.Repair, Nodes: make([]cluster.NodeCheck, len(members))}
 	checks, errs := askEach(members, func(m cluster.Member) (*cluster.SelfCheck, error) {

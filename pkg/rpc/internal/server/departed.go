@@ -128,6 +128,9 @@ func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.Dismi
 	if req.All == (len(req.Names) > 0) {
 		return nil, store.Errorf(store.CodeInvalid, "name the mirrors to dismiss, or dismiss all")
 	}
+	if err := s.checkJoined(); err != nil {
+		return nil, err
+	}
 	all := s.surveyMembers(ctx, nil, reportTimeout)
 	connected, disconnected := map[string]bool{}, map[string][]string{} // by spelling
 	var names []string

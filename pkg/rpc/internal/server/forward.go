@@ -50,7 +50,7 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method *Metho
 // noLeaderError returns the error for a node that has no known leader.
 func (s *Server) noLeaderError() *store.Error {
 	name, since, disks := s.node.Name(), s.node.SinceContact(), s.describeFullDisks()
-	if since < 0 && len(s.node.Members()) == 0 { // omit errtext.NoLeader, for which clients suggest a recovery
+	if since < 0 && s.isJoining() { // omit errtext.NoLeader, for which clients suggest a recovery
 		return store.Errorf(store.CodeUnavailable,
 			"node %q has not joined its cluster yet; check its log, and that the members can reach its --listen or --advertise address",
 			name)

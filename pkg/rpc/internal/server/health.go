@@ -48,7 +48,9 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 		// A new node begins to publish only now, and scripts read its files as soon as it is ready.
 		brief, cancel := context.WithTimeout(ctx, probeTimeout/2)
 		defer cancel()
-		_ = s.node.WaitPublished(brief, index) // readiness does not depend on the files
+		if s.node.WaitPublished(brief, index) != nil { // readiness does not depend on the files
+			h.Files = "the node is still writing or verifying them, so they may be missing"
+		}
 	}
 	return h, nil
 }

@@ -159,11 +159,20 @@ func (s *Server) checkKeys(ctx context.Context, by Caller, args cluster.KeyCheck
 }
 
 // keySet returns a tenant's JWKS as this node publishes it.
-func (s *Server) keySet(_ context.Context, _ Caller, args cluster.KeyCheckRequest) (*cluster.KeySet, error) {
+func (s *Server) keySet(ctx context.Context, _ Caller, args cluster.KeyCheckRequest) (*cluster.KeySet, error) {
 	node, ok := s.node.(fullnode.KeyPublisher)
 	if !ok {
 		return nil, store.Errorf(store.CodeRefused, "this node cannot check keys")
 	}
+	set, err := node.PublishedKeySet(args.Tenant)
+	if err == nil {
+		return set, nil
+	}
+
+	// A new node may be about to publish its first files.
+	ctx, cancel := context.WithTimeout(ctx, keyCheckTimeout)
+	defer cancel()
+	_ = s.node.WaitPublished(ctx, 0) // the second attempt explains a failure
 	return node.PublishedKeySet(args.Tenant)
 }
 

@@ -42,6 +42,26 @@ func (s *Server) join(ctx context.Context, by Caller, args cluster.AdmitRequest)
 	return onLeader(ctx, s, by, ClusterAdmit.peer, args)
 }
 
+// isJoining reports whether this node's log ends before its admission. A removed node is not listed
+// either, but has a readable state.
+func (s *Server) isJoining() bool {
+	members := s.node.Members()
+	listed := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == s.node.ID() })
+	return len(members) == 0 || (!listed && s.node.Readable() != nil)
+}
+
+// checkJoined must precede a response that claims to cover all members. A joining node knows only
+// those of some time in the past.
+func (s *Server) checkJoined() error {
+	switch {
+	case !s.isJoining():
+		return nil
+	case s.node.SinceContact() < 0:
+		return s.noLeaderError()
+	}
+	return store.Errorf(store.CodeUnavailable, "node %q is joining the cluster, and does not know all members yet", s.node.Name())
+}
+
 // remove removes a member from the cluster.
 func (s *Server) remove(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
 	args.Left = false // callers may not set Left; only Server.leave does
@@ -111,6 +131,9 @@ const maxAddressAge = 5 * time.Second
 func (s *Server) addresses(context.Context, Caller, struct{}) ([]string, error) {
 	if age := s.node.SinceContact(); age < 0 || age > maxAddressAge {
 		return nil, store.Errorf(store.CodeUnavailable, "this node has had no recent contact with a leader")
+	}
+	if err := s.checkJoined(); err != nil {
+		return nil, err
 	}
 
 	var all []string

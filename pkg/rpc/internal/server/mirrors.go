@@ -392,6 +392,9 @@ func (s *Server) fetchReport(ctx context.Context, m cluster.Member, wait *cluste
 
 // listMirrors lists the mirrors of all members. It needs no leader.
 func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsRequest) (*cluster.MirrorList, error) {
+	if err := s.checkJoined(); err != nil {
+		return nil, err
+	}
 	all := s.surveyMembers(ctx, nil, reportTimeout)
 	if req.Stopped {
 		all.mirrors = all.lapsed

@@ -44,6 +44,9 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 	if by.Tenant != "" && req.AllTenants {
 		req.AllTenants, req.Tenants = false, []string{by.Tenant}
 	}
+	if err := s.checkJoined(); err != nil {
+		return nil, err
+	}
 	if req.Index == 0 {
 		var err error
 		if req.Index, err = s.readIndex(ctx); err != nil {

@@ -81,8 +81,12 @@ func parseFlag(cmd *cobra.Command, word string) (f *pflag.Flag, value string, ha
 		if f == nil || i == len(word)-1 {
 			break
 		}
-		if value, hasEquals := strings.CutPrefix(word[i+1:], "="); hasEquals || f.NoOptDefVal == "" {
-			return f, value, true
+		rest := word[i+1:]
+		if rest[0] == '=' && len(rest) > 1 { // the parser takes a lone "=" as the value
+			return f, rest[1:], true
+		}
+		if f.NoOptDefVal == "" {
+			return f, rest, true
 		}
 	}
 	return f, "", false

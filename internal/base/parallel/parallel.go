@@ -2,6 +2,7 @@
 package parallel
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -19,6 +20,29 @@ func Parts(length, minItems int, work func(part, from, to int)) {
 		working.Go(func() { work(i, length*i/parts, length*(i+1)/parts) })
 	}
 	working.Wait()
+}
+
+// Each calls work for each index of a list, in the ranges of [Parts]. A range stops at its first error.
+// Each returns the error with the lowest index, so the result does not depend on the number of processors.
+func Each(length, minItems int, work func(i int) error) error {
+	errs := make([]error, max(1, length/minItems)) // not Count, because GOMAXPROCS can change at any time
+	Parts(length, minItems, func(part, from, to int) {
+		for i := from; i < to && errs[part] == nil; i++ {
+			errs[part] = work(i)
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+// Map returns the result of f for each item, and computes them in the ranges of [Parts].
+func Map[T, R any](items []T, minItems int, f func(T) R) []R {
+	results := make([]R, len(items))
+	Parts(len(items), minItems, func(_, from, to int) {
+		for i := from; i < to; i++ {
+			results[i] = f(items[i])
+		}
+	})
+	return results
 }
 
 // Count returns the number of ranges that [Parts] uses.

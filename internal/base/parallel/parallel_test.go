@@ -1,7 +1,10 @@
 package parallel
 
 import (
+	"errors"
 	"runtime"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 )
@@ -30,6 +33,20 @@ func TestWorkersProcessEachItemOnce(t *testing.T) {
 		}
 		if want := max(1, min(3, length/10)); len(parts) != want {
 			t.Errorf("%d items have %d parts, want %d", length, len(parts), want)
+		}
+	}
+}
+
+func TestResultsDoNotDependOnTheNumberOfProcessors(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	failures := []error{nil, nil, errors.New("first"), nil, nil, errors.New("second")}
+	for processors := 1; processors <= len(failures); processors++ {
+		runtime.GOMAXPROCS(processors)
+		if err := Each(len(failures), 1, func(i int) error { return failures[i] }); err != failures[2] {
+			t.Errorf("%d processors: Each = %v, want the first error", processors, err)
+		}
+		if got, want := Map([]int{1, 2, 3}, 1, strconv.Itoa), []string{"1", "2", "3"}; !slices.Equal(got, want) {
+			t.Errorf("%d processors: Map = %q, want %q", processors, got, want)
 		}
 	}
 }

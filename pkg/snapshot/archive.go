@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
@@ -9,15 +10,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// archiveWriter writes the entries of an archive to a tar stream. It needs every entry's checksum
-// for SHA256SUMS at the end. To save memory, it stores only the checksums of the entries that are
-// streamed (at most two), and recomputes the others at the end.
+// archiveWriter writes the entries of an archive to a tar stream.
 type archiveWriter struct {
 	blockWriter
 	header      []byte
-	streamSums  map[string][]byte
 	lastSection section
 	lastName    string
+	sumsSize    int64 // of the lines in SHA256SUMS for the entries so far
 }
 
 // add writes one tar entry. It rejects a tar entry that [Read] would reject at this position.
@@ -39,13 +38,14 @@ func (a *archiveWriter) add(m *member) error {
 	}
 
 	a.lastSection, a.lastName = s, m.name
+	a.sumsSize += int64(2*sha256.Size + len("  \n") + len(m.name))
 	a.header = appendHeader(a.header[:0], m.name, size)
 	if _, err := a.Write(a.header); err != nil {
 		return err
 	}
 
 	start := a.written
-	if err := a.writeContent(m); err != nil {
+	if err := m.writeTo(a); err != nil {
 		return err
 	}
 	if n := a.written - start; n != size {
@@ -56,28 +56,9 @@ func (a *archiveWriter) add(m *member) error {
 	return err
 }
 
-// writeContent writes a tar entry's content. For a streamed tar entry, it also stores the checksum.
-func (a *archiveWriter) writeContent(m *member) error {
-	if m.stream == nil {
-		_, err := a.Write(m.bytes)
-		return err
-	}
-
-	sum := sha256.New()
-	if err := m.stream(io.MultiWriter(a, sum)); err != nil {
-		return err
-	}
-	if a.streamSums == nil {
-		a.streamSums = map[string][]byte{}
-	}
-	a.streamSums[m.name] = sum.Sum(nil)
-	return nil
-}
-
 // finish writes SHA256SUMS and the tar end-of-archive marker.
-func (a *archiveWriter) finish(img *store.Image, head []byte) error {
-	sums := member{name: sumsName, stream: func(w io.Writer) error { return a.writeSums(w, img, head) }}
-	if err := a.add(&sums); err != nil {
+func (a *archiveWriter) finish(writeSums func(io.Writer) error) error {
+	if err := a.add(&member{name: sumsName, stream: writeSums, knownSize: a.sumsSize}); err != nil {
 		return err
 	}
 
@@ -90,29 +71,68 @@ func (a *archiveWriter) finish(img *store.Image, head []byte) error {
 	return a.flush()
 }
 
-// writeSums writes one checksum line per tar entry. It skips the hashing if w only counts bytes.
-func (a *archiveWriter) writeSums(w io.Writer, img *store.Image, head []byte) error {
-	_, counting := w.(*countingWriter)
-	var line []byte
+// checksums is the content of SHA256SUMS. The first one is that of manifest.json.
+type checksums []memberSum
+
+type memberSum struct {
+	name string
+	sum  [sha256.Size]byte
+}
+
+// pendingSum is a tar entry whose checksum a [parallelLoader] computes.
+type pendingSum struct {
+	member
+	index int // in the reader's checksums
+	sum   [sha256.Size]byte
+	err   error
+}
+
+func (p *pendingSum) compute() {
+	h := sha256.New()
+	p.err = p.writeTo(h)
+	h.Sum(p.sum[:0])
+}
+
+func (c *checksums) set(p *pendingSum) error {
+	(*c)[p.index].sum = p.sum
+	return p.err
+}
+
+// hashMembers hashes the tar entries of an archive on all CPUs, and calls use for each in order.
+func hashMembers(img *store.Image, head []byte, use func(memberSum) error) error {
+	hasher := parallelLoader[*pendingSum]{
+		check: (*pendingSum).compute,
+		load:  func(p *pendingSum) error { return cmp.Or(p.err, use(memberSum{p.name, p.sum})) },
+	}
 	for m, err := range members(img, head) {
+		if err == nil {
+			err = hasher.add(&pendingSum{member: *m}, len(m.bytes))
+		}
 		if err != nil {
 			return err
 		}
+	}
+	return hasher.finish()
+}
 
-		sum := a.streamSums[m.name]
-		if sum == nil {
-			var s [sha256.Size]byte
-			if !counting {
-				s = sha256.Sum256(m.bytes)
-			}
-			sum = s[:]
-		}
-		line = appendSum(line[:0], sum, m.name)
+// checksumsOf collects the results of [hashMembers].
+func checksumsOf(img *store.Image, head []byte) (sums checksums, err error) {
+	err = hashMembers(img, head, func(m memberSum) error {
+		sums = append(sums, m)
+		return nil
+	})
+	return sums, err
+}
+
+// writeTo writes one line per tar entry.
+func (c checksums) writeTo(w io.Writer) error {
+	var line []byte
+	for _, m := range c {
+		line = appendSum(line[:0], m.sum[:], m.name)
 		if _, err := w.Write(line); err != nil {
 			return err
 		}
 	}
-
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -35,7 +34,7 @@ func (rd *reader) readContent(s section, name string, body io.Reader) error {
 	case headMember:
 		return rd.readHead(b)
 	case tenantDocs, keyDocs:
-		return rd.addDoc(name, bytes.Clone(b))
+		return rd.addDoc(name, b)
 	case systemDocs:
 		return rd.readSystemDoc(name, b)
 	case countersMember:

@@ -84,17 +84,13 @@ func (p Proof) ForgedError() error {
 }
 
 // WriteAuthenticated is like [Write], but adds an HMAC computed with key and returns the Manifest
-// that it wrote. With the same key, equal states still produce identical archives.
+// that it wrote. With the same key, equal states still produce identical archives. It keeps the
+// checksum of each tar entry in memory.
 func WriteAuthenticated(w io.Writer, img *store.Image, clusterID string, key Key) (Manifest, error) {
 	m := ManifestOf(img, clusterID)
 	m.FormatVersion, m.HMACKeyID, m.HMAC = hmacFormatVersion, key.ID(), zeroHMAC
-	digest, err := digestToWrite(img, m)
-	if err != nil {
-		return m, fmt.Errorf("write archive: %w", err)
-	}
-
-	m.HMAC = hmacOf(key, digest)
-	return m, write(w, img, m)
+	err := write(w, img, &m, key)
+	return m, err
 }
 
 func hmacOf(key Key, digest []byte) string {
@@ -102,32 +98,12 @@ func hmacOf(key Key, digest []byte) string {
 	return hex.EncodeToString(mac[:])
 }
 
-// digestToWrite computes the input of an archive's HMAC. This takes an extra pass over the state,
-// because the HMAC is stored in the first tar entry.
-func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
-	head, err := encodeMember(manifest)
-	if err != nil {
-		return nil, err
-	}
-
-	all, content := sha256.New(), sha256.New()
-	var line, sum []byte
-	for m, err := range members(img, head) {
-		if err != nil {
-			return nil, err
-		}
-
-		content.Reset()
-		if m.stream == nil {
-			content.Write(m.bytes)
-		} else if err := m.stream(content); err != nil {
-			return nil, err
-		}
-		sum = content.Sum(sum[:0])
-		line = appendSum(line[:0], sum, m.name)
-		all.Write(line)
-	}
-	return all.Sum(nil), nil
+// hmacInput returns the input of an archive's HMAC. headSum is the checksum of manifest.json with its HMAC zeroed.
+func (c checksums) hmacInput(headSum [sha256.Size]byte) []byte {
+	all := sha256.New()
+	all.Write(appendSum(nil, headSum[:], headName))
+	c[1:].writeTo(all) // writing to a hash never fails
+	return all.Sum(nil)
 }
 
 // readHMAC validates the HMAC fields of manifest.json and hashes the file with the HMAC zeroed.
@@ -154,13 +130,5 @@ func (rd *reader) proof() Proof {
 	if rd.head.HMAC == "" {
 		return Proof{}
 	}
-
-	all := sha256.New()
-	line := appendSum(nil, rd.headSum[:], headName)
-	all.Write(line)
-	for _, m := range rd.sums[1:] {
-		line = appendSum(line[:0], m.sum[:], m.name)
-		all.Write(line)
-	}
-	return Proof{KeyID: rd.head.HMACKeyID, HMAC: rd.head.HMAC, Digest: all.Sum(nil)}
+	return Proof{KeyID: rd.head.HMACKeyID, HMAC: rd.head.HMAC, Digest: rd.sums.hmacInput(rd.headSum)}
 }

@@ -39,7 +39,7 @@ func TestArchiveAuthenticity(t *testing.T) {
 		m.FormatVersion, m.HMACKeyID, m.HMAC = manifest.FormatVersion, manifest.HMACKeyID, manifest.HMAC
 		change(&m)
 		var b bytes.Buffer
-		if err := write(&b, img, m); err != nil {
+		if err := write(&b, img, &m, nil); err != nil {
 			t.Fatal(err)
 		}
 		return b.Bytes()
@@ -109,4 +109,17 @@ func TestReadAcceptsAnyGzipHeaderAndAPlainTar(t *testing.T) {
 			t.Errorf("%s, over the size limit: %v", name, err)
 		}
 	}
+}
+
+// digestToWrite returns the input of the HMAC for an archive of img with the given manifest.
+func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
+	head, err := encodeMember(manifest)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := checksumsOf(img, head)
+	if err != nil {
+		return nil, err
+	}
+	return sums.hmacInput(sums[0].sum), nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A batch is full when it reaches either limit. At most two batches are in memory: one being
-// checked and one being collected.
+// checked and one being loaded or collected.
 const (
 	batchItems = 256
 	batchBytes = 4 << 20
@@ -36,13 +36,11 @@ func (a *parallelLoader[T]) add(item T, size int) error {
 	return a.startBatch()
 }
 
-// startBatch loads the previous batch and starts checking the collected items.
+// startBatch starts checking the collected items, and loads the previous batch meanwhile.
 func (a *parallelLoader[T]) startBatch() error {
-	if err := a.loadChecked(); err != nil {
-		return err
-	}
-
-	a.collected, a.checking = a.checking, a.collected
+	a.workers.Wait()
+	checked := a.checking
+	a.collected, a.checking = checked[:0], a.collected
 	a.collectedBytes = 0
 	items, next := a.checking, new(atomic.Int64)
 	for range min(runtime.GOMAXPROCS(0), len(items)) {
@@ -53,6 +51,11 @@ func (a *parallelLoader[T]) startBatch() error {
 		})
 	}
 
+	for _, item := range checked {
+		if err := a.load(item); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -61,17 +64,5 @@ func (a *parallelLoader[T]) finish() error {
 	if err := a.startBatch(); err != nil {
 		return err
 	}
-	return a.loadChecked()
-}
-
-// loadChecked waits until the current batch is checked, and loads it.
-func (a *parallelLoader[T]) loadChecked() error {
-	a.workers.Wait()
-	for _, item := range a.checking {
-		if err := a.load(item); err != nil {
-			return err
-		}
-	}
-	a.checking = a.checking[:0]
-	return nil
+	return a.startBatch() // an empty batch
 }

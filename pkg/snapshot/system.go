@@ -16,6 +16,10 @@ import (
 // two-space indentation of encoding/json. Names may differ only in case, because versions before
 // 1.2.0 accepted such trusts. That is harmless, since system documents never become files.
 func (rd *reader) readSystemDoc(path string, b []byte) error {
+	if err := checkMemory(rd.findShared(path, b)); err != nil {
+		return err
+	}
+
 	var flat, again bytes.Buffer
 	if err := json.Compact(&flat, b); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strconv"
@@ -51,7 +52,7 @@ func appendBlock(b []byte, name string, size int64, flag byte) []byte {
 	copy(h[329:], "0000000\x00") // devmajor
 	copy(h[337:], "0000000\x00") // devminor
 	sum := 0
-	for _, c := range h {
+	for _, c := range h[:345] { // the rest is zero
 		sum += int(c)
 	}
 	copy(h[148:], fmt.Sprintf("%06o\x00 ", sum))
@@ -215,11 +216,9 @@ func (t *tarReader) close() error {
 		return t.err
 	}
 
-	for _, c := range t.head {
-		if c != 0 {
-			t.err = damaged("non-zero padding after a file in the archive")
-			return t.err
-		}
+	if !bytes.Equal(t.head, zeroBlock[:len(t.head)]) {
+		t.err = damaged("non-zero padding after a file in the archive")
+		return t.err
 	}
 
 	return io.EOF
@@ -236,6 +235,6 @@ func earlyEOF(err error) error {
 
 // cString returns the text before the first zero byte.
 func cString(b []byte) string {
-	s, _, _ := strings.Cut(string(b), "\x00")
-	return s
+	text, _, _ := bytes.Cut(b, []byte{0})
+	return string(text)
 }

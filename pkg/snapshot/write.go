@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"iter"
@@ -41,10 +42,12 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 // computed in additional passes. Errors from w are wrapped. If the state cannot be represented as
 // an archive, Write returns a CodeInternal error, possibly after writing partial output.
 func Write(w io.Writer, img *store.Image, clusterID string) error {
-	return write(w, img, ManifestOf(img, clusterID))
+	m := ManifestOf(img, clusterID)
+	return write(w, img, &m, nil)
 }
 
-func write(w io.Writer, img *store.Image, manifest Manifest) error {
+// write writes an archive. If key is not nil, it first replaces the placeholder in manifest.HMAC.
+func write(w io.Writer, img *store.Image, manifest *Manifest, key Key) error {
 	if err := checkClusterID(manifest.ClusterID); err != nil {
 		return store.Errorf(store.CodeInternal, "write archive: %v", err)
 	}
@@ -66,6 +69,22 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 			"remove those that this command reports: cpctl lint")
 	}
 
+	writeSums := func(w io.Writer) error {
+		return hashMembers(img, head, func(m memberSum) error { return checksums{m}.writeTo(w) })
+	}
+	if key != nil { // the HMAC covers the checksums and is stored in the first tar entry
+		sums, err := checksumsOf(img, head)
+		if err != nil {
+			return fmt.Errorf("write archive: %w", err)
+		}
+		manifest.HMAC = hmacOf(key, sums.hmacInput(sums[0].sum))
+		if head, err = encodeMember(manifest); err != nil {
+			return err
+		}
+		sums[0].sum = sha256.Sum256(head)
+		writeSums = sums.writeTo
+	}
+
 	for m, err := range members(img, head) {
 		if err == nil {
 			err = out.add(m)
@@ -75,7 +94,7 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 		}
 	}
 
-	if err := out.finish(img, head); err != nil {
+	if err := out.finish(writeSums); err != nil {
 		return fmt.Errorf("write archive: %w", err)
 	}
 	if err := gz.Close(); err != nil {
@@ -90,6 +109,17 @@ type member struct {
 	name   string
 	bytes  []byte
 	stream func(io.Writer) error
+
+	knownSize int64 // of the stream; 0 if it must be counted
+}
+
+// writeTo writes the tar entry's content.
+func (m *member) writeTo(w io.Writer) error {
+	if m.stream != nil {
+		return m.stream(w)
+	}
+	_, err := w.Write(m.bytes)
+	return err
 }
 
 // size returns the tar entry's size in bytes. For a streamed tar entry, it runs the stream to count
@@ -97,6 +127,9 @@ type member struct {
 func (m *member) size() (int64, error) {
 	if m.stream == nil {
 		return int64(len(m.bytes)), nil
+	}
+	if m.knownSize > 0 {
+		return m.knownSize, nil
 	}
 	c := &countingWriter{w: io.Discard}
 	err := m.stream(c)

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -178,15 +179,21 @@ func (t *tree) check(img *store.Image, name string, buf []byte) (problem string,
 	return "", buf
 }
 
-// compare returns all differences between the tree and img.
+// compare returns all differences between the tree and img. It uses all CPUs.
 func (t *tree) compare(img *store.Image) ([]Fault, error) {
-	a, err := newComparison(t, img)
+	names, err := t.allPaths(img)
+	t.closeDirs()
 	if err != nil {
 		return nil, err
 	}
-	for !a.compareNext(t, img, 1024) {
-	}
-	return a.faults, nil
+
+	batches := slices.Collect(slices.Chunk(names, filesPerBatch))
+	faults := parallel.Map(batches, 1, func(batch []string) []Fault {
+		a := comparison{names: batch}
+		a.compareNext(t.fork(), img, len(batch))
+		return a.faults
+	})
+	return slices.Concat(faults...), nil
 }
 
 // comparison compares all files incrementally, so that changes can be published between steps. Each

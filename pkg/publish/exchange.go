@@ -72,12 +72,8 @@ func (p *Publisher) stage(name string, img *store.Image, done record) (*tree, *s
 
 	t := newTree(p.sys, p.perm, fd, p.work)
 	defer t.closeDirs()
-	for _, top := range topDirs {
-		for d := range img.Scan(top) {
-			if err := t.writeNewDocument(d.Path, d.Bytes); err != nil {
-				return t, nil, err
-			}
-		}
+	if err := t.writeAll(img); err != nil {
+		return t, nil, err
 	}
 
 	t.closeDirs()

@@ -24,7 +24,7 @@ type Config struct {
 	Log       *slog.Logger // if nil, nothing is logged
 	BootID    string       // if empty, the ID in $CPCTL_BOOT_ID_FILE or else the kernel's is used
 	Disk      disk.FS      // if nil, the real disk is used
-	Spare     func() bool  // reports whether the files may use more disk space; nil means always
+	Spare     func() bool  // reports whether the files may use more disk space; called concurrently; nil means always
 
 	// Owned skips Open's check for files of another program. Set it only if the caller has its own proof
 	// that data/ and restore.tmp/ are the publisher's, as nodes and mirrors do.

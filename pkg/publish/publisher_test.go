@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -353,4 +354,29 @@ func TestSameStateGivesTheSameFiles(t *testing.T) {
 		t.Errorf("the trees differ:\n%v\n%v", slices.Sorted(maps.Keys(a)), slices.Sorted(maps.Keys(b)))
 	}
 	wantFiles(t, quiet, img)
+}
+
+// Several goroutines write and compare a large tree, and share its directories.
+func TestLargeTreeIsWrittenAndComparedCompletely(t *testing.T) {
+	t.Parallel()
+	w, dir := newWorld(t), t.TempDir()
+	w.tenant("acme", 1)
+	client := func(i int) string { return store.ClientPath("acme", fmt.Sprintf("c%04d", i)) }
+	for i := range 2*filesPerBatch + 1 {
+		w.set(client(i), 1)
+	}
+	p := started(t, dir, w)
+	img := w.publish(p)
+	wantFiles(t, dir, img)
+	p.Close()
+
+	want := []Fault{{client(0), ProblemMissing}, {client(2 * filesPerBatch), ProblemMissing}}
+	for _, fault := range want {
+		if err := os.Remove(filepath.Join(dir, dataName, fault.Path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := open(t, dir).root.compare(img); err != nil || !slices.Equal(got, want) {
+		t.Errorf("compare = %v, %v; want %v", got, err, want)
+	}
 }

@@ -5,16 +5,22 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // maxHandles is the maximum number of directory descriptors that a tree caches.
 const maxHandles = 128
+
+// filesPerBatch is the number of files that one goroutine writes or compares at a time.
+const filesPerBatch = 512
 
 // dirsReuseTime is how long cached directory descriptors are reused across batches.
 const dirsReuseTime = time.Second
@@ -194,6 +200,35 @@ func (t *tree) writeDocument(name string, b []byte, replaces bool) error {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
+}
+
+// fork returns a tree of the same directory for another goroutine, which must call closeDirs.
+func (t *tree) fork() *tree { return newTree(t.sys, t.perm, t.fd, t.work) }
+
+// writeAll creates the files of img in an empty tree that has no readers yet. It uses all CPUs.
+func (t *tree) writeAll(img *store.Image) error {
+	var docs []*store.Doc
+	for _, top := range topDirs {
+		docs = slices.AppendSeq(docs, img.Scan(top))
+	}
+
+	// The paths are sorted, so any directory that two batches share contains the first file of a batch.
+	batches := slices.Collect(slices.Chunk(docs, filesPerBatch))
+	for _, batch := range batches {
+		if err := t.writeNewDocument(batch[0].Path, batch[0].Bytes); err != nil {
+			return err
+		}
+	}
+	return parallel.Each(len(batches), 1, func(i int) error {
+		own := t.fork()
+		defer own.closeDirs()
+		for _, d := range batches[i][1:] {
+			if err := own.writeNewDocument(d.Path, d.Bytes); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // writeNewDocument creates the file of a document in a tree that has no readers yet.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -36,10 +37,9 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
-	size := ch.StageBytes()
 	staged := make([]store.Staged, len(docs))
-	for i, d := range docs {
-		size += int64(len(d.Bytes))
+	err = parallel.Each(len(docs), 32, func(i int) (err error) {
+		d := docs[i]
 		switch {
 		case p.Complete && d.Bytes != nil: // the leader validated it; decode it when its revisions are set
 			staged[i] = store.Staged{Path: d.Path, Doc: &store.Doc{Path: d.Path, Bytes: d.Bytes}}
@@ -50,11 +50,16 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 		default:
 			staged[i], err = ch.checkStaged(d)
 		}
-		if err != nil {
-			return err
-		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 
+	size := ch.StageBytes()
+	for _, d := range docs {
+		size += int64(len(d.Bytes))
+	}
 	if size > store.MaxStage {
 		return store.Errorf(store.CodeRefused, "the change is too large: its objects must not exceed %d MiB in total",
 			store.MaxStage>>20)
@@ -67,7 +72,7 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 }
 
 // checkStaged validates a single document, or only its path if it is a deletion, and converts it
-// to the store's representation.
+// to the store's representation. It is called concurrently, so it must not modify ch.
 func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	s.Path = d.Path
 	if d.Bytes == nil {

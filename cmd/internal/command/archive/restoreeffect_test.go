@@ -43,7 +43,7 @@ func TestSnapshotSaveWarnsThatKeysNeedTheClusterKey(t *testing.T) {
 		args string
 		err  string
 	}{
-		{"with signing keys", 2, "", "the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of cluster.key in any node's data directory\n"},
+		{"with signing keys", 2, "", "the archive's signing keys are encrypted with cluster.key, which is not in the archive; export it on a node with cpctl cluster export-key, and keep it elsewhere\n"},
 		{"in a script", 2, "", ""},
 		{"with none", 0, "", ""},
 		{"-q", 2, "-q", ""},

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/files/unlock"
+	"github.com/cpctl/cpctl/internal/state/restorable"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -166,21 +167,21 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		return
 	}
 
-	where := "cluster.key in any node's data directory"
+	advice := "export it on a node with cpctl cluster export-key, and keep it elsewhere"
 	servers, _ := e.Servers() // already checked before the call
 	for _, s := range servers {
 		socket, local := strings.CutPrefix(s, "unix:")
 		file := filepath.Join(filepath.Dir(socket), "cluster.key")
 		if _, err := os.Stat(file); local && err == nil {
-			where = file
+			advice = "keep a separate copy of " + file
 			if stored, _ := os.ReadFile(file); unlock.IsEncrypted(stored) {
-				where += " and of the node's unlock file"
+				advice += " and of the node's unlock file"
 			}
 			break
 		}
 	}
 
-	cli.Remind(e, "the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of %s", where)
+	cli.Remind(e, "the archive's signing keys are encrypted with cluster.key, which is not in the archive; %s", advice)
 }
 
 // originKeyHelp explains where verify and inspect get the cluster key.
@@ -241,6 +242,9 @@ func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archive
 	if err != nil {
 		return err
 	}
+	if err := restorable.Check(archive.Image, nil); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
 
 	verified := verifiedArchive{Info: archive.Info(name), Authenticity: checked.Authenticity}
 	line := name + ": intact"
@@ -253,7 +257,9 @@ func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archive
 			opened += len(store.SealedIn(doc.Path, doc.Bytes))
 		}
 		verified.KeysOpen = &opened
-		line += fmt.Sprintf(", and the cluster key decrypts its %s", output.Plural(opened, "signing key"))
+		if opened > 0 {
+			line += fmt.Sprintf(", and the cluster key decrypts its %s", output.Plural(opened, "signing key"))
+		}
 	}
 	return e.View(verified, name, func() error {
 		if err := e.Line(line); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/state/byhand"
+	"github.com/cpctl/cpctl/internal/state/restorable"
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -80,6 +81,9 @@ func (o *Offline) Check() (*FoundedFrom, error) {
 		return nil, err
 	}
 	if err := o.checkEmpty(); err != nil {
+		return nil, err
+	}
+	if err := restorable.Check(o.Archive.Image, nil); err != nil {
 		return nil, err
 	}
 

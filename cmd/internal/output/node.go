@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // Node parses the first JSON value in doc into unstyled YAML nodes with line and column numbers.
@@ -16,6 +18,34 @@ func Node(doc []byte) (*yaml.Node, error) {
 	r := &nodeReader{text: doc, dec: json.NewDecoder(bytes.NewReader(doc)), line: 1, column: 1}
 	r.dec.UseNumber()
 	return r.value()
+}
+
+// nodeToEncode is like [Node], but several times as fast, because it may omit the positions.
+func nodeToEncode(doc []byte) (*yaml.Node, error) {
+	tree, faults := jsontree.Parse(doc)
+	if len(faults) > 0 { // that parser is stricter
+		return Node(doc)
+	}
+	return nodeOfTree(tree), nil
+}
+
+func nodeOfTree(tree *jsontree.Node) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Value: tree.Text}
+	switch tree.Kind {
+	case jsontree.String:
+		n.Tag = "!!str"
+	case jsontree.List:
+		n.Kind, n.Tag = yaml.SequenceNode, "!!seq"
+		for _, item := range tree.Items {
+			n.Content = append(n.Content, nodeOfTree(item))
+		}
+	case jsontree.Object:
+		n.Kind, n.Tag = yaml.MappingNode, "!!map"
+		for _, m := range tree.Members {
+			n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: m.Name}, nodeOfTree(m.Value))
+		}
+	}
+	return n
 }
 
 // nodeReader converts JSON tokens to YAML nodes and tracks their positions.

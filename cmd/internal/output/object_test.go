@@ -3,7 +3,10 @@ package output
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // FuzzMembers compares the fields that Members returns with those that encoding/json's
@@ -65,4 +68,36 @@ func TestTextAcceptsOnlyCompleteJSONStrings(t *testing.T) {
 			t.Errorf("%s is %q (a text: %t), want %q", value, got, isText, want)
 		}
 	}
+}
+
+// The shortcuts for long lists and exports agree with the general functions.
+func FuzzShortcuts(f *testing.F) {
+	for _, doc := range []string{
+		`{"kind": "client", "tenant": "acme", "client_id": "web", "settings": {"a": [1.50, -1e3, true, null, "no", {}, []]}}`,
+		`{"kind": "client", "client_id": "web", "tenant": "acme"}`,
+		`{"client_id": "web", "kind": "scope", "tenant": "acme", "name": "\u00e9\n"}`,
+		`{"kind": "tenant", "slug": "\ud800"}`, `{"a": 1, "a": 2}`, `{"kind": `, `[]`, ``,
+	} {
+		f.Add([]byte(doc))
+	}
+	f.Fuzz(func(t *testing.T, doc []byte) {
+		if _, err := Members(doc); err == nil || !json.Valid(doc) { // a stored document has no duplicate keys
+			if got, want := RefOfStored(doc), RefOf(doc); got != want {
+				t.Errorf("RefOfStored = %v, want %v", got, want)
+			}
+		}
+
+		got, err := nodeToEncode(doc)
+		want, wantErr := Node(doc)
+		if (err == nil) != (wantErr == nil) {
+			t.Fatalf("nodeToEncode: %v, want %v", err, wantErr)
+		}
+		if err == nil && !sameNode(got, want) {
+			t.Errorf("nodeToEncode(%s) differs from Node", doc)
+		}
+	})
+}
+
+func sameNode(a, b *yaml.Node) bool {
+	return a.Kind == b.Kind && a.Tag == b.Tag && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameNode)
 }

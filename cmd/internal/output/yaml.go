@@ -12,7 +12,7 @@ import (
 // YAML converts a JSON document to YAML, preserving field order and value types. The result has the
 // same meaning in YAML 1.1 and 1.2.
 func YAML(doc []byte) ([]byte, error) {
-	root, err := Node(doc)
+	root, err := nodeToEncode(doc)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,8 @@
 //
 // Access is decided by the token's record in the image that is being sent (token.go). A gate is a
 // mirror whose token entitles it only to redacted documents, which have their own digests (redact.go).
+// Redacting is slow, so a round does it only for small updates. The gate's own session redacts a large
+// update and computes its digest, so that a revocation in another tenant does not wait for it.
 //
 // The node remembers its mirrors in a file (departed.go). It saves a mirror there before it sends
 // anything, so that --wait-all still counts that mirror after a crash. A node whose disk is full

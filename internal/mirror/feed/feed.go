@@ -3,7 +3,6 @@ package feed
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,8 +91,7 @@ type Feed struct {
 	version  uint64    // counts the changes that must be saved in file
 	aliveAt  time.Time // of the last check for due heartbeats, or the last keepalive
 
-	gates       map[string]int   // number of groups of gates, by the keys of byTenant
-	gateDigests protocol.Digests // of img as gates see it; a missing entry is computed when it is needed
+	gateDigests protocol.Digests // of img as gates see it; an entry is computed when a gate connects
 }
 
 // inbox passes images from the state machine to the feed.
@@ -110,7 +108,7 @@ type inbox struct {
 // New returns a feed that follows the node's images. The caller must also call [Feed.Run].
 func New(o Options) *Feed {
 	f := &Feed{Options: o, signing: make(chan struct{}, maxSigning), groups: map[string]*group{}, byTenant: map[string][]*group{}}
-	f.departed, f.gates = departures{}, map[string]int{}
+	f.departed = departures{}
 	f.lookups = make(chan struct{}, maxLookups)
 	f.inbox.wake = make(chan struct{}, 1)
 	f.connects.Rate = connectRate
@@ -142,13 +140,6 @@ func (in *inbox) take(active bool) (img *store.Image, changed []string, replaced
 	return in.img, changed, replaced
 }
 
-// peek returns what take would return.
-func (in *inbox) peek() (img *store.Image, changed []string, replaced bool) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.img, slices.Clone(in.changed), in.replaced
-}
-
 // latest returns an image that is at least as new as any that the node has made visible.
 func (in *inbox) latest() *store.Image {
 	in.mu.Lock()
@@ -175,7 +166,6 @@ func (f *Feed) Run(ctx context.Context) {
 			check = nil
 			f.checkSessions()
 		case <-f.inbox.wake:
-			f.prepareRound()
 			f.mu.Lock()
 			woken = f.advance()
 			f.mu.Unlock()
@@ -193,7 +183,6 @@ func (f *Feed) Run(ctx context.Context) {
 func (f *Feed) checkSessions() {
 	// The age must be taken before the image, and the heartbeat must follow the image's update.
 	beat := f.heartbeat()
-	f.prepareRound()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.advance()

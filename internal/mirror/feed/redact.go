@@ -3,10 +3,9 @@ package feed
 import (
 	"bytes"
 	"encoding/json"
-	"maps"
+	"iter"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"weak"
 
@@ -167,9 +166,6 @@ func redact(doc *store.Doc) *store.Doc {
 	return redacted
 }
 
-// hasGates reports whether a gate of a tenant is connected. f.mu must be held.
-func (f *Feed) hasGates(slug string) bool { return f.gates[slug]+f.gates[allTenants] > 0 }
-
 // digestsFor returns the digests of what a token's mirrors receive of some tenants. f.mu must be held.
 func (f *Feed) digestsFor(token *mutation.MirrorRecord, tenants []string) protocol.Digests {
 	if !token.Gate {
@@ -179,75 +175,79 @@ func (f *Feed) digestsFor(token *mutation.MirrorRecord, tenants []string) protoc
 		if _, known := f.gateDigests[slug]; known {
 			continue
 		}
-		for _, prefix := range protocol.Prefixes(slug) {
-			for doc := range f.img.Scan(prefix) {
-				f.gateDigests.Replace(nil, redact(doc))
-			}
+		for doc := range tenantDocs(f.img, slug) {
+			f.gateDigests.Replace(nil, redact(doc))
 		}
 	}
 	return f.gateDigests
 }
 
-// Redacting a large tenant takes seconds, and other mirrors must not wait that long for f.mu. The
-// following functions fill the cache beforehand. Documents that change in between are redacted with f.mu held.
+// gateDelta returns what the changes between two images add to the digest of a token's gates. That
+// can take seconds, so it calls progress after each document.
+func gateDelta(token *mutation.MirrorRecord, prev, img *store.Image, changes []*change, progress func()) (delta store.Digest) {
+	for _, c := range changes {
+		digests := protocol.Digests{}
+		replace := func(old, next *store.Doc) {
+			digests.Replace(redact(old), redact(next))
+			progress()
+		}
+		for _, path := range c.paths {
+			replace(prev.Get(path), img.Get(path))
+		}
+		if c.reset && token.Covers(prev, c.slug) {
+			for doc := range tenantDocs(prev, c.slug) {
+				replace(doc, nil)
+			}
+		}
+		if c.all {
+			for doc := range tenantDocs(img, c.slug) {
+				replace(nil, doc)
+			}
+		}
+		delta = protocol.Add(delta, digests[c.slug])
+	}
+	return delta
+}
 
-// prepareJoin redacts the documents of a gate's tenants, unless the token already has a connected gate.
+// prepareJoin redacts the documents whose digests a connecting gate needs. For a large tenant that takes
+// seconds, and other mirrors must not wait that long for f.mu. Documents that change before the gate
+// joins are redacted with f.mu held.
 func (f *Feed) prepareJoin(img *store.Image, token *mutation.MirrorRecord) {
+	if !token.Gate {
+		return
+	}
+	slugs := slugsOf(token)
 	f.mu.Lock()
-	prepared := f.groups[token.ID] != nil
+	if f.img != nil {
+		f.advance() // drops outdated digests
+		img = f.img
+		slugs = slices.DeleteFunc(f.tenantsOf(token), func(slug string) bool {
+			_, known := f.gateDigests[slug]
+			return known
+		})
+	}
 	f.mu.Unlock()
-	if token.Gate && !prepared {
-		for _, slug := range slugsOf(token) {
-			f.prepareTenant(img, slug)
+
+	for _, slug := range slugs {
+		for doc := range tenantDocs(img, slug) {
+			redact(doc)
 		}
 	}
 }
 
-// prepareRound redacts the documents that the next round sends to gates.
-func (f *Feed) prepareRound() {
-	f.mu.Lock()
-	if len(f.gates) == 0 {
-		f.mu.Unlock()
-		return
-	}
-	img, paths, replaced := f.inbox.peek()
-	paths = slices.DeleteFunc(paths, func(path string) bool {
-		return strings.HasPrefix(path, store.SystemPrefix) || !f.hasGates(protocol.TenantOf(path))
-	})
-	var tenants []string
-	if replaced {
-		tenants = slices.Collect(maps.Keys(f.gates))
-	}
-	f.mu.Unlock()
-
-	for i, path := range paths {
-		f.prepareDoc(i, img.Get(path))
-	}
-	for _, slug := range tenants {
-		f.prepareTenant(img, slug)
-	}
-}
-
-// prepareTenant redacts the documents of a tenant, or of allTenants.
-func (f *Feed) prepareTenant(img *store.Image, slug string) {
-	prefixes, count := protocol.Prefixes(slug), 0
+// tenantDocs yields the documents of a tenant, or of allTenants.
+func tenantDocs(img *store.Image, slug string) iter.Seq[*store.Doc] {
+	prefixes := protocol.Prefixes(slug)
 	if slug == allTenants {
 		prefixes = [2]string{"keys/", "tenants/"}
 	}
-	for _, prefix := range prefixes {
-		for doc := range img.Scan(prefix) {
-			f.prepareDoc(count, doc)
-			count++
+	return func(yield func(*store.Doc) bool) {
+		for _, prefix := range prefixes {
+			for doc := range img.Scan(prefix) {
+				if !yield(doc) {
+					return
+				}
+			}
 		}
-	}
-}
-
-// prepareDoc redacts the nth of many documents. The caller may be the goroutine that sends the heartbeats.
-func (f *Feed) prepareDoc(n int, doc *store.Doc) {
-	redact(doc)
-	if n%1024 == 1023 {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.keepAlive()
 	}
 }

@@ -252,6 +252,32 @@ func TestGatesFollowRandomChanges(t *testing.T) {
 	})
 }
 
+func TestLargeChangeIsNotRedactedBeforeAnotherTenantsUpdate(t *testing.T) {
+	run(t, func(w *world) {
+		busy, bystander := w.connect(w.gateToken("globex")), w.connect(w.gateToken("acme"))
+		putClients := func(revision int) uint64 {
+			for i := range 300 {
+				w.put(store.ClientPath("globex", fmt.Sprintf("c%03d", i)), map[string]any{"revision": revision, "uid": strings.Repeat("x", 1000)})
+			}
+			defer time.Sleep(checkInterval) // in simulated time, until the round is over
+			return w.commit()
+		}
+		created, updated := putClients(1), putClients(2)
+		w.putClient("acme", "web", "revoked")
+		w.delete(store.ClientPath("globex", "c000"))
+		revoked := w.commit()
+
+		// The busy gate does not read, so its session has not reached the last client.
+		w.wantEqual("the bystander's index", bystander.update().Index, revoked)
+		_, redacted := redactions.Load(weak.Make(w.img.Get(store.ClientPath("globex", "c299"))))
+		w.wantEqual("the last client is redacted", redacted, false)
+
+		for _, index := range []uint64{created, updated, revoked} { // update checks each digest
+			w.wantEqual("the busy gate's index", busy.update().Index, index)
+		}
+	})
+}
+
 func TestGateReportsOfUseAreDropped(t *testing.T) {
 	run(t, func(w *world) {
 		gate := w.connect(w.gateToken("acme"))

@@ -108,7 +108,6 @@ func (f *Feed) Mirrors() []Mirror {
 func (f *Feed) Wait(ctx context.Context, index uint64, tenants []string) []Mirror {
 	// Once the round for the index has run, a mirror that has confirmed all its updates is current.
 	f.Node.WaitApplied(ctx, index)
-	f.prepareRound()
 	f.mu.Lock()
 	f.advance()
 	f.checkTokens()

@@ -65,7 +65,7 @@ func (f *Feed) advance() (woken int) {
 		if !g.check(img) {
 			continue
 		}
-		update := f.newUpdate(g.token, changes)
+		update := f.newUpdate(g.token, prev, changes)
 		if g.token.SigningKeys {
 			update.addKeyChanges(changes, prev, img, f.keepAlive)
 		}
@@ -102,11 +102,7 @@ func (f *Feed) comparePaths(prev *store.Image, paths []string) []*change {
 		f.digests.Replace(old, next)
 
 		slug := protocol.TenantOf(path)
-		if _, known := f.gateDigests[slug]; known && f.hasGates(slug) {
-			f.gateDigests.Replace(redact(old), redact(next))
-		} else {
-			delete(f.gateDigests, slug)
-		}
+		delete(f.gateDigests, slug)
 		if len(f.byTenant[slug])+len(f.byTenant[allTenants]) == 0 {
 			continue
 		}
@@ -165,14 +161,14 @@ func (f *Feed) tenantsOf(token *mutation.MirrorRecord) []string {
 	return slices.DeleteFunc(slices.Clone(token.Tenants), func(slug string) bool { return !token.Covers(f.img, slug) })
 }
 
-// newUpdate returns the update that brings a token's mirrors to f.img. f.mu must be held.
-func (f *Feed) newUpdate(token *mutation.MirrorRecord, changes []*change) *item {
-	commit := protocol.Commit{Index: f.img.Index, Term: f.img.Term, Revision: f.img.Revision(), Digest: f.img.DataSum()}
-	if token.Gate || !token.AllTenants {
-		tenants := f.tenantsOf(token)
-		commit.Digest = f.digestsFor(token, tenants).Sum(tenants)
+// newUpdate returns the update that brings a token's mirrors from prev to f.img. prev is nil for the
+// first update of a session. f.mu must be held.
+func (f *Feed) newUpdate(token *mutation.MirrorRecord, prev *store.Image, changes []*change) *item {
+	commit := &protocol.Commit{Index: f.img.Index, Term: f.img.Term, Revision: f.img.Revision(), Digest: f.img.DataSum()}
+	if !token.AllTenants {
+		commit.Digest = f.digests.Sum(f.tenantsOf(token))
 	}
-	update := &item{index: commit.Index, commit: protocol.AppendCommit(nil, commit)}
+	update := &item{index: commit.Index, commit: commit}
 
 	size := 0
 	for _, c := range changes {
@@ -180,9 +176,15 @@ func (f *Feed) newUpdate(token *mutation.MirrorRecord, changes []*change) *item 
 	}
 	if size > maxEncoded || slices.ContainsFunc(changes, func(c *change) bool { return c.reset }) {
 		update.img, update.changes = f.img, changes
+		if token.Gate {
+			update.prev = prev
+		}
 		return update
 	}
 
+	if token.Gate {
+		update.gateDelta = gateDelta(token, prev, f.img, changes, f.keepAlive)
+	}
 	for _, c := range changes {
 		frames := &c.frames
 		if token.Gate {

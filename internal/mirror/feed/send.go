@@ -113,8 +113,23 @@ func (f *Feed) sendItem(ctx context.Context, w *sender, it *item) error {
 		w.buf = append(w.buf, frame...)
 		w.flushIfFull()
 	}
-	w.buf = append(w.buf, it.commit...)
+	if it.commit != nil {
+		w.addCommit(it)
+	}
 	return nil
+}
+
+func (w *sender) addCommit(it *item) {
+	s, commit := w.session, *it.commit
+	if s.token.Gate && w.err == nil {
+		delta := it.gateDelta
+		if it.prev != nil {
+			delta = gateDelta(s.token, it.prev, it.img, it.changes, w.keepAlive)
+		}
+		s.gateDigest = protocol.Add(s.gateDigest, delta)
+		commit.Digest = s.gateDigest
+	}
+	w.buf = protocol.AppendCommit(w.buf, commit)
 }
 
 func (w *sender) addWelcome() {
@@ -147,11 +162,9 @@ func (w *sender) addChange(img *store.Image, c *change) {
 	if !c.all {
 		return
 	}
-	for _, prefix := range protocol.Prefixes(c.slug) {
-		for doc := range img.Scan(prefix) {
-			if !w.addDoc(docFor(w.session.token, doc.Path, doc)) {
-				return
-			}
+	for doc := range tenantDocs(img, c.slug) {
+		if !w.addDoc(docFor(w.session.token, doc.Path, doc)) {
+			return
 		}
 	}
 }

@@ -198,7 +198,6 @@ func (s *session) describe(hello *protocol.Hello) Mirror {
 func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	f.prepareJoin(f.inbox.latest(), s.token)
 	beat := f.heartbeat()
-	f.prepareRound()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	defer f.stopIfIdle()
@@ -237,7 +236,8 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 			differing = append(differing, &change{slug: slug, reset: true, all: true})
 		}
 	}
-	first := f.newUpdate(token, differing)
+	first := f.newUpdate(token, nil, differing)
+	s.gateDigest = digests.Sum(tenants)
 	first.welcome = &protocol.Welcome{Cluster: f.cluster.Cluster, Node: f.Node.Name(), TokenName: token.Name,
 		AllTenants: token.AllTenants, Tenants: tenants, SigningKeys: s.signingKeys, ReadsGoodbye: true}
 	if s.signingKeys {

@@ -29,10 +29,15 @@ type item struct {
 	frames  []byte      // encoded in advance
 	changes []*change   // encoded from img while they are sent
 	keys    []keyChange // decrypted from img; skipped unless the session receives keys
-	commit  []byte
+	commit  *protocol.Commit
 
 	img   *store.Image
 	index uint64 // of the commit
+
+	// The digest of a gate's commit is left to its session. That adds gateDelta to the previous
+	// digest, or, if prev is set, the effect of changes between prev and img.
+	gateDelta store.Digest
+	prev      *store.Image
 
 	heartbeat bool
 	currentAt time.Time // when the node last knew that it was current; zero if unknown
@@ -58,7 +63,8 @@ type session struct {
 	acceptedAt     time.Time
 	wake           chan struct{} // signals that there are items, or that the session has ended
 
-	lastBeat time.Time // guarded by Feed.mu
+	lastBeat   time.Time    // guarded by Feed.mu
+	gateDigest store.Digest // of a gate's last commit; after Feed.join, only the sender uses it
 
 	mu       sync.Mutex
 	queue    []*item

@@ -177,9 +177,6 @@ func (f *Feed) add(s *session) {
 		f.groups[s.token.ID] = g
 		for _, slug := range slugsOf(g.token) {
 			f.byTenant[slug] = append(f.byTenant[slug], g)
-			if g.token.Gate {
-				f.gates[slug]++
-			}
 		}
 	}
 	g.sessions[s] = struct{}{}
@@ -198,11 +195,6 @@ func (f *Feed) remove(s *session) {
 		f.byTenant[slug] = slices.DeleteFunc(f.byTenant[slug], func(other *group) bool { return other == g })
 		if len(f.byTenant[slug]) == 0 {
 			delete(f.byTenant, slug)
-		}
-		if g.token.Gate {
-			if f.gates[slug]--; f.gates[slug] == 0 {
-				delete(f.gates, slug)
-			}
 		}
 	}
 }

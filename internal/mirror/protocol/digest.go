@@ -34,7 +34,7 @@ func (d Digests) Replace(old, next *store.Doc) {
 		slug, delta = TenantOf(old.Path), subtract(delta, old.Sum)
 	}
 
-	if sum := add(d[slug], delta); sum == (store.Digest{}) {
+	if sum := Add(d[slug], delta); sum == (store.Digest{}) {
 		delete(d, slug)
 	} else {
 		d[slug] = sum
@@ -45,7 +45,7 @@ func (d Digests) Replace(old, next *store.Doc) {
 func (d Digests) Sum(slugs []string) store.Digest {
 	var sum store.Digest
 	for _, slug := range slugs {
-		sum = add(sum, d[slug])
+		sum = Add(sum, d[slug])
 	}
 	return sum
 }
@@ -60,7 +60,8 @@ func TenantOf(path string) string {
 // Prefixes returns the path prefixes of a tenant's documents.
 func Prefixes(slug string) [2]string { return [2]string{"keys/" + slug + "/", "tenants/" + slug + "/"} }
 
-func add(a, b store.Digest) store.Digest {
+// Add returns the sum of two digests.
+func Add(a, b store.Digest) store.Digest {
 	var carry uint64
 	for i := range a {
 		a[i], carry = bits.Add64(a[i], b[i], carry)

@@ -17,7 +17,6 @@ func TestArchiveOfAnyPhaseShowsTheOlderKey(t *testing.T) {
 		active mutation.KeyName
 		roll   mutation.Rollover
 	}{
-		{"before the rekey", older, mutation.Rollover{}},
 		{"before the switch", older, mutation.Rollover{Next: newer}},
 		{"after the new key was lost", older, mutation.Rollover{Past: []mutation.PastKey{{KeyName: newer, Replaced: true}}}},
 		{"after the switch", newer, mutation.Rollover{Old: older}},
@@ -37,9 +36,10 @@ func TestArchiveOfARebuiltClusterShowsNoOrderOfItsInheritedKeys(t *testing.T) {
 	first, second, own := mutation.KeyName{Check: "first"}, mutation.KeyName{Check: "second"}, mutation.KeyName{Check: "own"}
 	finished := []mutation.PastKey{{KeyName: second, Roll: records.InheritedRoll}}
 	for name, roll := range map[string]mutation.Rollover{
-		"before a rekey":               {Roll: records.InheritedRoll, Old: second},
-		"after the inherited rotation": {Past: finished},
-		"in its own rotation":          {Roll: "r", Next: own, Past: finished},
+		"rebuilt with only one of them": {},
+		"before a rekey":                {Roll: records.InheritedRoll, Old: second},
+		"after the inherited rotation":  {Past: finished},
+		"in its own rotation":           {Roll: "r", Next: own, Past: finished},
 	} {
 		archive := archiveWithKeys(t, first, roll)
 		if isOlderKey(archive, first.Check, second.Check) || isOlderKey(archive, second.Check, first.Check) {

@@ -318,6 +318,11 @@ func isOlderKey(archive *store.Image, a, b string) bool {
 	if roll.Roll == records.InheritedRoll || retired.Check == a || retired.Check == b {
 		return false
 	}
+	// A key that the archive never mentions may be older too, because a rebuild forgets all past keys.
+	isPast := slices.ContainsFunc(roll.Past, func(key mutation.PastKey) bool { return key.Check == b })
+	if b != active && b != roll.Next.Check && !isPast {
+		return false
+	}
 	isFormer := func(check string) bool {
 		wasActive := func(key mutation.PastKey) bool { return key.Check == check && !key.Replaced }
 		return check == roll.Old.Check || slices.ContainsFunc(roll.Past, wasActive)

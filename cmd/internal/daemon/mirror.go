@@ -133,6 +133,9 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 	if err == nil {
 		return nil
 	}
+	if cmd.Context().Err() != nil && cli.CodeOf(err) == cli.CodeUsage { // a signal has ended the wait for the token
+		return errStopped
+	}
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }

@@ -20,7 +20,7 @@
 //
 // Access is decided by the token's record in the image that is being sent (token.go). A gate is a
 // mirror whose token entitles it only to redacted documents, which have their own digests (redact.go).
-// Redacting is slow, so a round does it only for small updates. The gate's own session redacts a large
+// Redacting is slow, so only a small round does it. In a large one, each gate's own session redacts its
 // update and computes its digest, so that a revocation in another tenant does not wait for it.
 //
 // The node remembers its mirrors in a file (departed.go). It saves a mirror there before it sends

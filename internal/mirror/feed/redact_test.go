@@ -256,7 +256,7 @@ func TestLargeChangeIsNotRedactedBeforeAnotherTenantsUpdate(t *testing.T) {
 	run(t, func(w *world) {
 		busy, bystander := w.connect(w.gateToken("globex")), w.connect(w.gateToken("acme"))
 		putClients := func(revision int) uint64 {
-			for i := range 300 {
+			for i := range 200 { // an update of them is large only with the old versions
 				w.put(store.ClientPath("globex", fmt.Sprintf("c%03d", i)), map[string]any{"revision": revision, "uid": strings.Repeat("x", 1000)})
 			}
 			defer time.Sleep(checkInterval) // in simulated time, until the round is over
@@ -269,7 +269,7 @@ func TestLargeChangeIsNotRedactedBeforeAnotherTenantsUpdate(t *testing.T) {
 
 		// The busy gate does not read, so its session has not reached the last client.
 		w.wantEqual("the bystander's index", bystander.update().Index, revoked)
-		_, redacted := redactions.Load(weak.Make(w.img.Get(store.ClientPath("globex", "c299"))))
+		_, redacted := redactions.Load(weak.Make(w.img.Get(store.ClientPath("globex", "c199"))))
 		w.wantEqual("the last client is redacted", redacted, false)
 
 		for _, index := range []uint64{created, updated, revoked} { // update checks each digest

@@ -22,6 +22,7 @@ type change struct {
 	reset, all bool
 	paths      []string
 	size       int // of the paths and their documents
+	roundSize  int // of the old and new documents of all changes in the round
 
 	frames, gateFrames []byte // the encoded documents, once a group has needed them
 }
@@ -93,7 +94,7 @@ func (f *Feed) keepAlive() {
 // that have mirrors.
 func (f *Feed) comparePaths(prev *store.Image, paths []string) []*change {
 	slices.Sort(paths)
-	changes := map[string]*change{}
+	changes, roundSize := map[string]*change{}, 0
 	for _, path := range slices.Compact(paths) {
 		old, next := prev.Get(path), f.img.Get(path)
 		if old == next {
@@ -115,7 +116,14 @@ func (f *Feed) comparePaths(prev *store.Image, paths []string) []*change {
 		c.size += len(path)
 		if next != nil {
 			c.size += len(next.Bytes)
+			roundSize += len(next.Bytes)
 		}
+		if old != nil {
+			roundSize += len(old.Bytes)
+		}
+	}
+	for _, c := range changes {
+		c.roundSize = roundSize
 	}
 	return slices.Collect(maps.Values(changes))
 }
@@ -174,7 +182,8 @@ func (f *Feed) newUpdate(token *mutation.MirrorRecord, prev *store.Image, change
 	for _, c := range changes {
 		size += c.size
 	}
-	if size > maxEncoded || slices.ContainsFunc(changes, func(c *change) bool { return c.reset }) {
+	slowToRedact := token.Gate && len(changes) > 0 && changes[0].roundSize > maxEncoded
+	if size > maxEncoded || slowToRedact || slices.ContainsFunc(changes, func(c *change) bool { return c.reset }) {
 		update.img, update.changes = f.img, changes
 		if token.Gate {
 			update.prev = prev

@@ -2,6 +2,7 @@ package listing
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -126,5 +127,18 @@ func TestDefaultColumns(t *testing.T) {
 	}
 	if got, want := titles(Wide), []string{"ID", "SCOPES>", "VERIFY UNTIL"}; !slices.Equal(got, want) {
 		t.Errorf("wide: got %q, want %q", got, want)
+	}
+}
+
+func TestLongTableKeepsTheOrder(t *testing.T) {
+	var docs []json.RawMessage
+	var want []string
+	for i := range 600 {
+		docs, want = append(docs, fmt.Appendf(nil, `{"client_id":"%d"}`, i)), append(want, fmt.Sprint(i))
+	}
+	docs, want = append(docs, []byte(`{}`)), append(want, "") // must not show the previous row's field
+	table, err := Table(layout.Columns[:1], docs, nil)
+	if got := slices.Concat(table.Rows...); err != nil || !slices.Equal(got, want) {
+		t.Errorf("Table = %q, %v; want %q", got, err, want)
 	}
 }

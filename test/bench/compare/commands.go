@@ -22,6 +22,7 @@ const leastRuns = 20
 // process is one run of a command, from its start to its end.
 type process struct {
 	took time.Duration
+	cpu  time.Duration
 	most float64 // memory, MB
 }
 
@@ -115,12 +116,15 @@ func command(words ...string) *exec.Cmd {
 
 // measured runs a command by way of once.
 func measured(once string, words []string) (p process, err error) {
-	out, err := command(append([]string{once}, words...)...).Output()
+	var stderr strings.Builder
+	cmd := command(append([]string{once}, words...)...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		return p, fmt.Errorf("%s: %w", strings.Join(words, " "), err)
+		return p, fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, &stderr)
 	}
 	var kib float64
-	if _, err := fmt.Sscan(string(out), (*int64)(&p.took), &kib); err != nil {
+	if _, err := fmt.Sscan(string(out), (*int64)(&p.took), (*int64)(&p.cpu), &kib); err != nil {
 		return p, fmt.Errorf("%s: %q: %w", once, out, err)
 	}
 	p.most = kib * 1024 / 1e6

@@ -5,7 +5,9 @@
 // more kinds of work: the commands cpctl and etcdctl as whole processes, at least
 // 20 runs of each, and writes of cpctl alone, with its files published and by a
 // build that publishes none. It also compares mirror streams with etcd watchers,
-// and both systems across three regions and after the loss of a leader.
+// and both systems across three regions and after the loss of a leader. Two kinds of
+// work run only on their own: -only bulk, for snapshots, restores and joins, and
+// -only revocation, for the delay of a revocation beside a large apply.
 //
 //	go -C test/bench/compare run .
 //
@@ -37,16 +39,18 @@ func main() {
 	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
 	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions, the loss of a leader with fast and slow disks")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions, the loss of a leader with fast and slow disks; or else one of bulk and revocation")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
 	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader or its region is lost")
 	flag.IntVar(&p.voters, "voters", 3, "number of voters for -only failover")
-	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod)")
+	flag.IntVar(&p.size, "size", 5000, "number of OAuth clients for -only bulk")
+	flag.StringVar(&p.archives, "archives", "", "keep the archives of -only bulk in this `DIR`, and reuse them in later runs")
+	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod; -only bulk then omits etcd)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
-	flag.StringVar(&p.other, "against", "", "compare with another `BINARY` of cpctl in place of etcd; with -only failover, in addition to it")
+	flag.StringVar(&p.other, "against", "", "compare with another `BINARY` of cpctl in place of etcd; with -only failover or bulk, in addition to it")
 	profiles := flag.String("profiles", "", "instead, measure cpctl alone, and write profiles of its nodes to this `DIR`")
 	dir := flag.String("dir", "", "where to make the data directories (default the system's directory for temporary files)")
 	flag.Parse()
@@ -76,6 +80,9 @@ type plan struct {
 	voters                      int // for the kind "failover"
 	losses                      int // for the kinds "regions" and "failover"
 
+	size     int    // for the kind "bulk"
+	archives string // for the kind "bulk"
+
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
 }
@@ -83,7 +90,7 @@ type plan struct {
 // longTurn is the length of a turn in measurements that have only a few turns.
 func (p plan) longTurn() time.Duration { return 5 * p.turn }
 
-// kinds is all that can be measured.
+// kinds is what is measured by default.
 var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors", "regions", "failover"}
 
 // calls are those that callers of both systems make.
@@ -106,6 +113,13 @@ func (p *plan) read(clients, only string) error {
 			return fmt.Errorf("-clients: %q is no number of callers", word)
 		}
 		p.levels = append(p.levels, n)
+	}
+	if p.size < clientsPerTenant {
+		return fmt.Errorf("-size must be at least %d", clientsPerTenant)
+	}
+	if only == "bulk" || only == "revocation" {
+		p.kinds = []string{only}
+		return nil
 	}
 	for word := range strings.SplitSeq(only, ",") {
 		if !slices.Contains(kinds, word) {
@@ -134,6 +148,12 @@ func run(p plan, dir, profiles string) error {
 	}
 	if profiles != "" {
 		return p.profile(base, profiles)
+	}
+	switch p.kinds[0] {
+	case "bulk":
+		return p.bulk(base)
+	case "revocation":
+		return p.revocationDelays(base)
 	}
 	r := newReport(p.other == "")
 	if p.other != "" && !slices.Equal(p.kinds, []string{"failover"}) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"iter"
 	"math"
 	"os"
 	"slices"
@@ -56,11 +57,7 @@ func (p plan) measure(r *report, ours, theirs system, kinds ...string) error {
 		for _, callers := range p.levels {
 			turns := make([][]turn, len(sides))
 			for round := range p.pairs {
-				order := slices.All(sides)
-				if round%2 == 1 {
-					order = slices.Backward(sides)
-				}
-				for k, one := range order {
+				for k, one := range inTurn(sides, round) {
 					if err := alone(one, slices.Concat(systems[:k], systems[k+1:])...); err != nil {
 						return err
 					}
@@ -76,6 +73,14 @@ func (p plan) measure(r *report, ours, theirs system, kinds ...string) error {
 		}
 	}
 	return r.w.Flush()
+}
+
+// inTurn yields the sides of a comparison, in reverse order in every other round.
+func inTurn[T any](sides []T, round int) iter.Seq2[int, T] {
+	if round%2 == 1 {
+		return slices.Backward(sides)
+	}
+	return slices.All(sides)
 }
 
 // idle measures what both take of a processor while nobody calls them.

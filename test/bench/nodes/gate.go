@@ -84,5 +84,10 @@ func (c *Cluster) AccessToken(person string) (string, error) {
 
 // StartGate starts a "cpctl gate" process for acme, and returns its URL. The caller must end the process.
 func (c *Cluster) StartGate(name, server string) (*Process, string, error) {
-	return c.startReplica("gate", name, server, filepath.Join(c.Base, "gate.token"), "-t", "acme", "--resource", GateResource, "--listen", "127.0.0.1:0")
+	return c.StartGateOf("acme", name, server, filepath.Join(c.Base, "gate.token"))
+}
+
+// StartGateOf is like StartGate for any tenant.
+func (c *Cluster) StartGateOf(tenant, name, server, tokenFile string) (*Process, string, error) {
+	return c.startReplica("gate", name, server, tokenFile, "-t", tenant, "--resource", GateResource, "--listen", "127.0.0.1:0")
 }

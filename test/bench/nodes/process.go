@@ -151,6 +151,11 @@ func (p *Process) Memory() (m Memory, err error) {
 	return m, nil
 }
 
+// ResetPeak lowers [Memory.Most] to the current size.
+func (p *Process) ResetPeak() error {
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.cmd.Process.Pid), []byte("5"), 0)
+}
+
 // ResidentWithChildren returns the resident bytes of the process and its children, for a server that a script starts.
 func (p *Process) ResidentWithChildren() (sum int64, err error) {
 	pid := strconv.Itoa(p.cmd.Process.Pid)

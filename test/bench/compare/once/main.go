@@ -1,5 +1,5 @@
-// Command once runs a command and prints how long it took, in nanoseconds, and
-// how much memory it had at most, in KiB. Linux counts what a parent has resident
+// Command once runs a command and prints its wall time and CPU time in nanoseconds, and
+// its peak memory in KiB. Linux counts what a parent has resident
 // to the process that it starts, so the parent has to be small: compare itself is
 // larger than what it measures.
 package main
@@ -22,5 +22,6 @@ func main() {
 		fmt.Fprintln(os.Stderr, "once:", err)
 		os.Exit(1)
 	}
-	fmt.Println(took.Nanoseconds(), c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
+	cpu := c.ProcessState.UserTime() + c.ProcessState.SystemTime()
+	fmt.Println(took.Nanoseconds(), cpu.Nanoseconds(), c.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
 }

@@ -14,7 +14,8 @@ import (
 // "client create web --scope openid profile".
 func (in *Fields) warnOfExtraWords(names []string) error {
 	for _, typed := range cli.TypedFlags(in.Command, in.env.Args) {
-		if typed.Next < 0 {
+		clearsField := typed.Separate && typed.Value == ""
+		if typed.Next < 0 || clearsField {
 			continue
 		}
 		advice := in.adviceFor(typed.Flag.Name, names, typed.Next)
@@ -69,11 +70,13 @@ func (in *Fields) adviceFor(flag string, names []string, i int) string {
 // kind returns the kind of object that the command writes.
 func (in *Fields) kind() string { return in.Command.Parent().Name() }
 
-// isQualified reports whether word begins with its kind, as -o name prints it, or with the first name's tenant.
+// isQualified reports whether word begins with its kind, as -o name prints it, or with a tenant like the first name.
 func (in *Fields) isQualified(word, first string) bool {
-	prefix, _, found := strings.Cut(word, "/")
-	sameTenant := store.CheckSlug(prefix) == nil && strings.HasPrefix(first, prefix+"/")
-	return found && (prefix == in.kind() || sameTenant)
+	hasTenant := func(name string) bool {
+		prefix, _, found := strings.Cut(name, "/")
+		return found && store.CheckSlug(prefix) == nil
+	}
+	return strings.HasPrefix(word, in.kind()+"/") || (hasTenant(word) && hasTenant(first))
 }
 
 // mayBeValue reports whether word has the form of a field's values.

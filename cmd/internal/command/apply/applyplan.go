@@ -127,6 +127,14 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 		return err
 	}
 
+	if !cli.IsStream(path) { // unlike BeginFile, this also replaces a link to a directory
+		cli.WarnOfReplacedLink(f.env, path)
+		if err := cli.SaveFile(path, b); err != nil {
+			return cli.Usagef("%s", cli.FileReason(path, err))
+		}
+		return nil
+	}
+
 	file, err := cli.BeginFile(f.env, path)
 	if err != nil {
 		return err

@@ -394,9 +394,14 @@ func (c *trio) write(req *mutation.Request) (*mutation.Answer, error) {
 		req.Seed = make([]byte, 32)
 		copy(req.Seed, req.ID)
 	}
+	began, age := time.Now(), req.AgeUS
 	for {
+		leader := c.leader()
+		if age > 0 { // as in rpc.Client, the wait for a leader counts
+			req.AgeUS = age + time.Since(began).Microseconds()
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		a, err := c.leader().Write(ctx, req, access.Local("0"))
+		a, err := leader.Write(ctx, req, access.Local("0"))
 		cancel()
 		if e, ok := err.(*store.Error); ok && (e.Code == store.CodeUnavailable || e.Code == store.CodeUnknown) {
 			continue

@@ -23,8 +23,8 @@ type Config struct {
 	Group     int          // gid that may read data/ (0750 and 0640); -1 for the owner only (0700 and 0600)
 	Log       *slog.Logger // if nil, nothing is logged
 	BootID    string       // if empty, the ID in $CPCTL_BOOT_ID_FILE or else the kernel's is used
-	Disk      disk.FS      // if nil, the real disk is used; called concurrently
-	Spare     func() bool  // reports whether the files may use more disk space; called concurrently; nil means always
+	Disk      disk.FS      // if nil, the real disk is used
+	Spare     func() bool  // reports whether the files may use more disk space; nil means always
 
 	// Owned skips Open's check for files of another program. Set it only if the caller has its own proof
 	// that data/ and restore.tmp/ are the publisher's, as nodes and mirrors do.

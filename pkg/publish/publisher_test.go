@@ -7,14 +7,17 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/privilege"
@@ -378,5 +381,42 @@ func TestLargeTreeIsWrittenAndComparedCompletely(t *testing.T) {
 	}
 	if got, err := open(t, dir).root.compare(img); err != nil || !slices.Equal(got, want) {
 		t.Errorf("compare = %v, %v; want %v", got, err, want)
+	}
+}
+
+// overlapDisk notices if one of its methods is called by two goroutines at once.
+type overlapDisk struct {
+	disk.Real
+	active     atomic.Int32
+	overlapped atomic.Bool
+}
+
+func (d *overlapDisk) spare() bool {
+	if d.active.Add(1) > 1 {
+		d.overlapped.Store(true)
+	}
+	runtime.Gosched()
+	d.active.Add(-1)
+	return true
+}
+
+func (d *overlapDisk) Create(dir int, name string, mode uint32) (int, error) {
+	d.spare()
+	return d.Real.Create(dir, name, mode)
+}
+
+// Other programs' implementations need not be safe for concurrent use.
+func TestLargeTreeDoesNotCallDiskOrSpareConcurrently(t *testing.T) {
+	t.Parallel()
+	w, d := newWorld(t), new(overlapDisk)
+	w.tenant("acme", 1)
+	for i := range 2 * filesPerBatch {
+		w.set(store.ClientPath("acme", fmt.Sprint("c", i)), 1)
+	}
+	for field, use := range map[string]func(*Config){"Disk": via(d), "Spare": func(c *Config) { c.Spare = d.spare }} {
+		started(t, t.TempDir(), w, use).Close()
+		if d.overlapped.Swap(false) {
+			t.Errorf("Config.%s was called concurrently", field)
+		}
 	}
 }

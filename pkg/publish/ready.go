@@ -51,6 +51,8 @@ func (p *Publisher) retryPrepare() (more bool) {
 
 // checkRoom returns ENOSPC if the remaining disk space is reserved for the Raft log.
 func (w *workDir) checkRoom() error {
+	w.roomMu.Lock()
+	defer w.roomMu.Unlock()
 	if w.hasRoom != nil && !w.hasRoom() {
 		return fmt.Errorf("the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 	}

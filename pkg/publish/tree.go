@@ -212,8 +212,13 @@ func (t *tree) writeAll(img *store.Image) error {
 		docs = slices.AppendSeq(docs, img.Scan(top))
 	}
 
+	size := filesPerBatch
+	if _, isReal := t.sys.(disk.Real); !isReal { // another FS may not be safe for concurrent use
+		size = max(len(docs), 1)
+	}
+
 	// The paths are sorted, so any directory that two batches share contains the first file of a batch.
-	batches := slices.Collect(slices.Chunk(docs, filesPerBatch))
+	batches := slices.Collect(slices.Chunk(docs, size))
 	for _, batch := range batches {
 		if err := t.writeNewDocument(batch[0].Path, batch[0].Bytes); err != nil {
 			return err

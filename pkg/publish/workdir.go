@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,6 +38,7 @@ type workDir struct {
 	idleTime time.Duration // time after which the empty directory is removed
 
 	hasRoom func() bool // reports whether the files may use more disk space; nil means always
+	roomMu  sync.Mutex  // serializes the calls of hasRoom
 }
 
 // pendingDelete is a directory that will be deleted.

@@ -199,7 +199,14 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 			u.must(command + " --out DIR/key")
 			deployed := u.read("key")
 			message := u.lose(command+" --out DIR/key", field)
-			u.repeat(command+" --out DIR/again", message)
+			if command == "cluster export-key" { // it commits nothing, so it fails like any other read
+				if !strings.Contains(message, "increase --timeout") {
+					t.Fatalf("no advice to allow more time:\n%s", message)
+				}
+				u.must(command + " --out DIR/again")
+			} else {
+				u.repeat(command+" --out DIR/again", message)
+			}
 			if deployed == "" || u.read("key") != deployed || u.read("again") != deployed {
 				t.Error("the exported keys differ")
 			}

@@ -7,11 +7,13 @@ import (
 	"math/rand/v2"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 var restoreSeed = flag.Uint64("restore-seed", 0, "seed for the times of kills during a restore; 0 selects a random one")
@@ -94,7 +96,14 @@ func TestRestoreSurvivesLeaderAndClientKills(t *testing.T) {
 		}
 		time.AfterFunc(time.Duration(random.Int64N(int64(took))), func() { command.Process.Kill() })
 		ended := command.Wait()
-		r, err := live.Run(c.Dir, nil, args()...)
+
+		// On a busy machine, the leader can take longer to abandon the first restore than the second one waits.
+		var r *live.Result
+		var err error
+		poll.Until(t, live.Patience, "the first restore has ended", func() bool {
+			r, err = live.Run(c.Dir, nil, args()...)
+			return err != nil || !strings.Contains(r.Stderr, "another restore is in progress")
+		})
 		if ended == nil { // the restore finished before the kill
 			if said := live.Decode[rpc.RestoreReply](t, r); err != nil || said.ChangedTotal > 0 {
 				t.Errorf("restored again with %+v, %v", said, err)

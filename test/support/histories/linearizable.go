@@ -70,7 +70,13 @@ func ByDocument(ops []*Op) map[string][]*Op {
 func operations(ops []*Op) []porcupine.Operation {
 	out := make([]porcupine.Operation, 0, len(ops))
 	var free []int64 // the time at which each row becomes free
+	rotations := 0
 	for _, o := range ops {
+		in := rankedOp{Op: o}
+		if o.Kind == Rotate && o.Said == Unknown {
+			rotations++
+			in.rank = rotations
+		}
 		from, to := int64(o.Call), int64(o.Return)
 		if o.Said == Unknown {
 			to = math.MaxInt64
@@ -81,7 +87,7 @@ func operations(ops []*Op) []porcupine.Operation {
 			free = append(free, 0)
 		}
 		free[line] = to
-		out = append(out, porcupine.Operation{ClientId: line, Input: o, Call: from, Output: o, Return: to})
+		out = append(out, porcupine.Operation{ClientId: line, Input: in, Call: from, Output: o, Return: to})
 	}
 	return out
 }

@@ -68,6 +68,20 @@ func TestLinearizableClassifiesHistories(t *testing.T) {
 	}
 }
 
+// On a slow machine, most rotations time out, and only some of those take effect.
+func TestLinearizableDecidesManyUnansweredRotations(t *testing.T) {
+	for keys, want := range map[int]Verdict{5: Explained, 41: Explained, 42: Unexplained} {
+		var ops []*Op
+		for i := range 40 {
+			ops = append(ops, at(i, 100, Op{Kind: Rotate, Said: Unknown}))
+		}
+		ops = append(ops, at(200, 201, Op{Kind: Read, Said: Done, Found: Doc{There: true, Revision: 50, Keys: keys}}))
+		if got := Linearizable(ops, patience); got != want {
+			t.Errorf("a read of %d keys after 40 unanswered rotations is %s, want %s", keys, got, want)
+		}
+	}
+}
+
 // A search that times out must not count as linearizable.
 func TestLinearizableTimeoutIsUndecided(t *testing.T) {
 	var ops []*Op

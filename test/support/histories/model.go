@@ -17,14 +17,36 @@ type state struct {
 // effect wherever porcupine places it, if it is valid there. It has no end time, so porcupine
 // can place it last if it never took effect.
 var model = porcupine.Model{
-	Init: func() any { return state{} },
-	Step: func(s, in, _ any) (bool, any) { return s.(state).step(in.(*Op)) },
+	Init: func() any { return search{} },
+	Step: func(s, in, _ any) (bool, any) { return s.(search).place(in.(rankedOp)) },
 	DescribeOperation: func(in, _ any) string {
-		return in.(*Op).String()
+		return in.(rankedOp).String()
 	},
 	DescribeState: func(s any) string {
-		return fmt.Sprintf("%s, revisions up to %d are taken", s.(state).Doc, s.(state).last)
+		return fmt.Sprintf("%s, revisions up to %d are taken", s.(search).Doc, s.(search).last)
 	},
+}
+
+// rankedOp is an operation with its position among the unanswered rotations, from 1. Other operations have rank 0.
+type rankedOp struct {
+	*Op
+	rank int
+}
+
+// search is a state, and the number of unanswered rotations that porcupine has placed to reach it.
+type search struct {
+	state
+	rotations int
+}
+
+// place is like [state.step], but accepts unanswered rotations only in the order of their calls. They all have
+// the same effect, so no other order explains more, and trying every subset would take exponential time.
+func (s search) place(o rankedOp) (ok bool, next search) {
+	if o.rank != 0 && o.rank != s.rotations+1 {
+		return false, s
+	}
+	ok, after := s.step(o.Op)
+	return ok, search{after, max(s.rotations, o.rank)}
 }
 
 // step reports whether the operation's response is possible in this state, and

@@ -35,10 +35,7 @@ func newFixture(t *testing.T) *fixture {
 	c.Must(n.Server(), "tenant", "create", "acme")
 	c.Must(n.Server(), "key", "rotate", "-t", "acme")
 	c.Flood(live.FewCallers, "acme", 0, 200)
-	poll.Until(t, live.Patience, "there is a snapshot", func() bool {
-		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "meta.json"))
-		return err == nil && len(found) > 0
-	})
+	poll.Until(t, live.Patience, "there is a snapshot", func() bool { return n.NewestSnapshot() > 0 })
 	c.Must(n.Server(), "client", "delete", "app-00007", "-t", "acme", "--yes")
 	c.Must(n.Server(), "tenant", "create", "globex")
 	k := &fixture{c: c, n: n, pristine: n.Dir + ".whole", index: c.Settled().CommitIndex, tree: live.Tree(t, n.Data())}

@@ -295,10 +295,7 @@ func TestNodeRunsOnSmallDisk(t *testing.T) {
 	c.Must(n.Server(), "key", "rotate", "-t", tenant)
 	c.Flood(8, tenant, 0, 100)
 	c.Must(n.Server(), "snapshot", "save", filepath.Join(n.Dir, "mine.tgz"))
-	poll.Until(t, live.Patience, "raft has a snapshot", func() bool {
-		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "meta.json"))
-		return err == nil && len(found) > 0
-	})
+	poll.Until(t, live.Patience, "raft has a snapshot", func() bool { return n.NewestSnapshot() > 0 })
 	c.Identical()
 	n.Stop()
 	n.Start()

@@ -139,9 +139,11 @@ func wantArchive(t *testing.T, fact, file string, want map[string][]byte) {
 }
 
 // checkSnapshots checks that a node's Raft snapshots are valid and do not
-// contain the tampered document.
+// contain the tampered document. It stops the node, which could otherwise be
+// writing or deleting one.
 func checkSnapshots(t *testing.T, n *live.Node, document string) {
 	t.Helper()
+	n.Stop()
 	files, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "state.bin"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no snapshots: %v", err)

@@ -191,7 +191,7 @@ func TestSecretsNeverAppearInPlaintext(t *testing.T) {
 	c.Settled()
 	poll.Until(t, live.Patience, "every node has taken a snapshot of its log", func() bool {
 		for _, n := range c.Nodes {
-			if found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "*")); err != nil || len(found) == 0 {
+			if n.NewestSnapshot() == 0 {
 				return false
 			}
 		}

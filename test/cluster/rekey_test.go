@@ -78,10 +78,7 @@ func TestRekeyUnderLoad(t *testing.T) {
 	c.wrongKey(c.Nodes[2])
 	c.Identical()
 	for _, n := range c.Nodes {
-		poll.Until(t, live.Patience, "node "+n.Name+" has a snapshot", func() bool {
-			states, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "state.bin"))
-			return err == nil && len(states) > 0
-		})
+		poll.Until(t, live.Patience, "node "+n.Name+" has a snapshot", func() bool { return n.NewestSnapshot() > 0 })
 	}
 	c.wantNowhere(old, now)
 }

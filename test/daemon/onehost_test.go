@@ -46,7 +46,7 @@ restart_caddy() {
 	if [ -n "$caddy" ]; then kill $caddy && wait $caddy; fi
 	caddy run >/run/10.0.0.1/run/caddy.log 2>&1 &
 	caddy=$!
-	sites=$(sed -n 's,^\(.*\) {$,https://\1,p' /run/10.0.0.1/etc/caddy/Caddyfile)
+	sites=$(sed -n 's,^\([a-z].*\) {$,https://\1,p' /run/10.0.0.1/etc/caddy/Caddyfile)
 	await 'cp .local/share/caddy/pki/authorities/local/root.crt $CURL_CA_BUNDLE && curl -s $sites --fail-early'
 }
 restart_caddy

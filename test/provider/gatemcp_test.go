@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -103,7 +104,7 @@ func runProxy(t *testing.T, name, address, config string) {
 		host, _, _ := net.SplitHostPort(address)
 		config = "{\nadmin off\n}\n" + strings.Replace(config, "{\n", "{\nbind "+host+"\n", 1)
 		cmd = exec.Command(program, "run", "--adapter", "caddyfile", "--config", writeFile(t, dir, "config", config))
-		cmd.Env = []string{"HOME=" + dir}
+		cmd.Env = []string{"HOME=" + dir, "GOMAXPROCS=8"} // with more threads than cores, races are more likely
 	case "traefik":
 		cmd = exec.Command(program, "--providers.file.filename="+writeFile(t, dir, "routes.yaml", config), "--entrypoints.web.address="+address,
 			"--global.checknewversion=false", "--global.sendanonymoususage=false")
@@ -115,6 +116,57 @@ func runProxy(t *testing.T, name, address, config string) {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})
+}
+
+// Go's server closes a request's body when the response begins. If Caddy's last read of that body comes later, Caddy drops
+// the connection to the API. With a size limit, it remembers the end of the body instead of reading it again. Without one,
+// only a small fraction of the responses fail, so the test needs many.
+func TestCaddyfileKeepsStreamedResponsesWhole(t *testing.T) {
+	long.Soak(t)
+	const callers, requests = 32, 300
+	var received [callers]chan struct{}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/check", func(http.ResponseWriter, *http.Request) {}) // a gate that admits everyone
+	for i := range callers {
+		received[i] = make(chan struct{}, 1)
+		mux.HandleFunc(fmt.Sprint("/", i), func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			io.WriteString(w, "first ")
+			http.NewResponseController(w).Flush()
+			select {
+			case <-received[i]:
+				io.WriteString(w, "last")
+			case <-r.Context().Done():
+			}
+		})
+	}
+	api := httptest.NewServer(mux)
+	defer api.Close()
+	address, backend := live.ReserveAddress(t), api.Listener.Addr().String()
+	startManualProxy(t, "Caddy", address, "127.0.0.1:8081", backend, "127.0.0.1:3000", backend)
+
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers}, Timeout: live.Patience}
+	defer client.CloseIdleConnections()
+	var group sync.WaitGroup
+	for i := range callers {
+		group.Go(func() {
+			for range requests {
+				response, err := client.Post(fmt.Sprintf("http://%s/%d", address, i), "text/plain", strings.NewReader("call"))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				received[i] <- struct{}{}
+				body, err := io.ReadAll(response.Body)
+				response.Body.Close()
+				if err != nil || string(body) != "first last" {
+					t.Errorf("body = %q, %v; want %q", body, err, "first last")
+					return
+				}
+			}
+		})
+	}
+	group.Wait()
 }
 
 func TestGateProtectsAnMCPServer(t *testing.T) {

@@ -147,8 +147,18 @@ func (b *Browser) Aim(selector string) (click func()) {
 	}
 }
 
-// do sends a command and returns its result. It skips events.
+// do is like send, but fails the test on an error.
 func (b *Browser) do(method string, params map[string]any) json.RawMessage {
+	b.t.Helper()
+	result, err := b.send(method, params)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return result
+}
+
+// send sends a command and returns its result. It skips events.
+func (b *Browser) send(method string, params map[string]any) (json.RawMessage, error) {
 	b.t.Helper()
 	b.id++
 	message := map[string]any{"id": b.id, "method": method}
@@ -174,13 +184,12 @@ func (b *Browser) do(method string, params map[string]any) json.RawMessage {
 		}
 		if answer.ID == b.id {
 			if answer.Error != nil {
-				b.t.Fatalf("%s: %s", method, answer.Error)
+				return nil, fmt.Errorf("%s: %s", method, string(answer.Error))
 			}
-			return answer.Result
+			return answer.Result, nil
 		}
 	}
-	b.t.Fatalf("%s: %v", method, err)
-	return nil
+	return nil, fmt.Errorf("%s: %w", method, err)
 }
 
 func (b *Browser) decode(text []byte, v any) {
@@ -193,13 +202,20 @@ func (b *Browser) decode(text []byte, v any) {
 // isReady is true once a page has loaded and, if it has such a control, moved the focus to it.
 const isReady = `document.readyState == "complete" && (!document.querySelector("[autofocus]") || document.activeElement != document.body)`
 
-// text returns the title and the text of the current page.
+// text returns the title and the text of the current page, or "" while a page is loading.
 func (b *Browser) text() string {
 	b.t.Helper()
-	var out struct{ Result struct{ Value string } }
-	b.decode(b.do("Runtime.evaluate", map[string]any{
+	result, err := b.send("Runtime.evaluate", map[string]any{
 		"expression": isReady + ` ? document.title + "\n" + document.body.innerText : ""`,
-	}), &out)
+	})
+	if err != nil {
+		if strings.Contains(err.Error(), "Inspected target navigated") { // this error has no code of its own
+			return ""
+		}
+		b.t.Fatal(err)
+	}
+	var out struct{ Result struct{ Value string } }
+	b.decode(result, &out)
 	return out.Result.Value
 }
 

@@ -161,6 +161,7 @@ func TestSuggestionsForLikelyGuesses(t *testing.T) {
 		"backup list":           "cpctl snapshot list",
 		"backup restore x.tgz":  "cpctl restore",
 		"snapshot create":       "cpctl snapshot save",
+		"snapshot status x.tgz": "cpctl snapshot inspect",
 		"clients add web":       "cpctl client create",
 		"tenant set acme":       "cpctl tenant update",
 		"tenant suspend acme":   "cpctl tenant disable",

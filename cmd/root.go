@@ -41,6 +41,9 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 		SilenceUsage:  true, // Env.End prints errors, without the usage text
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, names []string) error {
+			if err := cli.CheckDamagedFlags(cmd); err != nil {
+				return err
+			}
 			if err := cli.CheckSwitches(cmd, env.Args, len(names)); err != nil {
 				return err
 			}

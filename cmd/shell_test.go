@@ -35,6 +35,7 @@ func TestShellRules(t *testing.T) {
 		check func(*testing.T)
 	}{
 		{"a flag does not swallow the next one", checkSwallowedFlags},
+		{"a damaged flag does not become a name", checkDamagedFlags},
 		{"further words do not become objects", checkFurtherWords},
 		{"output goes where its path leads", checkOutputPaths},
 		{"a closed pipe changes no verdict", checkVerdicts},
@@ -125,6 +126,50 @@ func checkSwallowedFlags(t *testing.T) {
 	want("client create --name --prune", 0, false)
 	want("client create --name -q", 0, false)
 	want("client create -- --name --dry-run", 0, false)
+}
+
+func checkDamagedFlags(t *testing.T) {
+	eachFlag(func(name string, _ *cobra.Command, f *pflag.Flag) {
+		line := name + " \u2014" + f.Name
+		if code, stderr := parseOnly(t, line); code != 2 || !strings.Contains(stderr, "type --"+f.Name+" again") {
+			t.Errorf("%s: exit %d, stderr %q; want exit 2 and the flag", line, code, stderr)
+		}
+	})
+
+	const dash, space = " starts with a typographic dash", " starts with a space"
+	for word, want := range map[string]string{
+		"\u2013dry-run":          "--dry-run" + dash,
+		"\u2013-dry-run":         "--dry-run" + dash,
+		"\u2212\u2212dry-run":    "--dry-run" + dash,
+		"\u2014dry-run=true":     "--dry-run" + dash,
+		"\u2014context\u00a0lab": "--context" + dash,
+		"\u2013q":                "-q" + dash,
+		"\u2013ojson":            "-o" + dash,
+		" --dry-run":             "--dry-run" + space,
+		"\u00a0\u2014dry-run":    "--dry-run" + space,
+		"\u200b--dry-run":        "--dry-run" + space,
+		"\t-q":                   "-q" + space,
+	} {
+		for _, line := range []string{"tenant delete acme --yes", "apply -f tenant.yaml"} {
+			w := clitest.NewWorld()
+			r := w.Run(append(strings.Fields(line), word)...)
+			if r.Code != 2 || !strings.Contains(r.Err, want) || len(w.Requests) > 0 {
+				t.Errorf("%s %+q: exit %d after %d requests, stderr %q; want %q", line, word, r.Code, len(w.Requests), r.Err, want)
+			}
+		}
+	}
+
+	for _, args := range [][]string{
+		{"tenant", "update", "acme", "--display-name", "\u2014dry-run"},
+		{"snapshot", "save", "--", "\u2014quiet"},
+		{"snapshot", "save", "\u2013old.tgz"},
+		{"snapshot", "save", "\u2014backup"},
+		{"snapshot", "save", " quiet"},
+	} {
+		if r := shellWorld(t).Run(args...); r.Code != 0 {
+			t.Errorf("%+q: exit %d, stderr %q; want exit 0", args, r.Code, r.Err)
+		}
+	}
 }
 
 func checkFurtherWords(t *testing.T) {

@@ -33,6 +33,26 @@ func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	return Usagef("unknown flag --%s", name).WithHint("see: %s --help", cmd.CommandPath())
 }
 
+// misplacedFlag returns the error for a flag that precedes its command, as in "cpctl --yes client delete web". The
+// parser takes the next word for the flag's value, and so does not find the command. misplacedFlag returns nil if
+// the command does not have the flag either.
+func misplacedFlag(group *cobra.Command, words []string, unknown *pflag.NotExistError) error {
+	cmd := group.Root()
+	for _, at := range argumentsIn(group, words) {
+		if sub := Subcommand(cmd, words[at]); sub != nil {
+			cmd = sub
+		}
+	}
+	flag := "--" + unknown.GetSpecifiedName()
+	if unknown.GetSpecifiedShortnames() != "" {
+		flag = flag[1:]
+	}
+	if f, _, _ := parseFlag(cmd, flag); f == nil {
+		return nil
+	}
+	return Usagef("unknown flag %s", flag).WithHint("put %s after %q", flag, commandName(cmd))
+}
+
 // foreignFlags has hints for the flags of other tools. The first entry that fits the command applies.
 var foreignFlags = []struct {
 	theirs  string
@@ -47,6 +67,9 @@ var foreignFlags = []struct {
 	{theirs: "force", ours: "yes", hint: "did you mean --yes, which skips the confirmation?"},
 	{theirs: "grace", ours: "overlap", hint: "did you mean --overlap?"},
 	{theirs: "name", ours: "display-name", hint: "did you mean --display-name?"},
+	{theirs: "display-name", ours: "name", command: "client", hint: "did you mean --name?"},
+	{theirs: "sort-by", ours: "sort", hint: "did you mean --sort?"},
+	{theirs: "show-labels", ours: "selector", hint: "did you mean -o wide, which shows the labels?"},
 	{theirs: "token", ours: "token-file", hint: "did you mean --token-file?"},
 	{theirs: "token", hint: `to use a token, first run "cpctl login" with --token-file;`},
 	{theirs: "id", command: "tenant", hint: "pass the tenant's slug as an argument, without a flag;"},
@@ -80,6 +103,9 @@ func ExplainSingleDash(e *Env, cmd *cobra.Command, err error) error {
 	isUsage := CodeOf(err) == CodeUsage || CodeOf(err) == store.CodeInvalid
 	if reported || !isUsage {
 		return err
+	}
+	if damaged := CheckDamagedFlags(cmd); damaged != nil { // the command may have rejected it as an extra argument
+		return damaged
 	}
 
 	for i := 0; i < len(e.Args) && e.Args[i] != "--"; i++ {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -209,7 +210,7 @@ func (e *Env) FlagError(cmd *cobra.Command, err error) error {
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 			return e.UnknownCommand(cmd, args[0]) // the flag probably belongs to the unknown command
 		}
-		return unknownFlag(cmd, unknown)
+		return cmp.Or(misplacedFlag(cmd, e.Args, unknown), unknownFlag(cmd, unknown))
 	case errors.As(err, &missing):
 		return Usagef("--%s requires a value", missing.GetFlag().Name)
 	case errors.As(err, &wrong):

@@ -5,12 +5,61 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 )
+
+// CheckDamagedFlags rejects an argument that is a flag of cmd with a damaged start. Chat tools and wikis turn "--"
+// into a long dash, and pasted text can have a space that the shell keeps. The parser takes such a word for a name,
+// so a command would make its change despite --dry-run.
+func CheckDamagedFlags(cmd *cobra.Command) error {
+	arguments := cmd.Flags().Args()
+	if end := cmd.ArgsLenAtDash(); end >= 0 {
+		arguments = arguments[:end]
+	}
+	for _, word := range arguments {
+		flag := intendedFlag(cmd, word)
+		if flag == "" {
+			continue
+		}
+		damage := "a typographic dash"
+		if strings.IndexFunc(word, isBlank) == 0 {
+			damage = "a space"
+		}
+		return Usagef("the flag %s starts with %s; nothing was changed", flag, damage).
+			WithHint("type %s again instead of pasting it", flag)
+	}
+	return nil
+}
+
+// intendedFlag returns the flag that follows the leading spaces and dashes of word, such as "--dry-run" or "-y".
+// It returns "" if there is none.
+func intendedFlag(cmd *cobra.Command, word string) string {
+	dashed := strings.TrimLeftFunc(word, isBlank)
+	name := strings.TrimLeftFunc(dashed, func(r rune) bool { return unicode.Is(unicode.Dash, r) })
+	if name == dashed {
+		return ""
+	}
+	if end := strings.IndexFunc(name, func(r rune) bool { return r == '=' || isBlank(r) }); end >= 0 {
+		name = name[:end]
+	}
+
+	if cmd.Flags().Lookup(name) != nil {
+		return "--" + name
+	}
+	isFile := strings.Contains(name, ".") // "old.tgz" is not -o with the value "ld.tgz"
+	if short, _, _ := parseFlag(cmd, "-"+name); short != nil && !isFile {
+		return "-" + short.Shorthand
+	}
+	return ""
+}
+
+// isBlank reports whether r is a space, or an invisible character such as the zero-width space.
+func isBlank(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
 
 // CheckSwitches rejects a boolean flag that is followed by a separate value, as in "--enabled false".
 // A boolean flag takes its value only after "=", so "false" would be parsed as an object name. The

@@ -29,6 +29,7 @@ var guesses = []struct{ typed, hint string }{
 	{`backups? (list|ls|get)`, `did you mean "cpctl snapshot list"?`},
 	{`(backups?|cluster) restore`, `did you mean "cpctl restore"?`},
 	{`cluster backup|snapshots? (create|new|take)`, `did you mean "cpctl snapshot save"?`},
+	{`snapshots? (status|info)`, `did you mean "cpctl snapshot inspect"?`},
 	{`(tenant|client|scope|token|trust) (add|new)`, `did you mean "cpctl $1 create"?`},
 	{`(tenant|client|scope) set`, `did you mean "cpctl $1 update"?`},
 	{`(tenant|client) suspend`, `did you mean "cpctl $1 disable"?`},

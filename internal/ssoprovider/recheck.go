@@ -38,7 +38,8 @@ const (
 	saveTime    = 10 * time.Second
 )
 
-// upstreamGrant is what a recheck needs. An account stores it encrypted.
+// upstreamGrant is what a recheck needs. An account stores it as JSON, encrypted with AES-256-GCM under a
+// key that is derived from the secret key. The account's store key is the additional data.
 type upstreamGrant struct {
 	RefreshToken string  `json:"refresh_token"`
 	SecretInForm bool    `json:"secret_in_form,omitempty"` // see [upstream.exchange]

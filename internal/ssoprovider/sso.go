@@ -57,7 +57,8 @@ type swappingStore interface {
 	provider.Swapper
 }
 
-// attempt is a login that is waiting for the upstream.
+// attempt is a login that is waiting for the upstream. It is stored as login:HASH. Once the upstream has
+// responded, login:HASH-used takes its place, and has only the value of Login.
 type attempt struct {
 	Login         string `json:"login"`
 	Upstream      string `json:"upstream"`

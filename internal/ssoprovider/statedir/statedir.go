@@ -1,5 +1,9 @@
 // Package statedir implements the --state-dir of cpctl-provider: a [provider.Store] in a bbolt file, and a
-// generated secret key. docs/formats.md describes the files.
+// generated secret key.
+//
+// The directory has the files lock, secret.key, which is read like --secret-key-file, and store.db. In
+// store.db, the bucket "meta" has the format's version and a random ID. The bucket "entries" maps each key
+// to an [entry], and its sequence number is the sum of their checksums.
 //
 // A write returns when it is on disk. One goroutine commits all writes that are waiting in a single
 // transaction, so concurrent requests share a sync, and a lone request waits for nobody. Unfinished logins

@@ -16,6 +16,9 @@ import (
 // In Keycloak mode, an application's server can log a browser out with the sid of an ID token. The browser may have
 // a newer session by then, because each visit to the SSO starts one, as for kc_action. Keycloak would have kept
 // the session, so a user's sessions that have replaced each other form a chain, which ends as a whole.
+//
+// The store has three kinds of entry for chains, each kept for maxSessionLifetime: "chain" lists a chain's
+// sessions, "chain-of" has the chain of a session, and "chain-logout" marks a chain that has ended.
 
 // maxChainLength limits the sessions that are listed for a chain. A logout misses the tokens of earlier ones.
 const maxChainLength = 50

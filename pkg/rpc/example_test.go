@@ -87,7 +87,7 @@ func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io
 	}
 }
 
-// This example prints the next changes of one tenant. The manual's page "Use cpctl from Go" has a
+// This example prints the next changes of one tenant. The function printChanges above is a
 // watcher that also recovers from errors.
 func ExampleClient_Watch() {
 	client := rpc.NewClient(rpc.Options{Servers: []string{"unix:/var/lib/cpctl/cpctl.sock"}})

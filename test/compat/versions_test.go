@@ -32,6 +32,7 @@ var levels = map[string]uint32{
 	"2fc8e3a5": 6, "f61a4bb0": 7, "f86dd696": 8, "157f87c5": 8, "3f833729": 8, "d909d66f": 8,
 	"3bf8f764": 8,
 	"e0794eb0": 8,
+	"bbae260d": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

@@ -253,6 +253,12 @@ func TestUpgradeFrom130InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "e0794eb0", 8, true)
 }
 
+func TestUpgradeFrom140UnderLoad(t *testing.T) { testUpgradeWithGates(t, "bbae260d", 8, false) }
+
+func TestUpgradeFrom140InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "bbae260d", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

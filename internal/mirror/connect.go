@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -63,11 +64,11 @@ func (m *Mirror) connectLoop(ctx context.Context) error {
 			backoff = minBackoff
 		case last.followed:
 			backoff = minBackoff
-			sleep(ctx, rand.N(reconnectJitter))
+			loop.Sleep(ctx, rand.N(reconnectJitter))
 		default:
 			m.withdrawIfRevoked()
 			m.reportExpiry()
-			sleep(ctx, jitter(backoff))
+			loop.Sleep(ctx, jitter(backoff))
 			backoff = min(2*backoff, maxBackoff)
 		}
 	}
@@ -76,13 +77,6 @@ func (m *Mirror) connectLoop(ctx context.Context) error {
 
 // jitter returns a random duration between d/2 and d.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
 
 // round tries the members, starting with the one that the last round has chosen. It returns when the stream
 // of one of them has ended, or when all have failed.

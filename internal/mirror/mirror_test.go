@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/internal/mirror/replica"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -552,7 +553,7 @@ func TestStaggerKeepsSlowAttemptsAndCancelsAbandonedOnes(t *testing.T) {
 		takes := map[string]time.Duration{"hangs": time.Hour, "fails": 0, "slow": 3 * staggerDelay, "slower": 4 * staggerDelay}
 		var canceled atomic.Int32
 		try := func(_ *request, ctx context.Context, address string) (*protocol.Stream, error) {
-			if sleep(ctx, takes[address]); ctx.Err() != nil {
+			if loop.Sleep(ctx, takes[address]); ctx.Err() != nil {
 				canceled.Add(1)
 			}
 			return nil, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -131,7 +132,7 @@ func (m *Mirror) rereadToken() error {
 func (m *Mirror) watchToken(ctx context.Context, address, current string, replacement chan<- admission) {
 	var rejected string // ID of the last token for which an error was logged
 	var logged limit.Once
-	for sleep(ctx, tokenPollInterval); ctx.Err() == nil; sleep(ctx, tokenPollInterval) {
+	for loop.Sleep(ctx, tokenPollInterval) && ctx.Err() == nil {
 		token, err := m.cfg.Token()
 		if err != nil && logged.Changed(err) {
 			m.log.Warn("the token file is unusable; staying connected, but fix it before the next restart", "error", err)
@@ -149,6 +150,6 @@ func (m *Mirror) watchToken(ctx context.Context, address, current string, replac
 			m.log.Warn("cannot use the new token; staying connected with the previous one", "token", token.ID, "error", err)
 			rejected = token.ID
 		}
-		sleep(ctx, jitter(maxBackoff))
+		loop.Sleep(ctx, jitter(maxBackoff))
 	}
 }

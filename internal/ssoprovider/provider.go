@@ -36,6 +36,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/files/reload"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -207,10 +208,8 @@ func (p *Provider) WaitForFiles(ctx context.Context) error {
 		if waiting.Changed(err) {
 			slog.Warn("waiting for the mirror's files in --data-dir", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, 100*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // checkRedis reports whether Redis can serve as the store.
@@ -64,10 +66,8 @@ func (p *Provider) WatchReplicas(ctx context.Context) {
 				p.config.Redis.Put(ctx, fingerprintKey, p.fingerprint, time.Now().Add(fingerprintLifetime))
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, fingerprintInterval) {
 			return
-		case <-time.After(fingerprintInterval):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -185,7 +186,7 @@ func (l *Log) writeLines(lines []waitingLine) (written int, err error) {
 	l.lastSeq += uint64(written)
 	l.lastHash = hash
 	l.size += int64(len(b))
-	notify(l.unsynced)
+	loop.Wake(l.unsynced)
 	if l.nextLine != nil {
 		close(l.nextLine)
 		l.nextLine = nil
@@ -268,14 +269,6 @@ func (l *Log) closeUnused() {
 		unix.Close(fd)
 	}
 	l.unusedFDs = nil
-}
-
-// notify signals a channel of capacity 1 without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Wait blocks until the log has an audit record after seq, ctx is done, or the log is closed.

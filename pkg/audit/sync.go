@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // syncRound lets several callers wait for the result of one sync.
@@ -20,7 +22,7 @@ func newRound() *syncRound { return &syncRound{done: make(chan struct{})} }
 // records that were written before it started, so callers that write during a sync wait together
 // for the next one.
 func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
-	notify(l.syncNow)
+	loop.Wake(l.syncNow)
 	select {
 	case <-r.done:
 		return r.err
@@ -80,7 +82,7 @@ func (l *Log) retry() {
 		}
 		return
 	}
-	notify(l.unsynced) // a successful sync then clears the failure
+	loop.Wake(l.unsynced) // a successful sync then clears the failure
 }
 
 // sync syncs the current file and completes the pending round.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/secretfile"
 	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -89,10 +90,8 @@ func withLock(ctx context.Context, path string, work func(path string) error) er
 		if taken {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, lockInterval) {
 			return store.Errorf(store.CodeUnavailable, "%s is in use by another cpctl process", path).WithHint("that process holds the lock on %s.lock", path)
-		case <-time.After(lockInterval):
 		}
 	}
 

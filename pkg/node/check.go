@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 	"github.com/cpctl/cpctl/pkg/publish"
@@ -72,12 +73,7 @@ const snapshotGapPause = 5 * time.Second
 const snapshotGapInterval = time.Minute
 
 // wantSnapshot wakes [Node.replaceDeletedSnapshots].
-func (n *Node) wantSnapshot() {
-	select {
-	case n.snapshotWanted <- struct{}{}:
-	default:
-	}
-}
+func (n *Node) wantSnapshot() { loop.Wake(n.snapshotWanted) }
 
 // replaceDeletedSnapshots makes a leader check for deleted snapshots periodically, and whenever a follower
 // needs one, until ctx is done. Raft itself would wait for enough new entries, which may need that follower.
@@ -93,9 +89,7 @@ func (n *Node) replaceDeletedSnapshots(ctx context.Context) {
 		if n.raft().State() != raft.Leader || !n.closeSnapshotGap() {
 			continue
 		}
-		select {
-		case <-time.After(snapshotGapPause):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, snapshotGapPause) {
 			return
 		}
 	}

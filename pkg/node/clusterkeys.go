@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
-	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -52,7 +52,7 @@ func (n *Node) convertKeys() error {
 }
 
 // pollSoon makes watch poll the members without waiting for its next tick.
-func (n *Node) pollSoon() { core.Wake(n.look) }
+func (n *Node) pollSoon() { loop.Wake(n.look) }
 
 // onDisk waits until the published files have reached the given log index. It then syncs
 // raft/committed, so that a power failure cannot roll this node back to an earlier index. It

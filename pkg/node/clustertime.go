@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -90,10 +91,8 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	// 3. Wait until new requests get later timestamps than the requests whose records were discarded.
 	horizon := n.Image().Counters().Horizon
 	for n.clock.ForCommand() <= horizon {
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, 20*time.Millisecond) {
 			return nil
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return nil

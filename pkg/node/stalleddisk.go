@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 const (
@@ -27,16 +27,8 @@ func (c Config) standBackTime() time.Duration {
 // watchDisk makes a leader whose disk hangs go silent, so that the others elect a new one. It needs
 // its own goroutine, because the other goroutines block on the log.
 func (n *Node) watchDisk(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	var next time.Time // earliest time at which this leader may go silent again
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for range loop.Every(ctx, watchEvery) {
 		stands := n.logs.Standstill()
 		if stands < n.cfg.standstill || !n.Leads() || time.Now().Before(next) || !n.othersCanElect() {
 			continue
@@ -67,4 +59,4 @@ func (n *Node) othersCanElect() bool {
 }
 
 // noteDeposed signals that another node was elected. Raft cannot notice that while its disk hangs.
-func (n *Node) noteDeposed() { core.Wake(n.deposed) }
+func (n *Node) noteDeposed() { loop.Wake(n.deposed) }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -156,10 +157,7 @@ func (m *CommittedMarker) Write(c Committed) error {
 		return m.recordFailure("write", err)
 	}
 
-	select {
-	case m.unsynced <- struct{}{}:
-	default: // a sync is already pending
-	}
+	loop.Wake(m.unsynced)
 	return nil
 }
 

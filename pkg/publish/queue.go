@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -74,12 +75,7 @@ func (p *Publisher) enqueue(change func(*batch)) {
 }
 
 // wakeUp wakes the publishing goroutine.
-func (p *Publisher) wakeUp() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *Publisher) wakeUp() { loop.Wake(p.wake) }
 
 // takeQueue returns the queue and empties it. Changes that follow a pending Readmit stay in the queue,
 // because the readmitted image would overwrite them.

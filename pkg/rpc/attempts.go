@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -141,10 +142,8 @@ func waitRetry(ctx context.Context, pause *time.Duration, took time.Duration) bo
 		return false
 	}
 
-	select {
-	case <-ctx.Done():
+	if !loop.Sleep(ctx, *pause) {
 		return false
-	case <-time.After(*pause):
 	}
 
 	*pause = min(*pause*2, maxPause)

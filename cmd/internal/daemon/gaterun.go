@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -75,12 +76,7 @@ func (g *runningGate) awaitCluster(ctx context.Context, notBefore time.Time) err
 }
 
 // tokenExpired is the mirror's [mirror.Config.TokenExpired].
-func (g *runningGate) tokenExpired() {
-	select {
-	case g.expired <- struct{}{}:
-	default:
-	}
-}
+func (g *runningGate) tokenExpired() { loop.Wake(g.expired) }
 
 // watchToken suspends the server whenever the token is unusable, until ctx is done. tokenErr is the error at startup, if any.
 func (g *runningGate) watchToken(ctx context.Context, tokenErr error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -68,13 +69,8 @@ func (o *otherCluster) watch(ctx context.Context, n *node.Node) {
 	o.check(ctx, n)
 	go o.warnIfJoinLeadsElsewhere(ctx, n)
 	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(otherClusterInterval):
-				o.check(ctx, n)
-			}
+		for loop.Sleep(ctx, otherClusterInterval) {
+			o.check(ctx, n)
 		}
 	}()
 }
@@ -100,10 +96,8 @@ func (o *otherCluster) warnIfJoinLeadsElsewhere(ctx context.Context, n *node.Nod
 				"hint", "find out which cluster is the current one, and stop the nodes of the other; see: cpctl cluster status")
 		}
 
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, sharedClusterInterval) {
 			return
-		case <-time.After(sharedClusterInterval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -135,9 +136,7 @@ func waitForKeys(ctx context.Context, e *cli.Env, c cli.Cluster, slugs []string)
 	}
 
 	for len(found.automatic) > 0 {
-		select {
-		case <-time.After(minWaitRound):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, minWaitRound) {
 			return fmt.Errorf("the cluster is still generating them for %s", output.Plural(len(found.automatic), "tenant"))
 		}
 		if found, err = readKeyStatus(ctx, c, found.automatic); err != nil {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
@@ -125,15 +126,7 @@ func (r *Record) add(e *entry) {
 		r.lost.Add(1)
 		return
 	}
-	notify(r.wake)
-}
-
-// notify signals a channel of capacity 1 without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	loop.Wake(r.wake)
 }
 
 // Reach waits until all changes up to p have been written or dropped. Changes that arrived in a Raft
@@ -148,7 +141,7 @@ func (r *Record) Reach(ctx context.Context, p Point) {
 
 	e := &entry{Change: Change{Point: p}, before: p, written: make(chan struct{})}
 	r.add(e)
-	notify(r.hurry)
+	loop.Wake(r.hurry)
 	select {
 	case <-e.written:
 	case <-ctx.Done():
@@ -234,7 +227,7 @@ func (r *Record) run() {
 	defer close(r.stopped)
 	select {
 	case <-r.wake:
-		notify(r.wake)
+		loop.Wake(r.wake)
 	case <-r.quit:
 		if !r.hasQueued() {
 			return

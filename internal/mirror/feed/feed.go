@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -127,7 +128,7 @@ func (in *inbox) put(img *store.Image, changed []string, replaced bool) {
 	in.changed = append(in.changed, changed...)
 	in.replaced = in.replaced || replaced
 	if len(changed) > 0 || replaced {
-		wake(in.wake)
+		loop.Wake(in.wake)
 	}
 }
 
@@ -145,13 +146,6 @@ func (in *inbox) latest() *store.Image {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.img
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Run sends changes and heartbeats to the connected mirrors until ctx is done.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -205,7 +206,7 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	if f.img == nil {
 		f.img, _, _ = f.inbox.take(true)
 		f.digests, f.gateDigests = protocol.DigestsOf(f.img), protocol.Digests{}
-		wake(f.inbox.wake) // starts the periodic checks
+		loop.Wake(f.inbox.wake) // starts the periodic checks
 	}
 	f.advance()
 

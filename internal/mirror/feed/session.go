@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -109,7 +110,7 @@ func (s *session) enqueue(it *item) {
 			s.unacked[maxUnacked-1].index = it.index
 		}
 	}
-	wake(s.wake)
+	loop.Wake(s.wake)
 }
 
 // dequeue removes and returns all queued items. spare is reused for the next ones.
@@ -166,7 +167,7 @@ func (s *session) endLocked(goodbye *protocol.Goodbye, reason string) {
 	s.status.DisconnectedAt = time.Now()
 	s.status.Reason = reason
 	s.notify()
-	wake(s.wake)
+	loop.Wake(s.wake)
 }
 
 // outcome reports whether the session has ended, and the goodbye to send, if any.

@@ -25,6 +25,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // keyPrefix separates the provider's keys from other keys in the same database.
@@ -134,12 +136,7 @@ const masterInterval = 2 * time.Second
 // followMaster dials the master regularly, which closes the connections to a previous one. go-redis learns of a
 // failover from a single sentinel, and replaces a dead sentinel only when it dials.
 func followMaster(ctx context.Context, options *redis.Options) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(masterInterval):
-		}
+	for loop.Sleep(ctx, masterInterval) {
 		limited, cancel := context.WithTimeout(ctx, options.DialTimeout)
 		if conn, err := options.Dialer(limited, "tcp", ""); err == nil {
 			conn.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -305,13 +306,7 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 // watchMembers polls the member list and sends it on found. It ignores errors, because
 // followMember reports them.
 func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan<- []cluster.MemberName) {
-	for {
-		select {
-		case <-time.After(cmp.Or(t.env.FollowLook, memberInterval)):
-		case <-ctx.Done():
-			return
-		}
-
+	for loop.Sleep(ctx, cmp.Or(t.env.FollowLook, memberInterval)) {
 		nodes, _, err := members(ctx, c, cluster.AuditRequest{End: true})
 		if err != nil {
 			continue
@@ -342,10 +337,7 @@ func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *me
 		if p.err != nil {
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		loop.Sleep(ctx, pause)
 	}
 }
 

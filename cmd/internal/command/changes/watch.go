@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -168,7 +169,7 @@ func (w *watch) run(ctx context.Context) error {
 			return err
 		}
 		w.note(err)
-		sleep(ctx, pause)
+		loop.Sleep(ctx, pause)
 		pause = min(2*pause, lastRetry)
 	}
 }
@@ -408,7 +409,7 @@ func (w *watch) execute(ctx context.Context, lines []byte) error {
 			return nil
 		}
 		w.note(fmt.Errorf("the --exec command failed and will be retried with the same changes: %w", err))
-		sleep(ctx, pause)
+		loop.Sleep(ctx, pause)
 	}
 }
 
@@ -417,13 +418,5 @@ func (w *watch) note(err error) {
 	if text := err.Error(); text != w.problem {
 		w.problem = text
 		w.env.Note("%s", text)
-	}
-}
-
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }

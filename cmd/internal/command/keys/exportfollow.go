@@ -228,14 +228,6 @@ func exportToFile(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.E
 	return exportKey(ctx, e, c, args, &to)
 }
 
-// sleep waits until d has elapsed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 // add returns the union of c and more.
 func (c keyChanges) add(more keyChanges) keyChanges {
 	owners := slices.Concat(c.owners, more.owners)

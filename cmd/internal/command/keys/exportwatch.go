@@ -13,6 +13,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	published "github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -61,7 +62,7 @@ func (w *keyWatch) open() {
 func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
 	interval := cmp.Or(w.env.FollowLook, pollInterval)
 	if w.files == nil {
-		sleep(ctx, interval)
+		loop.Sleep(ctx, interval)
 		w.open()
 		return keyChanges{all: true}
 	}
@@ -84,7 +85,7 @@ func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
 		if missed || len(changed) > 0 {
 			return keyChanges{changed, missed}
 		}
-		sleep(ctx, keyPause)
+		loop.Sleep(ctx, keyPause)
 	}
 	return keyChanges{}
 }

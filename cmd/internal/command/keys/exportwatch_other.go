@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // keyWatch polls for key changes. Nodes run only on Linux and macOS, so there are no published files to watch
@@ -15,6 +16,6 @@ type keyWatch struct{}
 func newKeyWatch(*cli.Env, string) keyWatch { return keyWatch{} }
 
 func (keyWatch) wait(ctx context.Context, _ func() bool) keyChanges {
-	sleep(ctx, pollInterval)
+	loop.Sleep(ctx, pollInterval)
 	return keyChanges{all: true}
 }

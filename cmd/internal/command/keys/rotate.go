@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -172,13 +173,11 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 			stillPending = store.Errorf(store.CodeUnavailable, "the rotation is scheduled for %s, and had not taken effect before the timeout", effectiveAt).
 				WithHint("to wait that long, omit --timeout")
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, time.Second) {
 			if stillPending != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return stillPending
 			}
 			return ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 }

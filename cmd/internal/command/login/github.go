@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -47,10 +48,8 @@ func githubJWT(ctx context.Context, getenv func(string) string, audience string)
 		if !errors.Is(err, store.ErrUnavailable) || attempt == len(githubRetryDelays) {
 			return jwt, err
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, githubRetryDelays[attempt]) {
 			return "", err
-		case <-time.After(githubRetryDelays[attempt]):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -130,10 +131,8 @@ func awaitPromotion(ctx context.Context, c cli.Cluster, h *cluster.HealthAnswer)
 	for h.PromotionPending {
 		pending := store.Errorf(store.CodeUnavailable, "node %s is not a voter yet", h.Node).
 			WithHint("to see why, run: cpctl cluster promote %s", store.ShellWord(h.Node))
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, healthPollInterval) {
 			return nil, pending
-		case <-time.After(healthPollInterval):
 		}
 
 		next, err := c.Health(ctx, true)
@@ -169,10 +168,8 @@ func checkFailureTolerance(ctx context.Context, c cli.Cluster, voters int, wait 
 		if !wait {
 			return nil, last
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, healthPollInterval) {
 			return nil, last
-		case <-time.After(healthPollInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -202,11 +203,9 @@ const rotateInterval = 200 * time.Millisecond
 func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.RotateRequest, wait bool) error {
 	a, err := c.Rotate(ctx, args)
 	for err == nil && wait && a.Phase == "announced" {
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, rotateInterval) {
 			return store.Errorf(store.CodeUnavailable, "the new CA is not issuing certificates yet: %s", waitingFor(a)).
 				WithHint("the rotation continues automatically; check it with: cpctl cluster rotate-ca")
-		case <-time.After(rotateInterval):
 		}
 		a, err = c.Rotate(ctx, cluster.RotateRequest{Look: true})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -64,10 +65,7 @@ func watchStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 			return err
 		}
 
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchInterval):
-		}
+		loop.Sleep(ctx, watchInterval)
 	}
 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) && view.status != nil { // --timeout is a normal end

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -121,10 +122,8 @@ func (k *Keeper) isCatchingUp() bool { return k.Node.Readable() != nil && k.Node
 // waitWhile polls a condition until it is false. It returns false if ctx is done first.
 func waitWhile(ctx context.Context, condition func() bool) bool {
 	for condition() {
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, time.Second) {
 			return false
-		case <-time.After(time.Second):
 		}
 	}
 	return true
@@ -157,10 +156,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		if last := k.Last(); !last.IsZero() {
 			wait = min(max(k.Every-k.Now().Sub(last), pause), k.Every)
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 		if now := k.Now().Unix(); k.last.Load() > now { // the last backup is dated in the future, so the clock was wrong
 			k.last.Store(now)

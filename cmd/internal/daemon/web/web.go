@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 const (
@@ -84,10 +85,8 @@ func (s *Server) run(ctx context.Context, l net.Listener, err error, o Options) 
 		if logged.Changed(err) {
 			o.Log.Error("cannot serve "+o.What+"; retrying", "address", o.Address, "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, retryListen) {
 			return
-		case <-time.After(retryListen):
 		}
 
 		l, err = net.Listen("tcp", o.Address)

@@ -3,7 +3,7 @@ package certs
 import (
 	"context"
 
-	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 )
 
@@ -22,8 +22,8 @@ func (h *Holder) CheckPeer(c *port.Conn) error {
 // TrustChanged signals that a new state may have changed the CAs or revoked certificates. It does
 // not block.
 func (h *Holder) TrustChanged() {
-	core.Wake(h.look)
-	core.Wake(h.sweep)
+	loop.Wake(h.look)
+	loop.Wake(h.sweep)
 }
 
 // CloseRevoked closes the connections of peers with revoked certificates each time

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -196,7 +196,7 @@ func (w *Watcher) DigestAt(ctx context.Context, index uint64, theirs string) (st
 	}
 
 	if theirs != "" && theirs != own {
-		core.Wake(w.doubts)
+		loop.Wake(w.doubts)
 	}
 
 	return own, nil

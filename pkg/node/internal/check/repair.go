@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -75,7 +76,7 @@ func (w *Watcher) Repair(ctx context.Context) error {
 	}
 
 	a := w.repairs.join()
-	core.Wake(w.wanted)
+	loop.Wake(w.wanted)
 	select {
 	case <-a.done:
 		return a.err

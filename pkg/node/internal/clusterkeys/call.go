@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -94,9 +95,7 @@ func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 		if len(waiting) == 0 {
 			continue
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, pollInterval) {
 			return c.Progress(roll, waiting), nil
 		}
 	}
@@ -178,9 +177,7 @@ func (c *Call) ended(ctx context.Context, past *mutation.PastKey) (*cluster.Reke
 		}
 
 		c.Keys.options.AskMembers()
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, pollInterval) {
 			return out, nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -19,18 +20,9 @@ const (
 
 // Watch keeps this node's cluster keys in sync with the state until ctx is done.
 func (k *Keys) Watch(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
-
 	var seen *store.Doc // the rotation record that the keys were last synced with
 	var failed time.Time
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for range loop.Every(ctx, watchEvery) {
 		if !k.options.Settled() {
 			continue
 		}

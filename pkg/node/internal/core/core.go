@@ -124,14 +124,6 @@ func Record(ctx context.Context, node Node, actor string, kind mutation.Kind, va
 	return index, err
 }
 
-// Wake signals the receiver of a channel with capacity 1. It does not block.
-func Wake(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default: // a signal is already pending
-	}
-}
-
 // Authorizer is the part of a [Node] that [MayDo] uses.
 type Authorizer interface {
 	Lead(ctx context.Context) (over <-chan struct{}, err error)

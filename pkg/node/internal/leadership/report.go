@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -52,18 +53,9 @@ type Reporter struct {
 
 // Run logs leadership changes until ctx is done.
 func (r Reporter) Run(ctx context.Context) {
-	tick := time.NewTicker(leaderPoll)
-	defer tick.Stop()
-
 	var news leaderTracker
 	ledTerm := r.Term() // latest term with a known leader, or the term at startup
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for range loop.Every(ctx, leaderPoll) {
 		leader, known := r.Leader()
 		name := r.NameOf(leader.ID)
 		if known && name == "" {

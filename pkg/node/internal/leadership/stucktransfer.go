@@ -3,6 +3,8 @@ package leadership
 import (
 	"context"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // Raft v1.7.3 rejects all writes during a leadership transfer, and can miss the end of the transfer.
@@ -19,18 +21,9 @@ const (
 // WatchTransfers restarts Raft when it is stuck in a leadership transfer that has already ended. It
 // runs until ctx is done.
 func (h *Handover) WatchTransfers(ctx context.Context) {
-	tick := time.NewTicker(h.StuckAfter / 10)
-	defer tick.Stop()
-
 	patience := max(h.StuckAfter, 2*h.ElectionTimeout)
 	var refusing, restarted time.Time // when Raft began to reject writes, and its last restart
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for range loop.Every(ctx, h.StuckAfter/10) {
 		now := time.Now()
 		switch {
 		case !h.refusesChanges():

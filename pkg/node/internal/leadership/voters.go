@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -115,9 +116,7 @@ func (e *Voters) askUntilAnswered(ctx context.Context, s raft.Server, term uint6
 		if round.err == nil || errors.Is(round.err, errLaterTerm) {
 			return round.err
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -149,10 +150,8 @@ func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
 			return found.refusal(to, because)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, askPause) {
 			return propose.NotProposed(propose.CallerGone)
-		case <-time.After(askPause):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -39,10 +40,7 @@ func (m *Membership) KeepAddress() {
 		defer m.telling.Store(false)
 		m.announceAddress(all, self.Address)
 
-		select {
-		case <-time.After(movePause):
-		case <-ctx.Done():
-		}
+		loop.Sleep(ctx, movePause)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
@@ -47,10 +48,8 @@ func (m *Membership) Join(ctx context.Context) {
 			m.Log.Warn("this node has not been admitted to the cluster yet", "error", err, "reason", reason, "advertise", m.Identity.Advertise)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, joinPause) {
 			return
-		case <-time.After(joinPause):
 		}
 	}
 
@@ -68,12 +67,7 @@ func (m *Membership) Join(ctx context.Context) {
 func (m *Membership) ResumeJoin(ctx context.Context) {
 	var logged limit.Once
 	var lastErr error
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(movePause):
-		}
+	for loop.Sleep(ctx, movePause) {
 		if m.Raft.SinceContact() >= 0 {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -145,10 +146,8 @@ func (m *Membership) AwaitReason(ctx context.Context) {
 	const attempts, pause = 5, 200 * time.Millisecond
 	for range attempts {
 		m.Peers.AskAll()
-		select {
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -143,10 +144,7 @@ func (m *Mux) accept() {
 
 		// The process has most likely run out of file descriptors, which is temporary.
 		m.config.Log.Warn("cannot accept connections", "address", m.ln.Addr().String(), "error", err)
-		select {
-		case <-m.ctx.Done():
-		case <-time.After(pause):
-		}
+		loop.Sleep(m.ctx, pause)
 		pause = min(2*pause, longest)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -149,12 +150,7 @@ func (q *queue) add(pr *proposal, admit func() error) error {
 	return nil
 }
 
-func (q *queue) wake() {
-	select {
-	case q.some <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) wake() { loop.Wake(q.some) }
 
 // take dequeues the oldest commands that fit into one entry, or a single oversized command. It
 // returns nil if the queue is empty or too many commands are in flight. In the latter case,

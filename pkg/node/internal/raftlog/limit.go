@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // DefaultKeptBytes is the size of the recent entries kept for followers that lag slightly. When
@@ -40,19 +42,10 @@ type Limit struct {
 
 // Run compacts the log whenever it is too long, until ctx is done.
 func (l Limit) Run(ctx context.Context) {
-	tick := time.NewTicker(limitInterval)
-	defer tick.Stop()
-
 	var next time.Time
 	var last uint64
 	changed := time.Now()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for range loop.Every(ctx, limitInterval) {
 		if index, err := l.Store.LastIndex(); err == nil && index != last {
 			last, changed = index, time.Now()
 		}

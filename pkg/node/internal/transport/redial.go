@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
 )
 
 // After a failed request, Raft backs off for up to ten seconds, and this is not configurable. A
@@ -70,9 +72,7 @@ func (t *Transport) untilAnswered(at raft.ServerAddress, call func() error, want
 			return nil
 		}
 
-		select {
-		case <-time.After(pause):
-		case <-t.alive.Done():
+		if !loop.Sleep(t.alive, pause) {
 			return raft.ErrTransportShutdown
 		}
 

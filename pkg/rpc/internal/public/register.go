@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -274,9 +275,7 @@ func (h *Handler) write(ctx context.Context, by registrar, req mutation.Request)
 		}
 
 		req.Again = req.Again || unknown
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !loop.Sleep(ctx, pause) {
 			return nil, unavailable()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -311,7 +312,7 @@ func (h *handover) follow(cursor audit.Cursor) {
 			return
 		}
 		if err != nil {
-			sleep(s.ctx, followInterval)
+			loop.Sleep(s.ctx, followInterval)
 		}
 	}
 }

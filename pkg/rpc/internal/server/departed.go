@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -39,7 +40,7 @@ func (s *Server) KeepMirrors(path string, write func(path string, content []byte
 func (s *Server) pruneMirrors() {
 	var checked uint64
 	var due time.Time
-	for delay := minPruneDelay; sleep(s.ctx, minPruneDelay); {
+	for delay := minPruneDelay; loop.Sleep(s.ctx, minPruneDelay); {
 		s.mirrors.Expire()
 		s.mirrors.LimitLapsed()
 

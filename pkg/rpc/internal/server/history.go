@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -155,7 +156,7 @@ func (s *Server) historyHere(ctx context.Context, _ Caller, q history.Query) (*h
 // fillHistoryGaps periodically fills gaps in this node's history from other nodes. It returns when
 // the server is closed.
 func (s *Server) fillHistoryGaps() {
-	for sleep(s.ctx, historyInterval) {
+	for loop.Sleep(s.ctx, historyInterval) {
 		s.changes.Reach(s.ctx, history.PointOf(s.node.Image()))
 		for _, m := range s.node.Members() {
 			p, heard := s.node.LastHeard(m.ID)

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -336,7 +337,7 @@ func retryWithoutLeader[R any](ctx context.Context, call func() (R, error)) (R, 
 		if !retryable || rejectedForGood {
 			return v, err
 		}
-		if time.Now().After(end) || !sleep(ctx, httpPause) {
+		if time.Now().After(end) || !loop.Sleep(ctx, httpPause) {
 			return v, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -192,7 +193,7 @@ func (s *Server) checkKeysAt(ctx context.Context, m cluster.Member, tenant strin
 		if len(n.Refused) == 0 {
 			return n
 		}
-		if time.Now().After(end) || !sleep(ctx, 100*time.Millisecond) {
+		if time.Now().After(end) || !loop.Sleep(ctx, 100*time.Millisecond) {
 			return n
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -223,7 +224,7 @@ func (s *Server) leave(ctx context.Context, by Caller, args cluster.LeaveRequest
 	}
 
 	go func() {
-		sleep(by.Conn.Gone, leaveAnswerTimeout)
+		loop.Sleep(by.Conn.Gone, leaveAnswerTimeout)
 		s.node.Depart(by.String())
 		done()
 	}()
@@ -259,7 +260,7 @@ func (s *Server) leaveCluster(ctx context.Context, by Caller, args cluster.Leave
 		} else if !errors.Is(err, store.ErrUnavailable) {
 			return r, err
 		}
-		if !sleep(ctx, leaveRetryInterval) {
+		if !loop.Sleep(ctx, leaveRetryInterval) {
 			return nil, cmp.Or(unknown, err)
 		}
 	}

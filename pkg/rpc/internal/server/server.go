@@ -334,13 +334,3 @@ func (s *Server) servePeer(conn net.Conn, protocol string) {
 func (s *Server) Probe(ctx context.Context, m cluster.Member) (cluster.Progress, error) {
 	return callPeer(ctx, s.peers, m, peerProgress, nil, struct{}{})
 }
-
-// sleep waits for d and returns true, or returns false as soon as ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

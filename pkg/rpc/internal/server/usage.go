@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/usage"
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
@@ -70,7 +71,7 @@ func (s *Server) KeepUsage(path string, write func(*usage.Table) (int, error)) (
 		var cursors map[string]cluster.UsageCursor
 		pruned, skipSaves := time.Now(), 0
 
-		for delay := firstUsageDelay; sleep(ctx, delay); {
+		for delay := firstUsageDelay; loop.Sleep(ctx, delay); {
 			firstRound := cursors == nil
 			current := !firstRound || s.catchUpForUsage(ctx)
 			load()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -224,7 +225,7 @@ func (v *validator) checkDeletion(r replacement, tenant *store.Tenant) error {
 		if err != nil {
 			return err
 		}
-		v.refuse(r.ref, "", "is used by %s", joinNames(names))
+		v.refuse(r.ref, "", "is used by %s", phrase.Some(names, maxListed))
 	}
 	return nil
 }

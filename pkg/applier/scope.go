@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -155,7 +156,7 @@ func scopeInUse(m *mutation.Mutation, users []string) error {
 	if err != nil {
 		return err
 	}
-	return store.Errorf(store.CodeRefused, "scope %q is used by %s", m.Name, joinNames(names)).
+	return store.Errorf(store.CodeRefused, "scope %q is used by %s", m.Name, phrase.Some(names, maxListed)).
 		WithHint("to remove the scope from the objects that use it and delete it in one step: cpctl scope delete %s -t %s --mode detach",
 			store.ShellWord(nameArgument(m.Ref())), store.ShellWord(m.Tenant))
 }

@@ -2,9 +2,9 @@ package applier
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -94,7 +94,7 @@ func (ch *change) listViolations(t *store.Tenant) error {
 		return nil
 	}
 	return store.Errorf(store.CodeRefused, "tenant %q: %s would violate the new policy: %s",
-		t.Slug, plural(len(names), "client"), joinNames(names)).
+		t.Slug, plural(len(names), "client"), phrase.Some(names, maxListed)).
 		WithHint("update these clients first, or use a less restrictive policy")
 }
 
@@ -142,14 +142,6 @@ func (ch *change) deleteTenant(m *mutation.Mutation) error {
 func protectedError(slug string) *store.Error {
 	return store.Errorf(store.CodeRefused, "tenant %q is protected and cannot be deleted", slug).
 		WithHint("remove the protection first: cpctl tenant update %s --set protected=false", store.ShellWord(slug))
-}
-
-// joinNames joins names for a message, listing at most maxListed of them.
-func joinNames(names []string) string {
-	if len(names) > maxListed {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
-	}
-	return strings.Join(names, ", ")
 }
 
 // plural formats a count with its noun, such as "1 client" or "2 clients".

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -190,10 +191,7 @@ func (p *planner) deleteTenant(slug string) error {
 	}
 
 	for _, owner := range slices.Sorted(maps.Keys(others)) {
-		objects := others[owner][0].String()
-		if more := len(others[owner]) - 1; more > 0 {
-			objects += fmt.Sprintf(" and %d more", more)
-		}
+		objects := phrase.SomeOf([]string{others[owner][0].String()}, len(others[owner]))
 		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("deleting tenant/%s also deletes objects of the owner %q: %s", slug, owner, objects))
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -95,10 +96,7 @@ func leftoverText(a *cluster.Applied) string {
 		flags = append(flags, "--prune-tenants")
 	}
 
-	list := strings.Join(names, ", ")
-	if more := a.LeftTotal - len(names); more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
+	list := phrase.SomeOf(names, a.LeftTotal)
 	text := fmt.Sprintf("The cluster still has %s missing from the manifests: %s; to delete, pass %s", output.Plural(a.LeftTotal, "object"), list, strings.Join(flags, " "))
 	if tenants < len(a.Left) {
 		text += "; if these tenants are defined in another directory, apply each directory with its own --owner"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/parallel"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -175,10 +176,7 @@ func Elements(list []json.RawMessage) string {
 	for _, item := range list[:min(len(list), most)] {
 		names = append(names, value(item))
 	}
-	if more := len(list) - most; more > 0 {
-		return strings.Join(names, ", ") + fmt.Sprintf(" and %d more", more)
-	}
-	return strings.Join(names, ", ")
+	return phrase.SomeOf(names, len(list))
 }
 
 // isNone reports whether a field is absent or null.

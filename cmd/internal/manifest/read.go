@@ -3,13 +3,13 @@ package manifest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -248,10 +248,4 @@ func noteSkipped(e *cli.Env, skipped []string) {
 }
 
 // NameFiles lists the first few paths, and counts the others.
-func NameFiles(paths []string) string {
-	named := strings.Join(paths[:min(len(paths), maxNamedFiles)], ", ")
-	if more := len(paths) - maxNamedFiles; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
-	return named
-}
+func NameFiles(paths []string) string { return phrase.Some(paths, maxNamedFiles) }

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -151,9 +151,5 @@ func nameSome(noun string, names []string) string {
 	if len(names) > 1 {
 		noun += "s"
 	}
-	text := noun + " " + strings.Join(names[:min(len(names), maxNamed)], ", ")
-	if more := len(names) - maxNamed; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return noun + " " + phrase.Some(names, maxNamed)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -338,10 +339,7 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, result *cluster.Applied
 			names = append(names, name)
 		}
 	}
-	gone := strings.Join(names[:min(len(names), maxNamed)], ", ")
-	if more := len(names) - maxNamed; more > 0 {
-		gone += fmt.Sprintf(" and %d more", more)
-	}
+	gone := phrase.Some(names, maxNamed)
 	what, warning := "delete "+output.Plural(result.Deleted, "object"), "these objects will be deleted: "+gone
 	if err := a.env.CanConfirm(false, what); err != nil {
 		return err

@@ -3,12 +3,12 @@ package apply
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -98,10 +98,7 @@ func (m *manifests) warnOfClientSecrets(e *cli.Env, changed []plan.Object) error
 	slices.Sort(clients)
 	// A variable comes first, because --quiet does not hide its warning.
 	first := clients[max(slices.IndexFunc(clients, func(name string) bool { return manifest.IsVariable(suspects[name]) }), 0)]
-	source := first
-	if len(clients) > 1 {
-		source += fmt.Sprintf(" and %d more", len(clients)-1)
-	}
+	source := phrase.SomeOf([]string{first}, len(clients))
 	return manifest.WarnUnresolved(e, source, suspects[first], isNew)
 }
 

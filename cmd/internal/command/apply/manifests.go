@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -293,11 +294,8 @@ func (m *manifests) warnOfEmptiedTenants(e *cli.Env, result *cluster.Applied) er
 
 // nameTenants names the first tenant of a set that is not empty, and counts the others.
 func nameTenants(slugs map[string]bool) string {
-	named := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(slugs))))
-	if len(slugs) > 1 {
-		named += fmt.Sprintf(" and %d more", len(slugs)-1)
-	}
-	return named
+	first := fmt.Sprintf("tenant %q", slices.Min(slices.Collect(maps.Keys(slugs))))
+	return phrase.SomeOf([]string{first}, len(slugs))
 }
 
 // apply sends the manifests and adds file positions to the leader's field errors. If a secret is

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -86,18 +87,10 @@ func (u *undo) excludedHint() string {
 	case len(u.excluded) == 0:
 		return "see: cpctl history -t " + store.ShellWord(u.tenant)
 	case u.next == "":
-		return fmt.Sprintf("the changes in %s cannot be reverted with undo; see: cpctl history -t %s", nameSome(u.excluded), store.ShellWord(u.excluded[0]))
+		return fmt.Sprintf("the changes in %s cannot be reverted with undo; see: cpctl history -t %s", phrase.Some(u.excluded, maxNamed), store.ShellWord(u.excluded[0]))
 	case len(u.excluded) == 1:
 		return fmt.Sprintf("to revert the changes in %s, run: cpctl undo %d -t %[1]s", store.ShellWord(u.next), u.args.Undo)
 	}
 	return fmt.Sprintf("to revert the changes in %s, undo each tenant, starting with: cpctl undo %d -t %s",
-		nameSome(u.excluded), u.args.Undo, store.ShellWord(u.next))
-}
-
-// nameSome joins the first few names, and counts the others.
-func nameSome(names []string) string {
-	if more := len(names) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
-	}
-	return strings.Join(names, ", ")
+		phrase.Some(u.excluded, maxNamed), u.args.Undo, store.ShellWord(u.next))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/internal/state/restorable"
@@ -125,17 +126,13 @@ func (o *Offline) checkEmpty() error {
 		return err
 	}
 
-	more := ""
-	if len(names) > 5 {
-		more = fmt.Sprintf(" and %d more", len(names)-5)
-	}
 	hint := "move these files aside, or choose another directory with --data-dir; nothing was changed"
 	if slices.Contains(names, "node.json") {
 		hint = "this directory belongs to a node; to restore into its cluster, run: cpctl restore FILE (without --offline);\n" + hint
 	} else if slices.Contains(names, "cluster.key") {
 		hint = "move cluster.key elsewhere and pass it with --cluster-key-file; or " + hint
 	}
-	return store.Errorf(store.CodeRefused, "%s is not empty: it contains %s%s", o.Dir, strings.Join(names[:min(len(names), 5)], ", "), more).WithHint("%s", hint)
+	return store.Errorf(store.CodeRefused, "%s is not empty: it contains %s", o.Dir, phrase.Some(names, 5)).WithHint("%s", hint)
 }
 
 // entries lists the directory, omitting the names accepted by home.IsSpare and the leftovers of an

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -144,13 +145,7 @@ func dismissEvent(a *cluster.DismissRequest) audit.Event {
 	return e
 }
 
-func listMirrorNames(names []string) string {
-	text := strings.Join(names[:min(len(names), maxAuditedMirrors)], ", ")
-	if more := len(names) - maxAuditedMirrors; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func listMirrorNames(names []string) string { return phrase.Some(names, maxAuditedMirrors) }
 
 func revokeTokenEvent(a *cluster.TokenRef) audit.Event {
 	return audit.Event{Type: "token.revoke", Target: "token/" + a.ID}

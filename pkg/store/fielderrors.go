@@ -43,18 +43,12 @@ func (errs fieldErrors) asError(what string) error {
 // parse parses at most limit bytes of JSON and records any errors in errs. It returns nil if b cannot
 // be parsed at all.
 func parse(b []byte, limit int, errs *fieldErrors) *jsontree.Node {
-	return parseIn(nil, b, limit, errs)
-}
-
-// parseIn is like [parse], but saves allocations by taking the first JSON nodes from the
-// preallocated space in room, which may be nil.
-func parseIn(room *jsontree.Room, b []byte, limit int, errs *fieldErrors) *jsontree.Node {
 	if len(b) > limit {
 		errs.add("", "is %d bytes long; at most %d are allowed", len(b), limit)
 		return nil
 	}
 
-	n, found := jsontree.ParseIn(room, b)
+	n, found := jsontree.Parse(b)
 	for _, f := range found {
 		errs.add(f.Path, "%s", f.Message)
 	}

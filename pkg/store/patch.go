@@ -44,7 +44,7 @@ type Patch struct {
 
 // ReadPatch parses a merge patch. Parse errors are returned by the method that applies the patch.
 func ReadPatch(patch []byte) *Patch {
-	p := &Patch{patchDecoder: parsePatchIn(jsontree.NewRoom(), patch), size: len(patch)}
+	p := &Patch{patchDecoder: parsePatch(patch), size: len(patch)}
 	unguardLogin(p.root)
 	return p
 }
@@ -265,20 +265,17 @@ type patchDecoder struct {
 	decoder
 	root       *jsontree.Node // an object; empty if the patch cannot be parsed
 	unreadable bool           // the patch is not a JSON object, so only parse errors are reported
-	room       *jsontree.Room // preallocated space for the first JSON nodes of root; may be nil
 	warnings   []string       // see [Patch.Warnings]
 }
 
 // parsePatch parses a merge patch. An empty patch changes nothing.
-func parsePatch(patch []byte) *patchDecoder { return parsePatchIn(nil, patch) }
-
-func parsePatchIn(room *jsontree.Room, patch []byte) *patchDecoder {
-	p := &patchDecoder{decoder: decoder{patch: true}, root: jsontree.NewObject(), room: room}
+func parsePatch(patch []byte) *patchDecoder {
+	p := &patchDecoder{decoder: decoder{patch: true}, root: jsontree.NewObject()}
 	if len(bytes.TrimSpace(patch)) == 0 {
 		return p
 	}
 
-	n := parseIn(room, patch, maxPatch, &p.fieldErrors)
+	n := parse(patch, maxPatch, &p.fieldErrors)
 	if n != nil && n.Kind != jsontree.Object {
 		p.add("", "must be a JSON object")
 		n = nil
@@ -327,8 +324,6 @@ func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 
 	p.decode(p.root, reflect.ValueOf(doc).Elem(), reflect.ValueOf(def).Elem())
 	p.root = jsontree.NewObject()
-	p.room.Free()
-	p.room = nil
 }
 
 // validate runs check on the completed document and returns all errors, including those from

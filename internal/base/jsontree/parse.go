@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"sync"
 	"unicode/utf8"
 )
 
@@ -21,39 +20,13 @@ const maxFaults = 101
 // Parse parses one JSON value. It is stricter than encoding/json: it rejects invalid UTF-8, lone
 // surrogates (which would become U+FFFD), duplicate member names, and nesting deeper than
 // [MaxDepth]. The node is nil if the text cannot be parsed at all.
-func Parse(b []byte) (*Node, []Fault) { return ParseIn(nil, b) }
-
-// ParseIn is like [Parse], but takes nodes from the given arena until the arena is used up. The arena
-// may be nil.
-func ParseIn(room *Room, b []byte) (*Node, []Fault) {
+func Parse(b []byte) (*Node, []Fault) {
 	p := parser{b: string(b)}
-	if room != nil {
-		p.freeNodes, p.freeMembers = room.nodes[:], room.members[:0]
-	}
 	n := p.document()
 	if n == nil {
 		return nil, []Fault{{Message: describeParseError(b)}}
 	}
 	return n, p.faults
-}
-
-// Room is a pooled arena for short-lived trees. It is large enough for most documents.
-type Room struct {
-	nodes   [32]Node
-	members [32]Member
-}
-
-var rooms = sync.Pool{New: func() any { return new(Room) }}
-
-// NewRoom returns an empty [Room] from the pool.
-func NewRoom() *Room { return rooms.Get().(*Room) }
-
-// Free returns r to the pool. The tree allocated from r must not be used afterward. r may be nil.
-func (r *Room) Free() {
-	if r != nil {
-		*r = Room{}
-		rooms.Put(r)
-	}
 }
 
 // describeParseError returns the message for text that cannot be parsed.
@@ -104,15 +77,14 @@ func exceedsDepth(b []byte, limit int) bool {
 // for each check. It accepts the same texts as json.Valid (RFC 8259), except for
 // invalid UTF-8 and deep nesting.
 type parser struct {
-	b           string // the input; node strings are slices of it
-	i           int
-	depth       int
-	nonASCII    bool     // the text has bytes above 0x7f
-	invalid     bool     // the text is not JSON, so all nodes must be discarded
-	freeNodes   []Node   // preallocated nodes
-	freeMembers []Member // preallocated members for the outermost object
-	path        Path
-	faults      []Fault
+	b         string // the input; node strings are slices of it
+	i         int
+	depth     int
+	nonASCII  bool   // the text has bytes above 0x7f
+	invalid   bool   // the text is not JSON, so all nodes must be discarded
+	freeNodes []Node // preallocated nodes
+	path      Path
+	faults    []Fault
 }
 
 // addError records an error at the current path.
@@ -249,10 +221,7 @@ func (p *parser) digits() {
 func (p *parser) object() *Node {
 	n := p.newNode(Object, "")
 	if p.depth == 1 {
-		n.Members = p.freeMembers
-		if n.Members == nil {
-			n.Members = make([]Member, 0, 32) // most documents have fewer than 32 fields
-		}
+		n.Members = make([]Member, 0, 32) // most documents have fewer than 32 fields
 	}
 	var seen map[string]bool // detects duplicate names; created only for large objects
 	p.i++

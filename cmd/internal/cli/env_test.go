@@ -24,6 +24,7 @@ func TestJSONOutputIsDetectedBeforeFlagParsing(t *testing.T) {
 	for args, want := range map[string]bool{
 		"-o json": true, "-ojson": true, "-o=json": true, "--output json": true, "--output=json": true, "-o yaml": false,
 		"-- -o json": false, "-o json -o name": false, "": false, "-o": false,
+		"--bogus -qo json": true, "-vojson": true, "-t -o json": true, "-tojson": false,
 	} {
 		if got := (&Env{Args: strings.Fields(args)}).wantsJSON(); got != want {
 			t.Errorf("%q: %v, want %v", args, got, want)

@@ -3,7 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
-	"strings"
+
+	"github.com/spf13/cobra"
 )
 
 // Begin returns a copy of the environment for one invocation.
@@ -42,21 +43,18 @@ func (e *Env) wantsJSON() bool {
 		return true
 	}
 
-	// The error may be that the command line cannot be parsed, so also look for the flag itself.
+	// The error may be that the command line cannot be parsed, so also look for the flag itself. The scan knows
+	// no other flag that takes a value, so that it finds -o in "-t $EMPTY -o json".
+	known := new(cobra.Command)
+	known.Flags().StringP("output", "o", "", "")
+	known.Flags().BoolP("quiet", "q", false, "")
+	known.Flags().BoolP("verbose", "v", false, "")
+
 	format := e.getenv("CPCTL_OUTPUT")
-	for i, a := range e.Args {
-		if a == "--" {
-			break
-		}
-		switch {
-		case (a == "-o" || a == "--output") && i+1 < len(e.Args):
-			format = e.Args[i+1]
-		case strings.HasPrefix(a, "--output="):
-			format = a[len("--output="):]
-		case strings.HasPrefix(a, "-o") && a != "-o":
-			format = strings.TrimPrefix(a[2:], "=")
+	for _, typed := range TypedFlags(known, e.Args) {
+		if typed.Flag.Name == "output" {
+			format = typed.Value
 		}
 	}
-
 	return format == "json"
 }

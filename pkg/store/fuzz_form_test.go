@@ -97,7 +97,10 @@ func FuzzAmend(f *testing.F) {
 		}
 		p := parsePatch(nil)
 		want, steps := p.parseElement(e[0])
-		got := n.Find(steps)
+		got := n
+		for _, name := range steps {
+			got = got.Get(name)
+		}
 		if got == nil || want == nil {
 			t.Fatalf("%q amended by %q=%q is %q", patch, path, value, out)
 		}

@@ -51,14 +51,6 @@ func (n *Node) Get(name string) *Node {
 	return nil
 }
 
-// Find returns the value at a path of member names, or nil.
-func (n *Node) Find(names []string) *Node {
-	for _, name := range names {
-		n = n.Get(name)
-	}
-	return n
-}
-
 // Add appends a member. The caller must ensure that the name is not already present.
 func (n *Node) Add(name string, value *Node) { n.Members = append(n.Members, Member{name, value}) }
 

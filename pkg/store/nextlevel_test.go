@@ -66,7 +66,7 @@ func setEachField(t *testing.T, v reflect.Value, path string, visit func(path st
 		v.SetBool(true)
 		visit(path)
 	default: // a number or a string
-		one := reflect.ValueOf(1)
+		one := reflect.ValueOf('1') // also valid as the only byte of raw JSON
 		if !one.CanConvert(v.Type()) {
 			t.Fatalf("cannot set %s, which is a %s", path, v.Type())
 		}

@@ -191,8 +191,11 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
-	if looksCanonical(doc) && !mayHideMoreThanHashes(doc) {
-		return withoutHashes(doc), nil // most documents have nothing else to hide
+	if looksCanonical(doc) {
+		// Most documents have nothing else to hide, and need not be parsed.
+		if shown := withoutHashes(doc); !hasHiddenName(shown) {
+			return shown, nil
+		}
 	}
 
 	var errs fieldErrors
@@ -201,49 +204,58 @@ func View(doc []byte) ([]byte, error) {
 		return nil, err
 	}
 
-	switch kind := n.Get("kind"); {
-	case kind == nil: // a JWKS holds public keys only
-	case kind.Text == kinds.Tenant:
-		unguardLogin(n)
-	case kind.Text == kinds.Client:
-		n.Remove("registration_token_hash")
-		removeMember(n.Get("secrets"), "hash")
-		removeMember(n.Get("secrets"), "mark")
-		removeMember(n.Get("ended_secrets"), "hash")
-		removeMember(n.Get("ended_secrets"), "mark")
-	case kind.Text == kinds.Keyset:
-		removeMember(n.Get("keys"), "private_key")
-		removeMember(n.Get("more"), "private_key")
+	if kind := n.Get("kind"); kind != nil { // a JWKS has no kind, and holds public keys only
+		removeSecretFields(n, kind.Text)
+		if kind.Text == kinds.Tenant {
+			unguardLogin(n)
+		}
 	}
 
 	hideSealed(n.Get("settings"))
 	return append(n.Append(make([]byte, 0, len(doc)), 0), '\n'), nil
 }
 
-// mayHideMoreThanHashes reports whether doc may have a field that [View] changes and [withoutHashes] does not.
-func mayHideMoreThanHashes(doc []byte) bool {
-	return hasText(doc, `"private_key"`, 'v') ||
-		hasText(doc, `"sealed"`, 'd') ||
-		hasText(doc, `"ended_secrets"`, 'd') ||
-		hasText(doc, `"registration_token_hash"`, 'k') ||
-		hasText(doc, `"guarded_upstream"`, 'g')
+// hiddenNames has the quoted name of each field that [View] changes, with a rare byte of it for [hasText].
+var hiddenNames = func() (names []searchText) {
+	all := []string{sealedMember, "guarded_upstream"}
+	for _, f := range kinds.SecretFields {
+		all = append(all, f.Name)
+	}
+	slices.Sort(all)
+	for _, name := range slices.Compact(all) {
+		const lettersByRarity = "zqjxvkgwyhfbdmpulcnisroate"
+		rarest := lettersByRarity[strings.IndexAny(lettersByRarity, name)]
+		names = append(names, searchText{`"` + name + `"`, rarest})
+	}
+	return names
+}()
+
+type searchText struct {
+	text string
+	rare byte
+}
+
+// hasHiddenName reports whether doc may have a field that [View] changes.
+func hasHiddenName(doc []byte) bool {
+	return slices.ContainsFunc(hiddenNames, func(name searchText) bool { return hasText(doc, name.text, name.rare) })
 }
 
 // withoutHashes removes the "hash" and "mark" fields from the secrets in a canonical client
-// document.
+// document. It is only a shortcut: [View] parses the document if a secret field is left.
 func withoutHashes(doc []byte) []byte {
-	if !hasText(doc, `"hash"`, 'h') {
+	// The final newline excludes an empty list, after which the next "\n  ]" would end another field.
+	const start = "\n  \"secrets\": [\n"
+	at := indexText(doc, start, '[')
+	if at < 0 {
+		return doc // not a client, or one without secrets
+	}
+	head, rest := doc[:at+len(start)], doc[at+len(start):]
+	secrets, after, found := bytes.Cut(rest, []byte("\n  ]"))
+	if !found {
 		return doc
 	}
 
-	// The final newline excludes an empty list, after which the next "\n  ]" would end another field.
-	_, rest, _ := bytes.Cut(doc, []byte("\n  \"secrets\": [\n"))
-	secrets, after, found := bytes.Cut(rest, []byte("\n  ]"))
-	if !found {
-		return doc // not a client, or one without secrets
-	}
-
-	b := append(make([]byte, 0, len(doc)), doc[:len(doc)-len(rest)]...)
+	b := append(make([]byte, 0, len(doc)), head...)
 	for line := range bytes.SplitAfterSeq(secrets, []byte("\n")) {
 		if !bytes.HasPrefix(line, []byte(`      "hash": `)) && !bytes.HasPrefix(line, []byte(`      "mark": `)) {
 			b = append(b, line...)
@@ -253,13 +265,19 @@ func withoutHashes(doc []byte) []byte {
 	return append(append(b, "\n  ]"...), after...)
 }
 
-// removeMember removes the named field from every object in the list n.
-func removeMember(n *jsontree.Node, name string) {
-	if n == nil {
-		return
-	}
-	for _, item := range n.Items {
-		item.Members = slices.DeleteFunc(item.Members, func(m jsontree.Member) bool { return m.Name == name })
+// removeSecretFields removes the [kinds.SecretFields] from a parsed document of the given kind.
+func removeSecretFields(doc *jsontree.Node, kind string) {
+	for _, f := range kinds.SecretFields {
+		if f.Kind != kind {
+			continue
+		}
+		if f.List == "" {
+			doc.Remove(f.Name)
+		} else if list := doc.Get(f.List); list != nil {
+			for _, item := range list.Items {
+				item.Remove(f.Name)
+			}
+		}
 	}
 }
 

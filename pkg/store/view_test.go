@@ -3,8 +3,14 @@ package store
 import (
 	"bytes"
 	"encoding/json"
+	"os"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
+	"github.com/cpctl/cpctl/internal/base/kinds"
 )
 
 const sealedA = `{"sealed":{"ciphertext":"AAAAAAAAAAAAAAAAAAAAAAAA","enc":"A256GCM","key_id":"k","nonce":"AAAAAAAAAAAAAAAA"}}`
@@ -160,6 +166,51 @@ func TestPlaintextSecretIsNotEchoedInErrors(t *testing.T) {
 	if err == nil || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("err = %v", err)
 	}
+}
+
+// A new field must be classified as secret or public before it can reach any output. Each field is set alone,
+// because another one could make View take its slow path.
+func TestViewShowsOnlyPublicFields(t *testing.T) {
+	record, err := os.ReadFile("testdata/public.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	public := strings.Fields(string(record))
+
+	var shown []string
+	for kind, doc := range map[string]any{kinds.Tenant: new(Tenant), kinds.Client: new(Client), kinds.Scope: new(Scope), kinds.Keyset: new(Keyset)} {
+		v := reflect.ValueOf(doc).Elem()
+		setEachField(t, v, kind, func(path string) {
+			v.FieldByName("Kind").SetString(kind)
+			for _, encoded := range [][]byte{Encode(doc), AppendCompact(nil, Encode(doc))} {
+				view, _ := jsontree.Parse(mustView(t, encoded))
+				if hasPath(view, strings.Split(path, ".")[1:]) && !slices.Contains(shown, path) {
+					shown = append(shown, path)
+				}
+			}
+		})
+	}
+
+	for _, path := range shown {
+		if !slices.Contains(public, path) {
+			t.Errorf("View shows %s; add it to kinds.SecretFields if it is secret, and to testdata/public.txt otherwise", path)
+		}
+	}
+	for _, path := range public {
+		if !slices.Contains(shown, path) {
+			t.Errorf("View does not show %s, which is in testdata/public.txt", path)
+		}
+	}
+}
+
+// hasPath reports whether n has the nested field. It descends into lists, and into the maps that [setEachField]
+// creates, whose only key is empty.
+func hasPath(n *jsontree.Node, names []string) bool {
+	if n == nil || len(names) == 0 {
+		return n != nil
+	}
+	inItem := slices.ContainsFunc(n.Items, func(item *jsontree.Node) bool { return hasPath(item, names) })
+	return inItem || hasPath(n.Get(""), names) || hasPath(n.Get(names[0]), names[1:])
 }
 
 // Each document has only one thing to hide, because any other could make View take its slow path.

@@ -198,3 +198,9 @@ func readHead(line []byte) (*Change, error) {
 	c := new(Change)
 	return c, json.Unmarshal(head, c)
 }
+
+// appendShown appends a stored document as one line, with secrets removed.
+func appendShown(b, doc []byte) ([]byte, error) {
+	shown, err := store.View(doc)
+	return store.AppendCompact(b, shown), err
+}

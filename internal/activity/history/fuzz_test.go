@@ -45,8 +45,8 @@ func FuzzLine(f *testing.F) {
 	})
 }
 
-// FuzzShown checks that a history line contains a document exactly as store.View shows
-// it, for any setting names and values.
+// FuzzShown checks that a document becomes one line of JSON with all its settings and without the
+// hashes of its secrets, for any setting names and values.
 func FuzzShown(f *testing.F) {
 	for _, text := range []string{"hash", "mark", "sealed", "private_key", `a": b`, `a\`, `\"`, "secrets", "<é>\n", ""} {
 		f.Add(text, text)
@@ -62,13 +62,20 @@ func FuzzShown(f *testing.F) {
 			return // invalid settings
 		}
 		c.Secrets = []store.Secret{{ID: "s2", State: "active", Hash: hash}, {ID: "s1", State: "retiring", Hash: hash, Mark: "AAAAAAAAAAA", ExpiresAt: 1}}
-		doc := store.Encode(c)
-		shown, err := store.View(doc)
-		if err != nil {
+		line, err := appendShown(nil, store.Encode(c))
+		if err != nil || bytes.Contains(line, []byte("\n")) {
+			t.Fatalf("appendShown = %s, %v, want one line", line, err)
+		}
+
+		var shown store.Client
+		if err := json.Unmarshal(line, &shown); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := appendShown([]byte("x"), doc); err != nil || string(got) != "x"+string(store.AppendCompact(nil, shown)) {
-			t.Errorf("%s\nis shown as\n%s, %v", doc, got, err)
+		for i := range c.Secrets {
+			c.Secrets[i].Hash, c.Secrets[i].Mark = "", ""
+		}
+		if got, want := store.Encode(&shown), store.Encode(c); !bytes.Equal(got, want) {
+			t.Errorf("the line has\n%s\nwant\n%s", got, want)
 		}
 	})
 }

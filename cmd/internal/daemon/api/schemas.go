@@ -174,19 +174,20 @@ func addDocument(all object, kind string) error {
 	return nil
 }
 
-// redactedFields are the fields that [store.View] removes.
-var redactedFields = []string{"hash", "mark", "registration_token_hash", "requires", "guarded_upstream"}
-
 // describeFields adds descriptions and allowed values to the schema of a stored document. For a
 // nested object, prefix is the common prefix of its fields' paths.
 func describeFields(schema object, kind, prefix string) {
 	properties := schema["properties"].(object)
-	for _, name := range redactedFields {
-		delete(properties, name)
+	for _, f := range kinds.SecretFields {
+		if f.Kind == kind && f.List == strings.TrimSuffix(prefix, ".") {
+			delete(properties, f.Name)
+		}
 	}
 	required := slices.DeleteFunc(schema["required"].([]string), func(name string) bool { return properties[name] == nil })
-	if prefix == "login." {
-		required = append(required, "upstream") // a view restores it from guarded_upstream
+	if prefix == "login." { // [store.View] restores the upstream, and removes these optional fields
+		delete(properties, "guarded_upstream")
+		delete(properties, "requires")
+		required = append(required, "upstream")
 	}
 	schema["required"] = required
 

@@ -30,9 +30,9 @@ type attempts struct {
 	unrepeatable bool
 
 	began    time.Time
-	pause    time.Duration     // before the next attempt
-	earlier  uint64            // the number of outcomes that the client recorded before the call
-	failures map[string]string // the reason for each server's last failure
+	pause    time.Duration // before the next attempt
+	earlier  uint64        // the number of outcomes that the client recorded before the call
+	failures serverFailures
 
 	lost     bool         // an attempt may have been executed, and no later one has shown its result
 	reported *store.Error // the last unknown outcome that a server reported
@@ -49,7 +49,7 @@ func (c *Client) begin(mayChange bool, describe describeUnknown) *attempts {
 		began:     time.Now(),
 		pause:     firstPause,
 		earlier:   c.recorded,
-		failures:  map[string]string{},
+		failures:  serverFailures{},
 	}
 }
 

@@ -84,7 +84,7 @@ const loginNotice = 2 * time.Second
 
 // reportWait calls opts.Waiting the first time that a call has taken longer than waitNotice. If the
 // only server is unreachable, it appends a hint to the reason.
-func (c *Client) reportWait(began time.Time, server, why string, connected bool) {
+func (c *Client) reportWait(began time.Time, server string, failure error, connected bool) {
 	delay := waitNotice
 	if c.opts.SuggestLogin {
 		delay = loginNotice
@@ -98,6 +98,7 @@ func (c *Client) reportWait(began time.Time, server, why string, connected bool)
 		return
 	}
 
+	why := wire.Reason(failure)
 	if !connected && len(c.opts.Servers) == 1 {
 		why += "\n" + c.unreachableHint()
 	}

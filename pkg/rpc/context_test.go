@@ -129,7 +129,7 @@ func TestTimeoutDiagnosisIgnoresNamesAndPaths(t *testing.T) {
 	} {
 		for _, name := range []string{"n1", "leader", "selected"} {
 			address, why := "unix:/"+name+"/cpctl.sock", strings.ReplaceAll(reason, "NAME", name)
-			err := NewClient(Options{Servers: []string{address}}).timedOut(map[string]string{address: why}, time.Second)
+			err := NewClient(Options{Servers: []string{address}}).timedOut(serverFailures{address: errors.New(why)}, time.Second)
 			if errors.Is(err, errNoLeader) != want {
 				t.Errorf("the diagnosis of %q is %q, want a missing leader: %t", why, err, want)
 			}

@@ -13,7 +13,8 @@
 // compatibility. The rest, such as [Server] and [Call], are for the node and the wire format.
 //
 // calls.go has a method for each call. attempts.go decides when to retry, and whether an outcome is unknown.
-// retry.go applies that rule to calls, and stream.go to archives and manifests. errors.go words the failures.
+// retry.go applies that rule to calls, and stream.go to archives and manifests. failures.go explains a
+// timeout from each server's last error, and errors.go describes an unknown outcome.
 // The other parts are under internal/:
 //
 //	server        handles calls; created by NewServer

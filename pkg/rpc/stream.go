@@ -162,12 +162,12 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 	if err := c.checkServers(); err != nil {
 		return nil, "", err
 	}
-	if err := c.findLiveServer(ctx); err != nil {
+	if err := s.findLiveServer(ctx); err != nil {
 		return nil, "", err
 	}
 
 	began, pause := time.Now(), firstPause
-	failures := map[string]string{}
+	clear(s.failures)
 	for {
 		for _, to := range c.serversInOrder(ctx) {
 			server := to.String()
@@ -184,9 +184,9 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 			}
 
 			c.recordAttempt(server, nil, err)
-			failures[server] = wire.Reason(err)
+			s.failures.record(ctx, server, err)
 			if !deadlinePassed(ctx) {
-				c.reportWait(began, server, failures[server], false)
+				c.reportWait(began, server, err, false)
 			}
 		}
 
@@ -194,7 +194,7 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 			return nil, "", refusal
 		}
 		if !waitRetry(ctx, &pause, 0) {
-			return nil, "", c.timedOut(failures, time.Since(began))
+			return nil, "", c.timedOut(s.failures, time.Since(began))
 		}
 	}
 }
@@ -203,10 +203,10 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 // called before opening a stream. A server sends nothing until a stream ends, so the stream itself
 // cannot tell a busy server from a hung one. If no server responds, findLiveServer retries until ctx
 // is done. It ignores other errors, which the stream will report.
-func (c *Client) findLiveServer(ctx context.Context) error {
-	began, failures := time.Now(), map[string]string{}
+func (s *stream) findLiveServer(ctx context.Context) error {
+	c, began := s.client, time.Now()
 	for {
-		clear(failures)
+		clear(s.failures)
 		for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
 			conn, server, err := c.connection(ctx)
 			if err == nil {
@@ -219,19 +219,19 @@ func (c *Client) findLiveServer(ctx context.Context) error {
 				}
 				c.nextServer(conn, true)
 			}
-			if why := wire.Reason(err); why == wire.NoAnswer {
-				failures[server] = why
+			if wire.IsSilence(err) {
+				s.failures.record(ctx, server, err)
 				if !deadlinePassed(ctx) {
-					c.reportWait(began, server, why, conn != nil)
+					c.reportWait(began, server, err, conn != nil)
 				}
 			}
 		}
 
-		if len(failures) < len(c.allServers()) {
+		if len(s.failures) < len(c.allServers()) {
 			return nil
 		}
 		if deadlinePassed(ctx) {
-			return c.timedOut(failures, time.Since(began))
+			return c.timedOut(s.failures, time.Since(began))
 		}
 	}
 }

@@ -194,7 +194,7 @@ func TestDryRunLoginReportsUnavailableIssuerKeys(t *testing.T) {
 	const reason = "cannot fetch the issuer's keys: GET https://leader.example: status 301"
 	c := NewClient(Options{Servers: []string{"n1.example:7700"}, Lookup: func(context.Context, string) ([]string, error) { return nil, nil }})
 	defer c.Close()
-	err := c.timedOut(map[string]string{"n1.example:7700": reason}, 0)
+	err := c.timedOut(serverFailures{"n1.example:7700": store.Errorf(store.CodeUnavailable, reason)}, 0)
 	if err.Code != store.CodeUnavailable || err.Message != reason || !strings.Contains(err.Hint, "--jwks-file") {
 		t.Errorf("got %v with the hint %q", err, err.Hint)
 	}

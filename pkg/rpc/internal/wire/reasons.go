@@ -19,8 +19,7 @@ func IsUnknownMethod(err error, method string) bool {
 
 // Reason returns a short description of err, to be printed after a server's address.
 func Reason(err error) string {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		if op.Op == "remote error" {
 			return "rejected the client certificate"
 		}
@@ -29,11 +28,20 @@ func Reason(err error) string {
 	}
 
 	switch {
-	case errors.Is(err, ErrSilent), errors.Is(err, ErrBroken) && TimeIsOver(err):
+	case IsSilence(err):
 		return NoAnswer
 	case errors.Is(err, ErrBroken):
 		return "dropped the connection"
 	}
 
 	return err.Error()
+}
+
+// IsSilence reports whether err means that the server accepted a call but never responded.
+func IsSilence(err error) bool {
+	if _, failed := errors.AsType[*net.OpError](err); failed {
+		return false
+	}
+	timedOut := errors.Is(err, ErrBroken) && TimeIsOver(err)
+	return timedOut || errors.Is(err, ErrSilent)
 }

@@ -1,0 +1,112 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// serverFailures has the error of a call's last attempt at each server.
+type serverFailures map[string]error
+
+// record stores the error of an attempt. An attempt that the deadline has cut short reveals less than the
+// one before it, so it does not replace that one.
+func (f serverFailures) record(ctx context.Context, server string, err error) {
+	if f[server] == nil || !deadlinePassed(ctx) {
+		f[server] = err
+	}
+}
+
+// wasReached reports whether the error of an attempt shows that another process answers at the server's address.
+func wasReached(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok {
+		return !wire.IsSilence(err) && !errors.Is(err, errSelf)
+	}
+	cutOff := errors.Is(op, os.ErrDeadlineExceeded) || errors.Is(op, syscall.EHOSTUNREACH) || errors.Is(op, syscall.ENETUNREACH)
+	return op.Op != "dial" && !cutOff
+}
+
+// errNoLeader is wrapped by the error of a call that reached servers but no leader.
+var errNoLeader = errors.New("no leader")
+
+// timedOut returns the error for a call that timed out before any server executed it.
+func (c *Client) timedOut(failures serverFailures, after time.Duration) *store.Error {
+	servers := strings.Join(c.opts.Servers, ", ")
+	var lines, reasons []string
+	silent := false
+	describe := func(server string) {
+		why := wire.Reason(failures[server])
+		lines = append(lines, server+" "+why)
+		reasons = append(reasons, why)
+		silent = silent || wire.IsSilence(failures[server])
+	}
+
+	reached := ""
+	for _, s := range c.allServers() {
+		if err := failures[s.String()]; err != nil {
+			describe(s.String())
+			if wasReached(err) {
+				reached = s.address
+			}
+		}
+	}
+	if len(lines) == 0 { // the host names now resolve to addresses that have not been tried
+		for _, server := range slices.Sorted(maps.Keys(failures)) {
+			describe(server)
+		}
+	}
+
+	if i := slices.IndexFunc(reasons, errtext.IsAboutIssuer); i >= 0 {
+		return store.Errorf(store.CodeUnavailable, "%s", reasons[i]).
+			WithHint("check the trust's issuer URL and that the leader can reach it, or create the trust with --jwks-file")
+	}
+	took := ""
+	if d := after.Round(100 * time.Millisecond); d > 0 {
+		took = " after " + d.String()
+	}
+	if reached == "" && silent {
+		return store.Errorf(store.CodeUnavailable, "no response from %s%s", servers, took).
+			WithHint("%s\nthe node may be hung, or the network may be down; try another member with --server",
+				strings.Join(lines, "; "))
+	}
+	if reached == "" {
+		return store.Errorf(store.CodeUnavailable, "cannot connect to %s%s", servers, took).
+			WithHint("%s\n%s", strings.Join(lines, "; "), c.unreachableHint())
+	}
+
+	e := store.Errorf(store.CodeUnavailable, "request to %s timed out%s", servers, took) // the hint has the reasons
+	if slices.ContainsFunc(reasons, isAboutLeadership) {
+		e = store.Errorf(store.CodeUnavailable, "%w among %s%s", errNoLeader, servers, took)
+	}
+	e.Hint = strings.Join(lines, "; ") + "\nsee: cpctl cluster status --server " + store.ShellWord(reached)
+	all := strings.Join(reasons, "\n")
+	switch {
+	case !errtext.IsNoLeader(all):
+	case errtext.IsTooLittleSpace(all):
+		e.Hint += "\nfree up disk space on those nodes so that the voters can elect a leader"
+	default:
+		e.Hint += "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help"
+	}
+	return e
+}
+
+// chosenNames matches the parts of a node's message that users choose: a quoted name, the name after a
+// leading "node", a path or an object, and HOST:PORT.
+var chosenNames = regexp.MustCompile(`"[^"]*"|(^|: )node \S+|\S*/\S*|\S+:\d+`)
+
+// isAboutLeadership is like [errtext.IsAboutLeadership], but is not misled by a name such as "leader-1".
+func isAboutLeadership(why string) bool {
+	return errtext.IsAboutLeadership(chosenNames.ReplaceAllString(why, " "))
+}

@@ -34,7 +34,7 @@ func (n *Node) loadBaseline() {
 		n.cfg.Log.Warn("cannot load the saved tenant uids; callers that are bound to a tenant will not see records written by earlier versions of cpctl", "error", err)
 		return
 	}
-	for doc, slug := range query.Tenants(n.Image(), "") {
+	for doc, slug := range query.Tenants(n.Image()) {
 		n.baseline.Tenants[slug] = doc.Head.(*store.Tenant).UID
 	}
 	if err := n.dir.SaveRecord(baselineFile, n.baseline); err != nil {

@@ -165,7 +165,7 @@ func (f *Options) servePublic(t *sideTasks, s *rpc.Server, config node.Config) {
 // keysDue counts the tenants whose keys are overdue for manual or automatic rotation, and those that
 // have automatic rotation but no keys.
 func keysDue(img *store.Image, now store.Time) (due int) {
-	for doc, slug := range query.Tenants(img, "") {
+	for doc, slug := range query.Tenants(img) {
 		policy := doc.Head.(*store.Tenant).KeyPolicy
 		keys := img.Get(store.KeysetPath(slug))
 		missing := keys == nil && policy.Rotates
@@ -180,7 +180,7 @@ func keysDue(img *store.Image, now store.Time) (due int) {
 // registrationQuotaUse returns the highest share of max_registered_clients that is used in a tenant
 // that accepts registrations. One value for all tenants keeps the number of time series fixed.
 func registrationQuotaUse(img *store.Image) (highest float64) {
-	for doc, slug := range query.Tenants(img, "") {
+	for doc, slug := range query.Tenants(img) {
 		if t := doc.Head.(*store.Tenant); t.Registration != "" && t.State == store.TenantActive {
 			highest = max(highest, float64(img.Count(slug, "registered"))/float64(t.Quotas.MaxRegisteredClients))
 		}

@@ -119,13 +119,14 @@ func documentName(d *store.Doc) string {
 	return ref.Name
 }
 
-// Tenants yields the document and slug of each tenant whose slug sorts after the given one. It skips
-// over each tenant's clients, scopes and keysets without reading them.
-func Tenants(img *store.Image, after string) iter.Seq2[*store.Doc, string] {
-	return tenantsWithPrefix(img, "", after)
+// Tenants yields the document and slug of each tenant. It skips over each tenant's clients, scopes and
+// keysets without reading them.
+func Tenants(img *store.Image) iter.Seq2[*store.Doc, string] {
+	return tenantsWithPrefix(img, "", "")
 }
 
-// tenantsWithPrefix is like [Tenants], but yields only the slugs that start with slugPrefix.
+// tenantsWithPrefix is like [Tenants], but yields only the slugs that start with slugPrefix and sort after
+// the given slug.
 func tenantsWithPrefix(img *store.Image, slugPrefix, after string) iter.Seq2[*store.Doc, string] {
 	const prefix = "tenants/"
 	start := prefix + slugPrefix

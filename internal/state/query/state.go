@@ -93,7 +93,7 @@ func owners(img *store.Image, slugs []string) iter.Seq[string] {
 		return slices.Values(slices.Compact(slices.Sorted(slices.Values(slugs))))
 	}
 	return func(yield func(string) bool) {
-		for _, slug := range Tenants(img, "") {
+		for _, slug := range Tenants(img) {
 			if !yield(slug) {
 				return
 			}

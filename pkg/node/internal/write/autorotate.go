@@ -153,7 +153,7 @@ func (k *KeyKeeper) findDue(now time.Time) {
 	}
 
 	check(store.GlobalOwner, nil)
-	for doc, slug := range query.Tenants(img, "") {
+	for doc, slug := range query.Tenants(img) {
 		check(slug, doc.Head.(*store.Tenant))
 	}
 	slices.SortStableFunc(k.due, func(a, b dueKeyset) int { return cmp.Compare(b.created, a.created) })

@@ -25,7 +25,7 @@ func (w *Writer) ExpireSessionRevocations() (removed bool) {
 	if off != 0 || w.Clock.Unjudged() {
 		return false
 	}
-	for doc, slug := range query.Tenants(w.Node.Image(), "") {
+	for doc, slug := range query.Tenants(w.Node.Image()) {
 		tenant := *doc.Head.(*store.Tenant)
 		kept := revocation.UnexpiredSessions(tenant.SessionRevocations, store.TimeOf(now))
 		if len(kept) == len(tenant.SessionRevocations) {

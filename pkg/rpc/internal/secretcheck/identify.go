@@ -159,7 +159,7 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 	}
 
 	hint, noHint := pki.SecretHint(s.Secret), pki.SecretHint("")
-	for _, slug := range query.Tenants(s.Image, "") {
+	for _, slug := range query.Tenants(s.Image) {
 		if s.Tenant != "" && slug != s.Tenant {
 			continue
 		}

@@ -36,6 +36,7 @@ import (
 	"syscall"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/misuse"
 )
 
 // Env is the environment of a command.
@@ -66,7 +67,7 @@ func Run(ctx context.Context, env *Env, args []string) int {
 	if err == nil {
 		err = e.HelpError
 	}
-	return e.End(ctx, cli.ExplainSingleDash(e, cmd, err))
+	return e.End(ctx, misuse.ExplainSingleDash(e, cmd, err))
 }
 
 // cancelSignals returns the signals that cancel a command. It omits SIGHUP if that signal is

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
+	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -135,16 +136,16 @@ func helpFlags(e *cli.Env) error {
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	details := fmt.Sprintf(globalFlagsDetails, commandsWith(cli.TenantLimits), commandsWith(cli.TenantDefaults), commandsWith(cli.TenantIgnored))
+	details := fmt.Sprintf(globalFlagsDetails, commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults), commandsWith(misuse.TenantIgnored))
 	wrap := func(text string) string { return output.Paragraphs(text, cmp.Or(width, pipeWidth)) }
 	_, err := fmt.Fprintf(e.Out, "%s\n\n%s\n%s\n", wrap(globalFlagsIntro), flagsText(flags, width), wrap(details))
 	return err
 }
 
 // commandsWith lists the commands on which -t has the given effect.
-func commandsWith(effect cli.TenantEffect) string {
+func commandsWith(effect misuse.TenantEffect) string {
 	var names []string
-	for _, rule := range cli.TenantRules {
+	for _, rule := range misuse.TenantRules {
 		if rule.Effect == effect {
 			names = append(names, rule.Commands...)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/misuse"
 )
 
 var (
@@ -198,7 +199,7 @@ func parseCommandLine(args []string, complete bool) error {
 	if !complete || flags.Changed("help") {
 		return nil
 	}
-	return errors.Join(command.ValidateArgs(positional), command.ValidateFlagGroups(), cli.CheckSwitches(command, args, len(positional)))
+	return errors.Join(command.ValidateArgs(positional), command.ValidateFlagGroups(), misuse.CheckSwitches(command, args, len(positional)))
 }
 
 func TestManualCheckFindsBrokenCommandLines(t *testing.T) {

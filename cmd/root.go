@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/login"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
 	"github.com/cpctl/cpctl/cmd/internal/command/session"
+	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 )
 
@@ -41,27 +42,27 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 		SilenceUsage:  true, // Env.End prints errors, without the usage text
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, names []string) error {
-			if err := cli.CheckDamagedFlags(cmd); err != nil {
+			if err := misuse.CheckDamagedFlags(cmd); err != nil {
 				return err
 			}
-			if err := cli.CheckSwitches(cmd, env.Args, len(names)); err != nil {
+			if err := misuse.CheckSwitches(cmd, env.Args, len(names)); err != nil {
 				return err
 			}
 			if err := env.CompleteFlags(cmd); err != nil {
 				return err
 			}
 			cli.HoldStderr(env)
-			if err := cli.CheckSwallowedFlags(env, cmd); err != nil {
+			if err := misuse.CheckSwallowedFlags(env, cmd); err != nil {
 				return err
 			}
-			cli.WarnOfBareNumbers(env, cmd)
+			misuse.WarnOfBareNumbers(env, cmd)
 			if err := cli.AcceptPrintedNames(cmd, names); err != nil {
 				return err
 			}
-			if err := cli.WarnOfTenantFlag(env, cmd); err != nil {
+			if err := misuse.WarnOfTenantFlag(env, cmd); err != nil {
 				return err
 			}
-			return cli.CheckEmptyFlags(env, cmd)
+			return misuse.CheckEmptyFlags(env, cmd)
 		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	})

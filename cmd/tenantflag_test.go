@@ -9,12 +9,13 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func TestTenantFlagIsDeclaredForEveryCommand(t *testing.T) {
 	declared := map[string]int{}
-	for _, rule := range cli.TenantRules {
+	for _, rule := range misuse.TenantRules {
 		for _, name := range rule.Commands {
 			declared["cpctl "+name]++
 		}
@@ -29,7 +30,7 @@ func TestTenantFlagIsDeclaredForEveryCommand(t *testing.T) {
 			return
 		}
 		if n := declared[cmd.CommandPath()]; n != 1 {
-			t.Errorf("cli.TenantRules lists %q %d times, want once", cmd.CommandPath(), n)
+			t.Errorf("misuse.TenantRules lists %q %d times, want once", cmd.CommandPath(), n)
 		}
 		delete(declared, cmd.CommandPath())
 	}
@@ -37,7 +38,7 @@ func TestTenantFlagIsDeclaredForEveryCommand(t *testing.T) {
 	root.InitDefaultHelpCmd()
 	visit(root)
 	for name := range declared {
-		t.Errorf("cli.TenantRules lists %q, which is a group or does not exist", name)
+		t.Errorf("misuse.TenantRules lists %q, which is a group or does not exist", name)
 	}
 }
 

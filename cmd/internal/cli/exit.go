@@ -57,6 +57,12 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
+// HasOwnExitCode reports whether err comes from [Exit].
+func HasOwnExitCode(err error) bool {
+	_, ok := errors.AsType[*exitError](err)
+	return ok
+}
+
 // ExitCode returns the exit code for an error.
 func ExitCode(err error) int {
 	if err == nil {

@@ -1,14 +1,10 @@
 package cli
 
 import (
-	"errors"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // unknownFlag returns the error for an unknown flag.
@@ -24,7 +20,7 @@ func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 		}
 	})
 	name := unknown.GetSpecifiedName()
-	if hint := foreignFlagHint(cmd, name); hint != "" {
+	if hint := ForeignFlagHint(cmd, name); hint != "" {
 		return Usagef("unknown flag --%s", name).WithHint("%s see: %s --help", hint, cmd.CommandPath())
 	}
 	if near := guess(name, names); near != "" {
@@ -47,10 +43,10 @@ func misplacedFlag(group *cobra.Command, words []string, unknown *pflag.NotExist
 	if unknown.GetSpecifiedShortnames() != "" {
 		flag = flag[1:]
 	}
-	if f, _, _ := parseFlag(cmd, flag); f == nil {
+	if f, _, _ := ParseFlag(cmd, flag); f == nil {
 		return nil
 	}
-	return Usagef("unknown flag %s", flag).WithHint("put %s after %q", flag, commandName(cmd))
+	return Usagef("unknown flag %s", flag).WithHint("put %s after %q", flag, CommandName(cmd))
 }
 
 // foreignFlags has hints for the flags of other tools. The first entry that fits the command applies.
@@ -85,43 +81,14 @@ var foreignFlags = []struct {
 	{theirs: "all", command: "key rotate", hint: `run the command with -t for each tenant that "cpctl tenant list -o name" prints;`},
 }
 
-func foreignFlagHint(cmd *cobra.Command, name string) string {
+// ForeignFlagHint returns the hint for a flag that is known from another tool, or "".
+func ForeignFlagHint(cmd *cobra.Command, name string) string {
 	for _, f := range foreignFlags {
 		hasFlag := f.ours == "" || cmd.Flags().Lookup(f.ours) != nil
-		isCommand := f.command == "" || isAmong(cmd, []string{f.command})
+		isCommand := f.command == "" || IsAmong(cmd, []string{f.command})
 		if f.theirs == name && hasFlag && isCommand {
 			return f.hint
 		}
 	}
 	return ""
-}
-
-// ExplainSingleDash replaces a usage error if the command line has a long flag with one dash, as Vault and
-// Consul write them. The parser reads -tenant=acme as "-t enant=acme", so the error can come from anywhere.
-func ExplainSingleDash(e *Env, cmd *cobra.Command, err error) error {
-	_, reported := errors.AsType[*exitError](err)
-	isUsage := CodeOf(err) == CodeUsage || CodeOf(err) == store.CodeInvalid
-	if reported || !isUsage {
-		return err
-	}
-	if damaged := CheckDamagedFlags(cmd); damaged != nil { // the command may have rejected it as an extra argument
-		return damaged
-	}
-
-	for i := 0; i < len(e.Args) && e.Args[i] != "--"; i++ {
-		word, _, _ := strings.Cut(e.Args[i], "=")
-		if name, isFlag := strings.CutPrefix(word, "-"); isFlag {
-			hint := foreignFlagHint(cmd, name)
-			if cmd.Flags().Lookup(name) != nil {
-				hint = "did you mean --" + name + "?"
-			}
-			if hint != "" {
-				return store.Errorf(CodeOf(err), "unknown flag %s", word).WithHint("%s see: %s --help", hint, cmd.CommandPath())
-			}
-		}
-		if f := flagInWord(cmd, e.Args[i]); f != nil && f.NoOptDefVal == "" {
-			i++ // skip the flag's value, as in "--sort -tenant"
-		}
-	}
-	return err
 }

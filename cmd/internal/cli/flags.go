@@ -98,7 +98,7 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`; the default restarts on progress; 0 means no limit")
 	fs.StringVar(&g.color, "color", "auto", "`WHEN` to use color: "+strings.Join(Colors, ", "))
 	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes and most warnings")
-	fs.BoolVar(&g.stopOnWarning, stopFlag, false, "change nothing and exit with 8 after a warning about the command line or input")
+	fs.BoolVar(&g.stopOnWarning, StopFlag, false, "change nothing and exit with 8 after a warning about the command line or input")
 	fs.BoolVarP(&g.verbose, "verbose", "v", false, "print debug logs to stderr")
 	fs.BoolVar(&g.NoInput, "no-input", false, "disable interactive prompts")
 }
@@ -116,8 +116,23 @@ func (f tenantFlag) Set(name string) error {
 	return nil
 }
 
+// FieldSwitch is the annotation of boolean flags that set a document field.
+const FieldSwitch = "field"
+
+// IsEmptyFlag reports whether a flag is on the command line with an empty value.
+func IsEmptyFlag(cmd *cobra.Command, name string) bool {
+	f := cmd.Flags().Lookup(name)
+	if f == nil || !f.Changed {
+		return false
+	}
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		return !slices.ContainsFunc(list.GetSlice(), func(value string) bool { return value != "" })
+	}
+	return f.Value.String() == ""
+}
+
 // EnvironmentFlags lists the global flags that can also be set through environment variables.
-var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", stopFlag, "context", "config", "ca", "cert", "key"}
+var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", StopFlag, "context", "config", "ca", "cert", "key"}
 
 // EnvVariable returns the environment variable for a flag.
 func EnvVariable(flag string) string {
@@ -151,9 +166,9 @@ func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g, fs := &e.Flags, cmd.Flags()
 	e.command = cmd
 	names := EnvironmentFlags
-	if isAmong(cmd, serverCommands) {
+	if IsAmong(cmd, serverCommands) {
 		g.stopOnWarning = false
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == stopFlag })
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == StopFlag })
 	}
 	if err := e.FillFlags(fs, names...); err != nil {
 		return err

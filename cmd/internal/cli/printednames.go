@@ -25,9 +25,9 @@ var tenantCommands = []string{"tenant", "restore", "snapshot restore", "history"
 // args and the command's own flags.
 func AcceptPrintedNames(cmd *cobra.Command, args []string) error {
 	for i, arg := range args {
-		if kind := argumentKinds[commandName(cmd)]; kind != "" {
+		if kind := argumentKinds[CommandName(cmd)]; kind != "" {
 			args[i] = withoutKind(kind, arg)
-		} else if slug := tenantSlug(arg); slug != arg && isAmong(cmd, tenantCommands) {
+		} else if slug := tenantSlug(arg); slug != arg && IsAmong(cmd, tenantCommands) {
 			args[i] = "tenant/" + slug
 		}
 	}

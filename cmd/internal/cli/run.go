@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 )
@@ -28,8 +27,7 @@ func (e *Env) End(ctx context.Context, err error) int {
 		return 0
 	}
 
-	var own *exitError
-	interrupted := ctx.Err() != nil && !errors.As(err, &own)
+	interrupted := ctx.Err() != nil && !HasOwnExitCode(err)
 	e.ReportError(err, interrupted)
 	if interrupted {
 		return exitInterrupted

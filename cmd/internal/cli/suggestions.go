@@ -28,8 +28,8 @@ var (
 	// offlineCommands contact no cluster.
 	offlineCommands = []string{"explain", "schema", "import", "version", "completion", "docs", "snapshot copy"}
 
-	// configCommands manage the file that --config selects.
-	configCommands = []string{"login", "logout", "context list", "context use", "context delete", "context set", "context export"}
+	// ConfigCommands manage the file that --config selects.
+	ConfigCommands = []string{"login", "logout", "context list", "context use", "context delete", "context set", "context export"}
 )
 
 // offlineFlags keep any command from contacting a cluster.
@@ -52,12 +52,12 @@ var (
 // SetCommands provides the complete command tree, which is built only if a message needs it.
 func SetCommands(e *Env, build func() *cobra.Command) { e.commands = sync.OnceValue(build) }
 
-// commandName returns the path of a command without the program's name, such as "client list".
-func commandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "cpctl ") }
+// CommandName returns the path of a command without the program's name, such as "client list".
+func CommandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "cpctl ") }
 
-// isAmong reports whether names has a command or one of its parents.
-func isAmong(cmd *cobra.Command, names []string) bool {
-	return cmd != nil && (slices.Contains(names, commandName(cmd)) || isAmong(cmd.Parent(), names))
+// IsAmong reports whether names has a command or one of its parents.
+func IsAmong(cmd *cobra.Command, names []string) bool {
+	return cmd != nil && (slices.Contains(names, CommandName(cmd)) || IsAmong(cmd.Parent(), names))
 }
 
 // RepeatSelection adds the flags that selected the cluster to each command that a message suggests.
@@ -120,7 +120,7 @@ func commandWords(text string) (words []string, length int) {
 func (e *Env) selectsWith(flag string) bool {
 	s := e.GivenFlag(flag)
 	hasEffect := s.Value != "" || e.getenv(EnvVariable(flag)) != ""
-	return s.Source == FromFlag && hasEffect && !isAmong(e.command, standaloneCommands)
+	return s.Source == FromFlag && hasEffect && !IsAmong(e.command, standaloneCommands)
 }
 
 // missingFlags returns the selection flags that a suggested command needs. words follow the program's name.
@@ -137,9 +137,9 @@ func (e *Env) missingFlags(words []string) []string {
 	switch {
 	case cmd == nil || cmd.HasSubCommands():
 		return nil // prose, or a command line that already starts with its flags
-	case isAmong(cmd, standaloneCommands), isAmong(cmd, offlineCommands), slices.ContainsFunc(offlineFlags, has):
+	case IsAmong(cmd, standaloneCommands), IsAmong(cmd, offlineCommands), slices.ContainsFunc(offlineFlags, has):
 		return nil
-	case isAmong(cmd, configCommands), has("--context"), has("--data-dir"):
+	case IsAmong(cmd, ConfigCommands), has("--context"), has("--data-dir"):
 		needed = []string{"config"}
 	case has("--server"), has("-s"):
 		needed = []string{"config", "context", "ca", "cert", "key"}

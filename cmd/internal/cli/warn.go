@@ -28,8 +28,8 @@ const (
 	EvenIfQuiet
 )
 
-// stopFlag is the name of the flag that turns warnings into errors.
-const stopFlag = "stop-on-warning"
+// StopFlag is the name of the flag that turns warnings into errors.
+const StopFlag = "stop-on-warning"
 
 // serverCommands ignore --stop-on-warning, so that a job's variable cannot keep a server from starting.
 var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
@@ -58,8 +58,31 @@ func WarnOrStop(e *Env, stopping Stopping, visibility Visibility, format string,
 		return nil
 	}
 	e.stopped = store.Errorf(store.CodeRefused, "stopped by a warning: %s; nothing was changed", fmt.Sprintf(format, args...)).
-		WithHint("if this is intended, pass --%s=false", stopFlag)
+		WithHint("if this is intended, pass --%s=false", StopFlag)
 	return e.stopped
+}
+
+// WarnOfTenantVariable warns if CPCTL_TENANT seems to limit a command that only -t limits. It is for a command
+// that is about to change, print or grant access to all tenants, or to at least one besides that variable's.
+//
+// A login that is bound to a tenant cannot reach the others, so it gets no warning. The login is known only
+// after [Env.ClientOptions].
+func WarnOfTenantVariable(e *Env) error {
+	slug := tenantSlug(e.getenv(EnvVariable("tenant"))) // e.Flags lacks it for export, which has its own flag
+	if slug == "" || e.Flags.TenantGiven || e.BoundTo() != "" {
+		return nil
+	}
+	return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
+		CommandName(e.command), store.ShellWord(slug))
+}
+
+// WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
+func WarnOfPrunedTenants(e *Env) error {
+	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
+		return WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
+			"to delete only clients and scopes, use --prune")
+	}
+	return nil
 }
 
 // StopsOnWarning reports whether --stop-on-warning is in effect.
@@ -76,15 +99,15 @@ func (e *Env) stopsFor(stopping Stopping) bool {
 }
 
 // isPreview reports whether cmd only shows what a change would do.
-func isPreview(cmd *cobra.Command) bool { return isSet(cmd, "dry-run") || commandName(cmd) == "diff" }
+func isPreview(cmd *cobra.Command) bool { return IsSet(cmd, "dry-run") || CommandName(cmd) == "diff" }
 
 // runsUntilInterrupted reports whether cmd is a server or follows changes.
 func runsUntilInterrupted(cmd *cobra.Command) bool {
-	return isAmong(cmd, serverCommands) || isAmong(cmd, []string{"watch"}) || isSet(cmd, "follow") || isSet(cmd, "watch")
+	return IsAmong(cmd, serverCommands) || IsAmong(cmd, []string{"watch"}) || IsSet(cmd, "follow") || IsSet(cmd, "watch")
 }
 
-// isSet reports whether cmd has a boolean flag that is true.
-func isSet(cmd *cobra.Command, flag string) bool {
+// IsSet reports whether cmd has a boolean flag that is true.
+func IsSet(cmd *cobra.Command, flag string) bool {
 	if cmd == nil {
 		return false
 	}

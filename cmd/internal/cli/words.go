@@ -47,7 +47,7 @@ func scanWords(cmd *cobra.Command, words []string) (flags []TypedFlag, arguments
 			arguments = append(arguments, i)
 			continue
 		}
-		f, value, hasValue := parseFlag(cmd, words[i])
+		f, value, hasValue := ParseFlag(cmd, words[i])
 		if f == nil {
 			continue
 		}
@@ -65,9 +65,9 @@ func scanWords(cmd *cobra.Command, words []string) (flags []TypedFlag, arguments
 	return flags, arguments
 }
 
-// parseFlag returns the flag that word names, or nil, and the value if word includes one. Of several short
+// ParseFlag returns the flag that word names, or nil, and the value if word includes one. Of several short
 // flags, it returns the last: -qy is -q -y, and -qtacme is -q -t acme.
-func parseFlag(cmd *cobra.Command, word string) (f *pflag.Flag, value string, hasValue bool) {
+func ParseFlag(cmd *cobra.Command, word string) (f *pflag.Flag, value string, hasValue bool) {
 	if long, ok := strings.CutPrefix(word, "--"); ok {
 		name, value, hasValue := strings.Cut(long, "=")
 		return cmd.Flags().Lookup(name), value, hasValue
@@ -90,13 +90,4 @@ func parseFlag(cmd *cobra.Command, word string) (f *pflag.Flag, value string, ha
 		}
 	}
 	return f, "", false
-}
-
-// flagInWord returns the flag that word names. It returns nil if word is not a known flag or
-// already includes the flag's value.
-func flagInWord(cmd *cobra.Command, word string) *pflag.Flag {
-	if f, _, hasValue := parseFlag(cmd, word); !hasValue {
-		return f
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package cli
+package misuse
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -118,8 +119,8 @@ var TenantRules = []TenantRule{
 }
 
 // WarnOfTenantFlag warns if a -t on the command line does less than it seems to.
-func WarnOfTenantFlag(e *Env, cmd *cobra.Command) (err error) {
-	name, slug := commandName(cmd), e.Flags.Tenant
+func WarnOfTenantFlag(e *cli.Env, cmd *cobra.Command) (err error) {
+	name, slug := cli.CommandName(cmd), e.Flags.Tenant
 	if !e.Flags.TenantGiven || slug == "" { // CheckEmptyFlags handles an empty flag
 		return nil
 	}
@@ -130,42 +131,19 @@ func WarnOfTenantFlag(e *Env, cmd *cobra.Command) (err error) {
 
 	switch rule := TenantRules[i]; {
 	case rule.Effect == TenantIgnored:
-		err = WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
+		err = cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
 	case rule.Effect != TenantUnrelated && !readsEveryTenantFlag(cmd):
-		err = e.warnOfReplacedTenants()
+		err = warnOfReplacedTenants(e)
 	}
 	if prunes, _ := cmd.Flags().GetBool("prune-tenants"); prunes && err == nil { // few commands have the flag
-		return WarnOfPrunedTenants(e)
+		return cli.WarnOfPrunedTenants(e)
 	}
 	return err
 }
 
-// WarnOfTenantVariable warns if CPCTL_TENANT seems to limit a command that only -t limits. It is for a command
-// that is about to change, print or grant access to all tenants, or to at least one besides that variable's.
-//
-// A login that is bound to a tenant cannot reach the others, so it gets no warning. The login is known only
-// after [Env.ClientOptions].
-func WarnOfTenantVariable(e *Env) error {
-	slug := tenantSlug(e.getenv(EnvVariable("tenant"))) // e.Flags lacks it for export, which has its own flag
-	if slug == "" || e.Flags.TenantGiven || e.BoundTo() != "" {
-		return nil
-	}
-	return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
-		commandName(e.command), store.ShellWord(slug))
-}
-
-// WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
-func WarnOfPrunedTenants(e *Env) error {
-	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
-		return WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
-			"to delete only clients and scopes, use --prune")
-	}
-	return nil
-}
-
 // readsEveryTenantFlag reports whether a command uses or rejects a repeated -t, instead of taking the last one.
 func readsEveryTenantFlag(cmd *cobra.Command) bool {
-	switch commandName(cmd) {
+	switch cli.CommandName(cmd) {
 	case "export", "trust create":
 		return true
 	case "token create":
@@ -175,7 +153,7 @@ func readsEveryTenantFlag(cmd *cobra.Command) bool {
 }
 
 // warnOfReplacedTenants names the tenants that the last -t has replaced, if any.
-func (e *Env) warnOfReplacedTenants() error {
+func warnOfReplacedTenants(e *cli.Env) error {
 	var replaced []string
 	for _, slug := range e.Flags.Tenants {
 		if slug != "" && slug != e.Flags.Tenant && !slices.Contains(replaced, slug) {
@@ -183,7 +161,7 @@ func (e *Env) warnOfReplacedTenants() error {
 		}
 	}
 	if len(replaced) > 0 {
-		return WarnOrStop(e, Stop, UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
 	}
 	return nil
 }

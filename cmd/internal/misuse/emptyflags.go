@@ -1,4 +1,4 @@
-package cli
+package misuse
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -27,37 +28,37 @@ var refusedIfEmpty = map[string][]string{
 }
 
 // CheckEmptyFlags refuses or warns about flags with an empty value.
-func CheckEmptyFlags(e *Env, cmd *cobra.Command) error {
+func CheckEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 	for _, name := range doubtfulIfEmpty {
-		removesDefault := name == "tenant" && isAmong(cmd, configCommands)
-		if !IsEmptyFlag(cmd, name) || removesDefault {
+		removesDefault := name == "tenant" && cli.IsAmong(cmd, cli.ConfigCommands)
+		if !cli.IsEmptyFlag(cmd, name) || removesDefault {
 			continue
 		}
-		if err := e.checkEmptyFlag(cmd, name); err != nil {
+		if err := checkEmptyFlag(e, cmd, name); err != nil {
 			return err
 		}
 	}
-	if isSet(cmd, "offline") && IsEmptyFlag(cmd, "data-dir") { // other commands warn when they connect
-		if err := e.checkEmptyFlag(cmd, "data-dir"); err != nil {
+	if cli.IsSet(cmd, "offline") && cli.IsEmptyFlag(cmd, "data-dir") { // other commands warn when they connect
+		if err := checkEmptyFlag(e, cmd, "data-dir"); err != nil {
 			return err
 		}
 	}
-	return e.checkEmptyPairs(cmd)
+	return checkEmptyPairs(e, cmd)
 }
 
 // emptyIssuerWarning is for a flag that sets a tenant's issuer to "".
 const emptyIssuerWarning = "%s is empty, so the tenant has no issuer; check for an unset variable, or pass --set issuer=null"
 
 // checkEmptyPairs warns about the empty values of flags that take KEY=VALUE.
-func (e *Env) checkEmptyPairs(cmd *cobra.Command) error {
-	if isAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
-		return WarnOrStop(e, Stop, UnlessQuiet, emptyIssuerWarning, "--set issuer=")
+func checkEmptyPairs(e *cli.Env, cmd *cobra.Command) error {
+	if cli.IsAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, emptyIssuerWarning, "--set issuer=")
 	}
 	if label := emptyPair(cmd, "selector"); label != "" {
-		return WarnOrStop(e, Stop, UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
 	}
 	if label := emptyPair(cmd, "label"); label != "" {
-		return WarnOrStop(e, Stop, UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
 			store.ShellWord(label), store.ShellWord("labels."+label))
 	}
 	return nil
@@ -84,30 +85,18 @@ func flagValues(cmd *cobra.Command, name string) []string {
 }
 
 // checkEmptyFlag refuses or warns about one flag that is empty.
-func (e *Env) checkEmptyFlag(cmd *cobra.Command, name string) error {
+func checkEmptyFlag(e *cli.Env, cmd *cobra.Command, name string) error {
 	earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
 	switch {
 	case name == "tenant" && len(earlier) > 0:
-		return WarnOrStop(e, Stop, UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
-	case isAmong(cmd, refusedIfEmpty[name]):
-		return Usagef("--%s is empty; nothing was changed", name).
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
+	case cli.IsAmong(cmd, refusedIfEmpty[name]):
+		return cli.Usagef("--%s is empty; nothing was changed", name).
 			WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
-	case name == "issuer" && isAmong(cmd, []string{"tenant"}):
-		return WarnOrStop(e, Stop, UnlessQuiet, emptyIssuerWarning, "--issuer")
-	case name == "tenant" && commandName(cmd) == "undo":
-		return WarnOrStop(e, Stop, EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
+	case name == "issuer" && cli.IsAmong(cmd, []string{"tenant"}):
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, emptyIssuerWarning, "--issuer")
+	case name == "tenant" && cli.CommandName(cmd) == "undo":
+		return cli.WarnOrStop(e, cli.Stop, cli.EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
 	}
-	return WarnOrStop(e, Stop, UnlessQuiet, "--%s is empty; check for an unset variable", name)
-}
-
-// IsEmptyFlag reports whether a flag is on the command line with an empty value.
-func IsEmptyFlag(cmd *cobra.Command, name string) bool {
-	f := cmd.Flags().Lookup(name)
-	if f == nil || !f.Changed {
-		return false
-	}
-	if list, ok := f.Value.(pflag.SliceValue); ok {
-		return !slices.ContainsFunc(list.GetSlice(), func(value string) bool { return value != "" })
-	}
-	return f.Value.String() == ""
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--%s is empty; check for an unset variable", name)
 }

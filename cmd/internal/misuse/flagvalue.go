@@ -1,4 +1,4 @@
-package cli
+package misuse
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 )
 
@@ -30,7 +31,7 @@ func CheckDamagedFlags(cmd *cobra.Command) error {
 		if strings.IndexFunc(word, isBlank) == 0 {
 			damage = "a space"
 		}
-		return Usagef("the flag %s starts with %s; nothing was changed", flag, damage).
+		return cli.Usagef("the flag %s starts with %s; nothing was changed", flag, damage).
 			WithHint("type %s again instead of pasting it", flag)
 	}
 	return nil
@@ -52,7 +53,7 @@ func intendedFlag(cmd *cobra.Command, word string) string {
 		return "--" + name
 	}
 	isFile := strings.Contains(name, ".") // "old.tgz" is not -o with the value "ld.tgz"
-	if short, _, _ := parseFlag(cmd, "-"+name); short != nil && !isFile {
+	if short, _, _ := cli.ParseFlag(cmd, "-"+name); short != nil && !isFile {
 		return "-" + short.Shorthand
 	}
 	return ""
@@ -76,9 +77,9 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 			continue
 		}
 
-		isName := names == 1 && f.Annotations[FieldSwitch] == nil
+		isName := names == 1 && f.Annotations[cli.FieldSwitch] == nil
 		if i+1 < len(words) && !isName && isSwitchValue(f, words[i+1]) {
-			return Usagef("%s %s: the value of --%s must follow an equals sign", words[i], words[i+1], f.Name).
+			return cli.Usagef("%s %s: the value of --%s must follow an equals sign", words[i], words[i+1], f.Name).
 				WithHint("write --%s=%s; if %s is a name, put it before the flag", f.Name, boolText(words[i+1]), words[i+1])
 		}
 	}
@@ -87,21 +88,18 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 }
 
 // Words that users pass as values of boolean flags. 0 and 1 can also be names, for example of
-// nodes, so they are recognized only for flags marked with [FieldSwitch].
+// nodes, so they are recognized only for flags marked with [cli.FieldSwitch].
 var (
 	yesWords = []string{"true", "yes", "on"}
 	noWords  = []string{"false", "no", "off"}
 )
-
-// FieldSwitch is the annotation of boolean flags that set a document field.
-const FieldSwitch = "field"
 
 func isSwitchValue(f *pflag.Flag, word string) bool {
 	word = strings.ToLower(word)
 	if slices.Contains(yesWords, word) || slices.Contains(noWords, word) {
 		return true
 	}
-	return f.Annotations[FieldSwitch] != nil && (word == "0" || word == "1")
+	return f.Annotations[cli.FieldSwitch] != nil && (word == "0" || word == "1")
 }
 
 // boolText normalizes a word such as "yes" or "0" to "true" or "false".
@@ -116,26 +114,26 @@ func boolText(word string) string {
 // CheckSwallowedFlags warns about a flag that has taken the next flag as its value, as happens in
 // "--out $FILE --yes" if the variable is empty. If the lost flag would have prevented a change, a warning
 // would come too late, so that is an error.
-func CheckSwallowedFlags(e *Env, cmd *cobra.Command) error {
+func CheckSwallowedFlags(e *cli.Env, cmd *cobra.Command) error {
 	if cmd.DisableFlagParsing { // as in shell completion
 		return nil
 	}
 
 	var warnings []string
-	for _, typed := range TypedFlags(cmd, e.Args) {
-		lost, _, _ := parseFlag(cmd, typed.Value)
+	for _, typed := range cli.TypedFlags(cmd, e.Args) {
+		lost, _, _ := cli.ParseFlag(cmd, typed.Value)
 		if lost == nil || !typed.Separate || !strings.HasPrefix(typed.Value, "--") {
 			continue
 		}
 		problem := fmt.Sprintf("--%s takes the flag --%s as its value", typed.Flag.Name, lost.Name)
 		advice := fmt.Sprintf("check for an unset variable, or write --%s=VALUE if you mean that value", typed.Flag.Name)
-		if lost.Name == "dry-run" || lost.Name == stopFlag {
-			return Usagef("%s; nothing was changed", problem).WithHint("%s", advice)
+		if lost.Name == "dry-run" || lost.Name == cli.StopFlag {
+			return cli.Usagef("%s; nothing was changed", problem).WithHint("%s", advice)
 		}
 		warnings = append(warnings, problem+"; "+advice)
 	}
 	for _, warning := range warnings {
-		if err := WarnOrStop(e, Stop, UnlessQuiet, "%s", warning); err != nil {
+		if err := cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s", warning); err != nil {
 			return err
 		}
 	}
@@ -149,11 +147,20 @@ var longDurations = []string{
 
 // WarnOfBareNumbers warns about a small number without a unit in one of the [longDurations]. It stops nothing,
 // because a job may mean "--overlap 60".
-func WarnOfBareNumbers(e *Env, cmd *cobra.Command) {
-	for _, typed := range TypedFlags(cmd, e.Args) {
+func WarnOfBareNumbers(e *cli.Env, cmd *cobra.Command) {
+	for _, typed := range cli.TypedFlags(cmd, e.Args) {
 		n, err := strconv.Atoi(typed.Value)
 		if err == nil && n >= 1 && n <= 99 && slices.Contains(longDurations, typed.Flag.Name) {
-			Warn(e, UnlessQuiet, "--%s %d means %s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", typed.Flag.Name, n, output.Plural(n, "second"))
+			cli.Warn(e, cli.UnlessQuiet, "--%s %d means %s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", typed.Flag.Name, n, output.Plural(n, "second"))
 		}
 	}
+}
+
+// flagInWord returns the flag that word names. It returns nil if word is not a known flag or
+// already includes the flag's value.
+func flagInWord(cmd *cobra.Command, word string) *pflag.Flag {
+	if f, _, hasValue := cli.ParseFlag(cmd, word); !hasValue {
+		return f
+	}
+	return nil
 }

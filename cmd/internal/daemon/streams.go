@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"bytes"
-	"io"
 	"log/slog"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -22,7 +20,7 @@ func bufferStreams(env *cli.Env, format string) *nodeStreams {
 
 	s := &nodeStreams{
 		out: logbuffer.New(stdout, logbuffer.DefaultSize, nil),
-		err: logbuffer.New(env.Err, logbuffer.DefaultSize, func(lines int) []byte { return droppedLines(format, lines) }),
+		err: logbuffer.NewStderr(env.Err, format, slog.LevelWarn),
 	}
 	env.Out = s.out
 	env.Err = s.err
@@ -33,19 +31,4 @@ func bufferStreams(env *cli.Env, format string) *nodeStreams {
 func (s *nodeStreams) close() {
 	_ = s.out.Close() // the error cannot be reported
 	_ = s.err.Close()
-}
-
-// droppedLines returns the log message that reports how many lines were dropped.
-func droppedLines(format string, lines int) []byte {
-	var b bytes.Buffer
-	slog.New(logHandler(&b, format, nil)).Warn("log lines were dropped because stderr was blocked or failed", "lines", lines)
-	return b.Bytes()
-}
-
-// logHandler returns the handler for a format of --log-format.
-func logHandler(w io.Writer, format string, options *slog.HandlerOptions) slog.Handler {
-	if format == "json" {
-		return slog.NewJSONHandler(w, options)
-	}
-	return slog.NewTextHandler(w, options)
 }

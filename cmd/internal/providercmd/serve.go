@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -164,18 +163,8 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 // startLogging makes slog write to stderr through a buffer, so that a stalled log driver cannot block
 // requests. The returned function flushes the buffer.
 func startLogging(stderr io.Writer, level slog.Level, format string) (stop func()) {
-	newLogger := func(w io.Writer) *slog.Logger {
-		if format == "json" {
-			return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
-		}
-		return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
-	}
-	buffer := logbuffer.New(stderr, logbuffer.DefaultSize, func(lines int) []byte {
-		var notice strings.Builder
-		newLogger(&notice).Error("log lines were dropped because stderr was blocked or failed", "lines", lines)
-		return []byte(notice.String())
-	})
-	slog.SetDefault(newLogger(buffer))
+	buffer := logbuffer.NewStderr(stderr, format, slog.LevelError)
+	slog.SetDefault(logbuffer.NewLogger(buffer, format, level))
 	redisstore.LogToSlog()
 	return func() { buffer.Close() }
 }

@@ -3,6 +3,10 @@
 #   traefik --providers.file.filename=traefik.yaml --entrypoints.web.address=127.0.0.1:8000
 #
 # For uploads and gRPC streams of over a minute, add --entrypoints.web.transport.respondingtimeouts.readtimeout=0.
+#
+# Traefik sometimes cuts off a streamed response to a POST, such as an MCP call. To avoid that, add "forwardBody: true" and
+# "maxBodySize: 1048576" to forwardAuth. Traefik then holds each request's whole body in memory before it asks the gate,
+# and responds to a larger body with 401, so do not use this for large uploads or gRPC streams.
 http:
   # Put "Host(`...`) &&" before both rules. The longer rule takes precedence.
   routers:

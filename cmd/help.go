@@ -160,6 +160,16 @@ variable, and the variable takes precedence over the context.`
 
 const globalFlagsDetails = `A duration without a unit is in seconds, so write 24h or 30d for hours or days.
 
+If you repeat a flag that takes one value, the last one wins. Arguments and -t accept the names that
+-o name prints, such as node/n3 and tenant/acme. You can shorten the ID of a key, token or
+certificate to a unique prefix of at least four characters.
+
+A terminal may omit columns of a table unless you pass -o wide, and uses color unless NO_COLOR is set.
+In a pipe, each row is one line. If a column and a JSON field have the same name, uppercase selects
+the column in --sort, --columns and --field-selector. Empty values sort last.
+
+Each address of a host name counts as a server, in --server, --join and "login".
+
 --data-dir selects the local node even if CPCTL_SERVER or CPCTL_CONTEXT is set, but
 CPCTL_DATA_DIR selects it only if there is no context.
 

@@ -25,7 +25,7 @@ const (
 	StoppedMemory = 10 * time.Minute
 
 	// staleMargin is added to a gate's age limit, for the gate to abort its streams. One part in staleDrift
-	// is added too, because the gate's clock may run slower.
+	// is added too, because the gate's clock may run slower. The wait starts again if the node restarts.
 	staleMargin = 5 * time.Second
 	staleDrift  = 1000
 

@@ -2,16 +2,8 @@
 
 package manual_test
 
-// everydaySetup creates the tenants and the two clusters that docs/reference/everyday.md assumes.
+// everydaySetup creates the tenants that docs/reference/everyday.md assumes.
 const everydaySetup = `
-cpctl node --data-dir production --name p1 --listen 127.0.0.1:0 >production.log 2>&1 &
-timeout 60 sh -c 'until grep -q ^ready: production.log; do sleep 0.05; done'
-cpctl --data-dir production token create --role admin --name ana --out production.token
-cpctl token create --role admin --name ana --out staging.token
-cpctl login $(sed -n 's/^ready: .* //p' production.log) --token-file production.token --name production
-cpctl login $node --token-file staging.token --name staging
-cpctl context use staging
-
 cpctl tenant create globex --label plan=free --issuer https://globex.staging.example
 cpctl tenant create hooli
 cpctl tenant update acme --issuer https://acme.staging.example
@@ -26,13 +18,12 @@ cpctl client create acme/shop globex/shop --public --redirect-uri https://old.ex
 const everydayVerification = `
 finds() { found=$(cpctl $1 --field-selector "$2" -o name | xargs); echo "$2 finds: $found"; test "$found" = "$3"; }
 finds 'tenant list' token_policy.access_token_ttl=5m tenant/globex
-finds 'client list -A' 'redirect_uris=*new.example*' client/globex/shop
+finds 'client list -A' 'redirect_uris=*new.example*' 'client/acme/shop client/globex/shop client/initech/shop'
 finds 'scope list -t acme' 'name=*:write' scope/acme/invoices:write
 finds 'tenant list' 'login.restrict=*invoices:write*' 'tenant/acme tenant/initech'
-finds 'tenant list --context production' issuer=https://initech.example.com tenant/initech
+finds 'tenant list' issuer=https://initech.staging.example tenant/initech
 finds 'tenant list' issuer=https://login.acme.example tenant/acme
 finds 'tenant list' 'login.deny=*7f3a9c*,session_revocations!=,state=active' 'tenant/acme tenant/globex tenant/initech'
-cpctl --context production client verify-secret initech/batch <secrets/production/initech/batch.secret
-test $(sort -u secrets/*/initech/batch.secret | wc -l) = 2
+cpctl client verify-secret initech/batch <secrets/initech/batch.secret
 test "$(grep ^slug: globex.yaml)" = 'slug: globex'
 `

@@ -19,6 +19,13 @@ import (
 // maxHandles is the maximum number of directory descriptors that a tree caches.
 const maxHandles = 128
 
+// A large tree is written and compared by at most maxForks goroutines, so that the number of open files does not
+// grow with the number of CPUs. Each visits its paths in sorted order, and so caches only maxForkHandles directories.
+const (
+	maxForks       = 16
+	maxForkHandles = 8
+)
+
 // filesPerBatch is the number of files that one goroutine writes or compares at a time.
 const filesPerBatch = 512
 
@@ -34,11 +41,12 @@ type tree struct {
 	work *workDir       // for temporary and removed files
 	dirs map[string]int // cached descriptors of subdirectories, by path
 
+	maxDirs   int       // size at which the cache in dirs is cleared
 	dirsSince time.Time // when the cache in dirs was last empty
 }
 
 func newTree(s disk.FS, perm permissions, fd int, work *workDir) *tree {
-	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}}
+	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}, maxDirs: maxHandles}
 }
 
 // closeDirs closes the cached directory descriptors, because those directories may be removed before
@@ -72,7 +80,7 @@ func (t *tree) close() error {
 // valid until the next call. If create is true, openDir creates missing directories and removes any
 // file that is in the way.
 func (t *tree) openDir(name string, create bool) (int, error) {
-	if len(t.dirs) > maxHandles {
+	if len(t.dirs) > t.maxDirs {
 		t.closeDirs()
 	}
 	return t.openPath(name, create)
@@ -203,9 +211,16 @@ func (t *tree) writeDocument(name string, b []byte, replaces bool) error {
 }
 
 // fork returns a tree of the same directory for another goroutine, which must call closeDirs.
-func (t *tree) fork() *tree { return newTree(t.sys, t.perm, t.fd, t.work) }
+func (t *tree) fork() *tree {
+	own := newTree(t.sys, t.perm, t.fd, t.work)
+	own.maxDirs = maxForkHandles
+	return own
+}
 
-// writeAll creates the files of img in an empty tree that has no readers yet. It uses all CPUs.
+// batchesPerFork returns the least number of batches for one goroutine, so that there are at most maxForks.
+func batchesPerFork(batches int) int { return max(1, (batches+maxForks-1)/maxForks) }
+
+// writeAll creates the files of img in an empty tree that has no readers yet. It uses several CPUs.
 func (t *tree) writeAll(img *store.Image) error {
 	var docs []*store.Doc
 	for _, top := range topDirs {
@@ -224,7 +239,7 @@ func (t *tree) writeAll(img *store.Image) error {
 			return err
 		}
 	}
-	return parallel.Each(len(batches), 1, func(i int) error {
+	return parallel.Each(len(batches), batchesPerFork(len(batches)), func(i int) error {
 		own := t.fork()
 		defer own.closeDirs()
 		for _, d := range batches[i][1:] {

@@ -36,7 +36,7 @@ func TestRootOwnedFilesAreReported(t *testing.T) {
 	m := newMachine(t)
 	dir := m.mkdir("n", ana, ana, 0o700)
 	m.start(ana, dir)()
-	for _, name := range []string{"tls/node.key", "raft/snapshots", "data/tenants"} {
+	for _, name := range []string{"tls/node.key", "raft/snapshots", "data/tenants", "before"} {
 		left := filepath.Join(dir, name)
 		if _, err := os.Lstat(left); err != nil {
 			m.must(os.Mkdir(left, 0o700))
@@ -50,6 +50,22 @@ func TestRootOwnedFilesAreReported(t *testing.T) {
 		}
 		m.start(ana, dir)()
 	}
+}
+
+// The node does not need the archives and exports that root has left in its directory.
+func TestRootOwnedArchivesDoNotStopANode(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	dir := m.mkdir("n", ana, ana, 0o700)
+	m.start(ana, dir)()
+	for _, name := range []string{"backup", "before", "deleted"} {
+		m.mkdir("n/"+name, ana, ana, 0o700)
+	}
+	m.mkdir("n/export", root, root, 0o700)
+	for _, name := range []string{"state.tgz", "backup/nightly.tgz", "before/revision-1.tgz", "deleted/revision-1-acme.tgz", "export/acme.yaml"} {
+		m.must(os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+	m.start(ana, dir)()
 }
 
 // A node makes an empty directory private, and accepts a group-writable volume with a

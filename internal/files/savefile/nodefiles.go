@@ -2,6 +2,7 @@ package savefile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,6 +29,25 @@ var mirrorEntries = []string{"mirror.json", "mirror.state", "lock"}
 
 // nodePrefixes are the prefixes of other reserved names, such as raft.before-2.
 var nodePrefixes = []string{"raft.before-", Unsaved}
+
+// IsReserved reports whether a node uses a name in its data directory for itself.
+func IsReserved(name string) bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	return slices.Contains(nodeEntries, name) || slices.Contains(publishedEntries, name) || slices.ContainsFunc(nodePrefixes, hasPrefix)
+}
+
+// CheckPrunable returns an error if this user may not read an archive, for example because root has saved it.
+// Retention must keep such a file, which may be someone's only copy, and must not count it as a usable archive.
+func CheckPrunable(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("%s is kept and not counted, because user %d may not read it: change its owner, or move it", path, os.Geteuid())
+	}
+	if err == nil {
+		f.Close()
+	}
+	return nil
+}
 
 // maxLinks limits how many symbolic links are followed, which breaks loops.
 const maxLinks = 255
@@ -93,14 +113,13 @@ func resolve(path string, links *int) (real, node string) {
 // isNodeEntry reports whether dir is the data directory or the --files-dir of a node, and name
 // is reserved in it.
 func isNodeEntry(dir, name string) bool {
-	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	published := slices.Contains(publishedEntries, name)
 	if published || slices.Contains(mirrorEntries, name) {
 		if _, err := os.Lstat(filepath.Join(dir, mirrorEntries[0])); err == nil {
 			return true
 		}
 	}
-	if !published && !slices.Contains(nodeEntries, name) && !slices.ContainsFunc(nodePrefixes, hasPrefix) {
+	if !IsReserved(name) {
 		return false
 	}
 

@@ -17,6 +17,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // node is a fake node with an empty state at a given revision.
@@ -127,6 +129,29 @@ func TestRetentionContinuesAfterAFailedDeletion(t *testing.T) {
 	}
 	k.Keep = 1
 	expectFiles(t, "kept", dir, stuck, save(t, k, &clock))
+}
+
+func TestRetentionReportsAndKeepsAForbiddenBackup(t *testing.T) {
+	clock := time.Date(2026, 1, 5, 9, 0, 0, 0, time.UTC)
+	dir := tempdir.Short(t)
+	if err := os.Chmod(dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	k := newKeeper(dir, &node{}, &clock)
+	var log strings.Builder
+	k.Log = slog.New(slog.NewTextHandler(&log, nil))
+
+	privilege.Drop(t, func() {
+		forbidden := save(t, k, &clock)
+		if err := os.Chmod(filepath.Join(dir, forbidden), 0); err != nil {
+			t.Error(err)
+		}
+		save(t, k, &clock)
+		expectFiles(t, "kept", dir, forbidden, save(t, k, &clock), save(t, k, &clock))
+		if !strings.Contains(log.String(), forbidden+" is kept") {
+			t.Errorf("the log does not name %s:\n%s", forbidden, &log)
+		}
+	})
 }
 
 // Nodes and clusters that share a backup directory prune only their own backups.

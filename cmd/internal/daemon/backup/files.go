@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -132,8 +133,15 @@ func (k *Keeper) List() ([]cluster.Archive, error) {
 // prune deletes the oldest backups until only k.Keep are left. It never deletes the backup that was
 // just saved, whose path is the argument. A backup that cannot be deleted does not stop the others.
 func (k *Keeper) prune(newest string) error {
-	old := slices.DeleteFunc(k.listBackups(), func(f backupFile) bool { return f.path == newest })
+	var old []backupFile
 	var errs []error
+	for _, f := range k.listBackups() {
+		if err := cmp.Or(savefile.CheckPrunable(f.path), savefile.CheckPrunable(keyFile(f.path))); err != nil {
+			errs = append(errs, err)
+		} else if f.path != newest {
+			old = append(old, f)
+		}
+	}
 	for _, f := range old[:max(len(old)-(k.Keep-1), 0)] {
 		errs = append(errs, removeBackup(f.path))
 	}

@@ -6,11 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -41,20 +43,20 @@ func CheckOwner(path string) error {
 	return checkContentOwner(path, me)
 }
 
-// checkContentOwner refuses a directory with files that this user cannot use, for
-// example because the node was once started as root. Files in data/ are not checked,
-// because the node replaces them.
+// checkContentOwner refuses a directory in which this user cannot use a file that the node needs, for
+// example because the node was once started as root.
 func checkContentOwner(path string, me int) error {
-	data := filepath.Join(path, "data")
 	return filepath.WalkDir(path, func(name string, e fs.DirEntry, err error) error {
-		within, _ := filepath.Rel(data, name)
+		within, _ := filepath.Rel(path, name)
 		switch {
 		case err != nil:
 			return nil // it cannot be listed; opening it will report the error
-		case name == path, !e.IsDir() && filepath.IsLocal(within):
+		case name == path:
 			return nil
-		case e.Name() == "lost+found":
+		case !isNeeded(within, e) && e.IsDir():
 			return fs.SkipDir
+		case !isNeeded(within, e):
+			return nil
 		}
 
 		info, err := e.Info()
@@ -64,6 +66,21 @@ func checkContentOwner(path string, me int) error {
 		return store.Errorf(store.CodeRefused, "%s belongs to user %d and is not accessible to user %d; the node may have been started as another user before", name, ownerOf(info), me).
 			WithHint("nothing was changed; restore the ownership: sudo chown -R %d %s", me, store.ShellWord(path))
 	})
+}
+
+// isNeeded reports whether the node must be able to use an entry. name is relative to the data directory, where
+// operators may also keep their own archives and exports.
+func isNeeded(name string, e fs.DirEntry) bool {
+	top, _, nested := strings.Cut(name, "/")
+	switch {
+	case e.Name() == "lost+found":
+		return false
+	case top == "data":
+		return e.IsDir() // the node replaces the files
+	case top == "before", top == "deleted":
+		return !nested // the node adds archives, but runs without the earlier ones
+	}
+	return savefile.IsReserved(top)
 }
 
 func ownerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -281,6 +282,10 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 	counted := map[uint64]bool{} // revisions already counted; hard links to one archive count once
 	for _, f := range files {
 		if (f.label == "") != (label == "") { // a Keeper labels all of its archives or none, so this file is someone else's, such as revision-9-copy.tgz
+			continue
+		}
+		if err := savefile.CheckPrunable(filepath.Join(k.Dir, f.Name())); err != nil {
+			errs = append(errs, err)
 			continue
 		}
 		superseded := label != "" && f.label == label && f.Name() != newest

@@ -13,6 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // stateAt returns a state with one tenant at a revision.
@@ -174,5 +176,38 @@ func TestUndeletableArchiveStopsNeitherARestoreNorRetention(t *testing.T) {
 	want := []string{archiveName(2, ""), archiveName(3, ""), archiveName(4, ""), archiveName(5, "")}
 	if got := namesIn(t, k.Dir); !slices.Equal(got, want) {
 		t.Errorf("the archives are %q, want %q", got, want)
+	}
+}
+
+func TestForbiddenArchiveIsReportedKeptAndNotCounted(t *testing.T) {
+	k := newKeeper(t)
+	var log strings.Builder
+	k.Log = slog.New(slog.NewTextHandler(&log, nil))
+	parent := tempdir.Short(t)
+	k.Dir = filepath.Join(parent, "before")
+	if err := os.Chmod(parent, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	forbidden := []string{archiveName(1, ""), archiveName(9, "")}
+	privilege.Drop(t, func() {
+		err := os.Mkdir(k.Dir, 0o700)
+		for _, name := range forbidden {
+			err = errors.Join(err, os.WriteFile(filepath.Join(k.Dir, name), nil, 0))
+		}
+		for _, revision := range []uint64{2, 3, 4, 5} {
+			_, saveErr := k.Save(stateAt(t, revision))
+			err = errors.Join(err, saveErr)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+
+	want := []string{forbidden[0], archiveName(3, ""), archiveName(4, ""), archiveName(5, ""), forbidden[1]}
+	if got := namesIn(t, k.Dir); !slices.Equal(got, want) {
+		t.Errorf("the archives are %q, want %q", got, want)
+	}
+	if !strings.Contains(log.String(), forbidden[0]+" is kept") {
+		t.Errorf("the log does not name %s:\n%s", forbidden[0], &log)
 	}
 }

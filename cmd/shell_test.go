@@ -4,6 +4,7 @@ package cmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -25,6 +26,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // TestShellRules checks the rules that all commands share. test/cli/testdata/shell.txtar adds real
@@ -38,6 +40,7 @@ func TestShellRules(t *testing.T) {
 		{"a damaged flag does not become a name", checkDamagedFlags},
 		{"further words do not become objects", checkFurtherWords},
 		{"output goes where its path leads", checkOutputPaths},
+		{"nobody loses access to a file silently", checkReplacedFiles},
 		{"a closed pipe changes no verdict", checkVerdicts},
 		{"one signal ends a wait for input", checkInterruptedInput},
 	} {
@@ -74,8 +77,8 @@ func eachFlag(visit func(name string, cmd *cobra.Command, f *pflag.Flag)) {
 
 // parseOnly runs the checks that precede a command, but not the command, which may be a server.
 func parseOnly(t *testing.T, line string) (code int, stderr string) {
-	var errors strings.Builder
-	e := (&cli.Env{Out: io.Discard, Err: &errors, Getenv: func(string) string { return "" }}).Begin(strings.Fields(line))
+	var messages strings.Builder
+	e := (&cli.Env{Out: io.Discard, Err: &messages, Getenv: func(string) string { return "" }}).Begin(strings.Fields(line))
 	root := newRoot(e)
 	cmd, _, err := root.Find(e.Args)
 	mustSucceed(t, err)
@@ -83,7 +86,7 @@ func parseOnly(t *testing.T, line string) (code int, stderr string) {
 	cmd.RunE = func(*cobra.Command, []string) error { return nil }
 	root.SetArgs(e.Args)
 	code = e.End(t.Context(), root.ExecuteContext(t.Context()))
-	return code, errors.String()
+	return code, messages.String()
 }
 
 func checkSwallowedFlags(t *testing.T) {
@@ -330,6 +333,56 @@ func checkOutputPaths(t *testing.T) {
 			t.Errorf("%s: exit %d, stderr %q, mode %v; want exit %d, and the link to stay", line, r.Code, r.Err, st.Mode(), want)
 		}
 	}
+}
+
+func checkReplacedFiles(t *testing.T) {
+	replace := func(t *testing.T, line string, mode fs.FileMode, uid, gid int) (stderr string) {
+		t.Helper()
+		mustSucceed(t, os.WriteFile("old file", nil, 0o600))
+		mustSucceed(t, errors.Join(os.Chmod("old file", mode), os.Chown("old file", uid, gid)))
+		r := shellWorld(t).Run(append(strings.Fields("-q --stop-on-warning "+line), "old file")...)
+		if r.Code != 0 {
+			t.Fatalf("exit %d, stderr %q", r.Code, r.Err)
+		}
+		return r.Err
+	}
+	for _, line := range []string{
+		"snapshot save",
+		"snapshot copy empty.tgz",
+		"diff -f tenant.yaml --out",
+		"client create acme/a --secret-out",
+		"client secret rotate acme/a --secret-out",
+		"key export -t acme --out",
+	} {
+		t.Run(line, func(t *testing.T) {
+			if stderr := replace(t, line, 0o600, -1, -1); stderr != "" {
+				t.Errorf("a private file: stderr %q, want none", stderr)
+			}
+			if stderr := replace(t, line, 0o644, -1, -1); !strings.HasSuffix(stderr, " && chmod g+r 'old file'\n") {
+				t.Errorf("a file that all could read: stderr %q, want a command for the group only", stderr)
+			}
+		})
+		t.Run(line+" as root", func(t *testing.T) {
+			privilege.NeedRoot(t, "give a file to another user")
+			const want = `warning: old file no longer belongs to user 12345; only if that user needs the file, run as root:
+chown 12345 'old file'
+warning: group 23456 can no longer read old file; only if that group needs the file, run:
+chgrp 23456 'old file' && chmod g+r 'old file'
+`
+			if stderr := replace(t, line, 0o640, 12345, 23456); stderr != want {
+				t.Errorf("stderr = %q, want %q", stderr, want)
+			}
+			if st, err := os.Stat("old file"); err != nil || st.Mode() != 0o600 || st.Sys().(*syscall.Stat_t).Uid != 0 {
+				t.Errorf("the new file is %+v, %v; want it private to root", st, err)
+			}
+		})
+	}
+	t.Run("the group keeps its access", func(t *testing.T) {
+		privilege.NeedRoot(t, "give a file to another group")
+		if stderr := replace(t, "key export -t acme --group 23456 --out", 0o640, -1, 23456); stderr != "" {
+			t.Errorf("stderr %q, want none", stderr)
+		}
+	})
 }
 
 // failingChecks is a cluster in which node n2 has wrong keys, and does not send its audit log.

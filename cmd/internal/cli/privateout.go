@@ -19,14 +19,14 @@ type PrivateOut struct {
 }
 
 // BeginFile opens the destination and checks that it does not expose the key to other users.
-func (o *PrivateOut) BeginFile() (err error) {
+func (o *PrivateOut) BeginFile(e *Env) (err error) {
 	switch {
 	case o.Path == "" && o.FD == "":
 		return Usagef("no destination specified for the private key").WithHint("pass --out FILE, or --fd N for an open file descriptor")
 	case o.FD != "":
 		o.File, err = useDescriptor(o.FD)
 	default:
-		o.File, err = beginPrivateFile(o.Path)
+		o.File, err = beginPrivateFile(e, o.Path)
 		if err == nil && o.Group != 0 {
 			err = ShareFile(o.File.Name(), o.Group)
 		}
@@ -79,7 +79,7 @@ func GroupID(flag, group string) (int, error) {
 
 // beginPrivateFile is like [BeginFile], but for a file that only its owner may read. If path already
 // exists, it must be a regular file, which is then replaced.
-func beginPrivateFile(path string) (*PendingFile, error) {
+func beginPrivateFile(e *Env, path string) (*PendingFile, error) {
 	if path == "-" {
 		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdout").
 			WithHint("pass --out FILE, or --fd N with a descriptor of 3 or higher")
@@ -105,7 +105,7 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 		return nil, store.Errorf(store.CodeRefused, "%s is not a regular file", path).WithHint("for a pipe, open it and pass --fd N")
 	}
 
-	return beginReplacement(path)
+	return beginReplacement(e, path)
 }
 
 // Write writes the key and commits the file.

@@ -24,7 +24,7 @@ type PendingFile struct {
 	Direct bool
 	Done   bool
 
-	env *Env // for the warning about a link; nil unless the file is from BeginFile
+	env *Env // for warnings about the replaced file; nil if there are to be none
 }
 
 // CheckOutput returns a usage error if an output file or directory belongs to a node. See
@@ -56,21 +56,17 @@ func BeginFile(e *Env, path string) (*PendingFile, error) {
 		return &PendingFile{File: f, Path: path, Direct: true}, nil
 	}
 
-	p, err := beginReplacement(path)
-	if err != nil {
-		return nil, err
-	}
-	p.env = e
-	return p, nil
+	return beginReplacement(e, path)
 }
 
 // beginReplacement creates a private temporary file that will replace path, and reports a
 // failure as a usage error.
-func beginReplacement(path string) (*PendingFile, error) {
+func beginReplacement(e *Env, path string) (*PendingFile, error) {
 	p, err := createPending(path, 0o600)
 	if err != nil {
 		return nil, Usagef("cannot write to %s", FileReason(filepath.Dir(path), err))
 	}
+	p.env = e
 	return p, nil
 }
 
@@ -108,9 +104,6 @@ func (p *PendingFile) Commit() error {
 		p.Done = true
 		return p.Close()
 	}
-	if p.env != nil {
-		WarnOfReplacedLink(p.env, p.Path)
-	}
 	if err := p.replace(true); err != nil {
 		return fmt.Errorf("write %s", FileReason(p.Path, err))
 	}
@@ -128,11 +121,18 @@ func (p *PendingFile) replace(durable bool) error {
 	if err := p.Close(); err != nil {
 		return err
 	}
+	if p.env != nil {
+		WarnOfReplacedLink(p.env, p.Path)
+	}
+	old, _ := os.Lstat(p.Path) // nil if there is no such file
 	if err := savefile.Rename(p.Name(), p.Path); err != nil {
 		return &fs.PathError{Op: "save", Path: p.Path, Err: errors.Unwrap(err)} // omit the temporary name
 	}
 
 	p.Done = true
+	if p.env != nil && old != nil {
+		reportLostAccess(p.env, p.Path, old)
+	}
 	if !durable {
 		return nil
 	}
@@ -152,13 +152,17 @@ func (p *PendingFile) Discard() {
 
 // SaveFile atomically replaces the file at path with one that only its owner can read, and
 // returns when it is on disk. It rejects the files of a node.
-func SaveFile(path string, data []byte) error { return writeFile(path, data, 0o600, true) }
+func SaveFile(path string, data []byte) error { return writeFile(nil, path, data, 0o600, true) }
+
+// SaveOutput is like [SaveFile], but for a file that other programs read, such as a secret or a plan. Like
+// [BeginFile], it warns if it replaces a link, or a file that others could read.
+func SaveOutput(e *Env, path string, data []byte) error { return writeFile(e, path, data, 0o600, true) }
 
 // ReplaceFile is like [SaveFile], but the new file has the default permissions and is not synced.
 // It is meant for large numbers of files that can be generated again, such as an export.
-func ReplaceFile(path string, data []byte) error { return writeFile(path, data, 0o666, false) }
+func ReplaceFile(path string, data []byte) error { return writeFile(nil, path, data, 0o666, false) }
 
-func writeFile(path string, data []byte, perm fs.FileMode, durable bool) error {
+func writeFile(e *Env, path string, data []byte, perm fs.FileMode, durable bool) error {
 	if err := savefile.CheckOutput(path); err != nil {
 		return err
 	}
@@ -170,6 +174,7 @@ func writeFile(path string, data []byte, perm fs.FileMode, durable bool) error {
 	if err != nil {
 		return &fs.PathError{Op: "save", Path: path, Err: errors.Unwrap(err)} // omit the temporary name
 	}
+	p.env = e
 	defer p.Discard()
 	if _, err := p.Write(data); err != nil {
 		return err

@@ -67,6 +67,12 @@ func stopGracefully(c *exec.Cmd, ownGroup bool) {
 
 func ownedByRoot(info os.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Uid == 0 }
 
+// ownerOf returns the user and the group of a file.
+func ownerOf(info os.FileInfo) (uid, gid int) {
+	st := info.Sys().(*syscall.Stat_t)
+	return int(st.Uid), int(st.Gid)
+}
+
 // ReaderGone reports whether a descriptor is a pipe or socket without a reader. Linux reports such a pipe as POLLERR.
 // It reports such a socket as POLLHUP, and so does macOS for both.
 func ReaderGone(fd int) bool {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 
+	"golang.org/x/term"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -26,3 +28,11 @@ func useDescriptor(string) (*PendingFile, error) {
 func duplicateOutput(int, string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 func ownedByRoot(os.FileInfo) bool { return false }
+
+// ownerOf returns zeros, because access to a file does not depend on a user and a group ID on Windows.
+func ownerOf(os.FileInfo) (uid, gid int) { return 0, 0 }
+
+func readSecret(terminal *os.File) ([]byte, error) { return term.ReadPassword(int(terminal.Fd())) }
+
+// discardInput does nothing, because the console does not pass an unfinished line to the next program.
+func discardInput(int) {}

@@ -128,8 +128,7 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 	}
 
 	if !cli.IsStream(path) { // unlike BeginFile, this also replaces a link to a directory
-		cli.WarnOfReplacedLink(f.env, path)
-		if err := cli.SaveFile(path, b); err != nil {
+		if err := cli.SaveOutput(f.env, path, b); err != nil {
 			return cli.Usagef("%s", cli.FileReason(path, err))
 		}
 		return nil

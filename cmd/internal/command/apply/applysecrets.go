@@ -109,7 +109,7 @@ func (m *manifests) generateSecrets(e *cli.Env, dir string, objects []plan.Objec
 	}
 
 	for _, w := range lacking {
-		secret, err := createSecret(secretPath(dir, w))
+		secret, err := createSecret(e, secretPath(dir, w))
 		if err != nil {
 			return err
 		}
@@ -142,22 +142,22 @@ func loadSecret(e *cli.Env, path string) (string, error) {
 }
 
 // createSecret generates a secret and saves it at path.
-func createSecret(path string) (string, error) {
+func createSecret(e *cli.Env, path string) (string, error) {
 	raw := make([]byte, 32)
 	rand.Read(raw) // crypto/rand never fails
 	secret := pki.SecretPrefix + base64.RawURLEncoding.EncodeToString(raw)
-	return secret, saveSecret(path, secret)
+	return secret, saveSecret(e, path, secret)
 }
 
 // saveSecret writes a secret to path, creating parent directories as needed.
-func saveSecret(path, secret string) error {
+func saveSecret(e *cli.Env, path, secret string) error {
 	if err := cli.CheckOutput(path); err != nil { // check this before creating any directories
 		return err
 	}
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return cli.Usagef("%s", cli.FileReason(filepath.Dir(path), err))
 	}
-	if err := cli.SaveFile(path, []byte(secret+"\n")); err != nil {
+	if err := cli.SaveOutput(e, path, []byte(secret+"\n")); err != nil {
 		return cli.Usagef("%s", cli.FileReason(path, err))
 	}
 	return nil

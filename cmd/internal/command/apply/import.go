@@ -303,7 +303,7 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 	case errors.Is(err, cli.ErrTooLarge), err == nil && string(there) != o.Secret+"\n":
 		e.Note("%s differs from the secret in the export; to use the exported secret, delete the file and import again", path)
 	case err != nil:
-		if err := saveSecret(path, o.Secret); err != nil {
+		if err := saveSecret(e, path, o.Secret); err != nil {
 			return nil, err
 		}
 	}

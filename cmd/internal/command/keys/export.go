@@ -109,7 +109,7 @@ func (f *keyExportFlags) run(ctx context.Context) (err error) {
 
 func (f *keyExportFlags) exportOne(ctx context.Context, ref store.Ref) error {
 	to := f.to
-	if err := to.BeginFile(); err != nil { // do not export a key that cannot be written
+	if err := to.BeginFile(f.env); err != nil { // do not export a key that cannot be written
 		return err
 	}
 	defer to.Discard()

@@ -221,7 +221,7 @@ func (f *keyFile) update(ctx context.Context, _ keyChanges) (modified bool, err 
 
 // exportToFile exports a key, after checking that the destination file can be written.
 func exportToFile(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.ExportRequest, to cli.PrivateOut) error {
-	if err := to.BeginFile(); err != nil {
+	if err := to.BeginFile(e); err != nil {
 		return err
 	}
 	defer to.Discard()

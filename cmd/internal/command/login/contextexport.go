@@ -49,7 +49,7 @@ func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 		return err
 	}
 
-	if err := out.BeginFile(); err != nil {
+	if err := out.BeginFile(e); err != nil {
 		return err
 	}
 	defer out.Discard()

@@ -31,9 +31,9 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			begin := to.BeginFile
 			if to.Path == "-" {
-				begin = func() error { return cli.CheckPrivateStdout(env) }
+				begin = cli.CheckPrivateStdout
 			}
-			if err := begin(); err != nil { // do not export a key that cannot be written
+			if err := begin(env); err != nil { // do not export a key that cannot be written
 				return err
 			}
 			defer to.Discard()

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/cpctl/cpctl/cmd"
+	"github.com/cpctl/cpctl/internal/base/ctrlc"
 )
 
-func main() { os.Exit(cmd.Main(cmd.System(), os.Args[1:])) }
+func main() { ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:])) }

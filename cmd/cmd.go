@@ -37,6 +37,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/misuse"
+	"github.com/cpctl/cpctl/internal/base/ctrlc"
 )
 
 // Env is the environment of a command.
@@ -54,12 +55,19 @@ func System() *Env { return cli.System() }
 func Main(env *Env, args []string) int {
 	ctx, stop := cli.SignalContext(cancelSignals()...)
 	defer stop()
-	return Run(ctx, env, args)
+	e := env.Begin(args)
+	code := execute(ctx, e)
+	if pressed := stop(); pressed && !cli.IsServer(e) { // Ctrl-C is the normal way to stop a server
+		ctrlc.Record()
+	}
+	return code
 }
 
 // Run is like [Main], but it installs no signal handlers. Canceling ctx interrupts the command.
-func Run(ctx context.Context, env *Env, args []string) int {
-	e := env.Begin(args)
+func Run(ctx context.Context, env *Env, args []string) int { return execute(ctx, env.Begin(args)) }
+
+// execute runs the command line of one invocation.
+func execute(ctx context.Context, e *Env) int {
 	root := newRoot(e)
 	root.SetArgs(e.Args)
 

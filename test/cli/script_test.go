@@ -18,6 +18,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/cpctl/cpctl/cmd"
+	"github.com/cpctl/cpctl/internal/base/ctrlc"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
@@ -27,7 +28,10 @@ var update = flag.Bool("update", false, "rewrite the sections that scripts compa
 func TestMain(m *testing.M) {
 	long.TempInMemory()
 	flag.Set("test.parallel", "8") // scripts mostly wait for elections; -parallel overrides this
-	testscript.Main(m, map[string]func(){"cpctl": func() { os.Exit(cmd.Main(cmd.System(), os.Args[1:])) }})
+	testscript.Main(m, map[string]func(){
+		"cpctl":      func() { ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:])) },
+		"cpctl-host": func() { os.Exit(cmd.Main(cmd.System(), os.Args[1:])) }, // another program with cpctl's commands
+	})
 }
 
 func TestScripts(t *testing.T) {

@@ -22,8 +22,10 @@ import (
 //
 // It runs the command with stdin and stderr on a pseudo-terminal. -out puts stdout
 // there too, and -narrow also limits it to 80 columns. At the first prompt, it types
-// TYPED and Enter; with -noecho, it first waits for echo to be off. ^C types Ctrl-C,
-// and an empty TYPED types nothing. The terminal's output becomes the script's stderr.
+// TYPED and Enter; with -noecho, it first waits for echo to be off. If TYPED has control
+// keys, such as ^C, it types them and adds no Enter. An empty TYPED types nothing. The terminal's
+// output becomes the script's stderr. CODE is an exit code, or the signal that ends the
+// command, such as SIGINT.
 func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	option := ""
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
@@ -32,8 +34,6 @@ func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 {
 		ts.Fatalf("usage: terminal [-out|-narrow|-noecho] CODE TYPED program args...")
 	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
 	columns := uint16(200) // wide enough that messages do not wrap
 	if option == "-narrow" {
 		columns = 80
@@ -74,15 +74,18 @@ func terminal(ts *testscript.TestScript, neg bool, args []string) {
 			}
 		}
 	})
-	code := exitCode(ts, cmd.Wait())
+	code := strconv.Itoa(exitCode(ts, cmd.Wait()))
+	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
+		code = unix.SignalName(status.Signal())
+	}
 	shown.Wait()
 	if state, err := unix.IoctlGetTermios(int(screen.Fd()), unix.TCGETS); err != nil || state.Lflag&unix.ECHO == 0 {
 		ts.Fatalf("the terminal's echo is off after the command (error: %v)", err)
 	}
 	ts.Stdout().Write([]byte(stdout.String()))
 	ts.Stderr().Write([]byte(strings.ReplaceAll(text.String(), "\r\n", "\n")))
-	if code != want {
-		ts.Fatalf("exit %d, want %d:\n%s", code, want, text.String())
+	if code != args[0] {
+		ts.Fatalf("exit %s, want %s:\n%s", code, args[0], text.String())
 	}
 }
 
@@ -105,8 +108,8 @@ func silence(screen *os.File) {
 }
 
 func keys(typed string) string {
-	if typed == "^C" {
-		return "\x03"
+	if strings.Contains(typed, "^") {
+		return strings.NewReplacer("^C", "\x03", "^D", "\x04", "^H", "\b", "^M", "\r").Replace(typed)
 	}
 	return typed + "\n"
 }

@@ -50,6 +50,22 @@ func TestProductHasNoForbiddenCalls(t *testing.T) {
 	}
 }
 
+// A program that embeds the commands must survive their Ctrl-C.
+func TestOnlyMainEndsBySignal(t *testing.T) {
+	var callers []string
+	for _, p := range product(t) {
+		s := sourceOf(t, p)
+		for id, o := range s.info.Uses {
+			if fn, ok := o.(*types.Func); ok && fn.FullName() == module+"/internal/base/ctrlc.Exit" {
+				callers = append(callers, s.at(id))
+			}
+		}
+	}
+	if len(callers) != 1 || !strings.HasPrefix(callers[0], "./main.go:") {
+		t.Errorf("ctrlc.Exit is called at %q, want only in main.go", callers)
+	}
+}
+
 func TestForbiddenCallsAreDetected(t *testing.T) {
 	for _, c := range []struct{ caseName, code, want string }{
 		{"raft's own restore", `import "github.com/hashicorp/raft"; func f(r *raft.Raft) { r.Restore(nil, nil, 0) }`, "calls Restore: it changes the leader"},

@@ -7,8 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/ctrlc"
 )
 
 // Tests shorten these durations.
@@ -83,26 +86,34 @@ func (h Hook) Run(ctx context.Context) error {
 var openEditors atomic.Int32
 
 // SignalContext is like [signal.NotifyContext], but ignores SIGINT while an editor is open. After the
-// first signal, signals have their default effect again.
-func SignalContext(signals ...os.Signal) (context.Context, context.CancelFunc) {
+// first signal, signals have their default effect again. stop reports whether the user has pressed Ctrl-C,
+// even if that was too late to interrupt anything.
+func SignalContext(signals ...os.Signal) (_ context.Context, stop func() (pressed bool)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	received := make(chan os.Signal, len(signals))
 	signal.Notify(received, signals...)
-	stop := func() {
+	release := sync.OnceFunc(func() {
 		signal.Stop(received)
+		close(received) // signals that have already arrived stay in the channel
 		cancel()
-	}
-	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case s := <-received:
-				if s != os.Interrupt || openEditors.Load() == 0 {
-					stop()
-				}
+	})
+
+	var pressed bool
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for s := range received {
+			if s == os.Interrupt && openEditors.Load() > 0 {
+				continue
 			}
+			if s == os.Interrupt && ctrlc.Applies() {
+				pressed = true
+			}
+			release()
 		}
-	}()
-	return ctx, stop
+	})
+	return ctx, func() bool {
+		release()
+		watching.Wait()
+		return pressed
+	}
 }

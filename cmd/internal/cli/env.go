@@ -117,7 +117,7 @@ func System() *Env {
 		Root:        os.Geteuid() == 0,
 		Getenv:      os.Getenv,
 		lookupEnv:   os.LookupEnv,
-		ReadSecret:  func() ([]byte, error) { return term.ReadPassword(stdin) },
+		ReadSecret:  func() ([]byte, error) { return readSecret(os.Stdin) },
 		Background:  GiveWay,
 		OutLost:     stdoutLostReason,
 		Dial:        dial,

@@ -98,14 +98,23 @@ func (s *stream) Read(p []byte) (int, error) {
 	}
 }
 
-// ReadHidden reads a line from the terminal without echo. After a signal, it turns the echo on again and
-// returns an error.
-func ReadHidden(e *Env) ([]byte, error) {
+// ReadHidden reads a line from the terminal without echo. If Ctrl-D or a signal ends the input, it turns the echo
+// on again and returns an error. It also discards the typed part, which would otherwise go to the shell.
+func ReadHidden(e *Env) (line []byte, err error) {
 	if terminal, ok := e.In.(*os.File); ok {
 		fd := int(terminal.Fd())
 		if state, err := term.GetState(fd); err == nil {
 			defer term.Restore(fd, state)
 		}
+		defer func() {
+			if err != nil {
+				discardInput(fd)
+			}
+		}()
 	}
-	return await(e.commandContext(), e.ReadSecret)
+	line, err = await(e.commandContext(), e.ReadSecret)
+	if err == io.EOF {
+		return nil, Usagef("no secret was entered; nothing was changed").WithHint("type or paste the secret, and then press Enter")
+	}
+	return line, err
 }

@@ -34,6 +34,9 @@ const StopFlag = "stop-on-warning"
 // serverCommands ignore --stop-on-warning, so that a job's variable cannot keep a server from starting.
 var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
 
+// IsServer reports whether the running command is one of the [serverCommands].
+func IsServer(e *Env) bool { return IsAmong(e.command, serverCommands) }
+
 // Warn prints a warning on stderr, and never stops the command. It is for a command's effect, which includes all
 // of the leader's warnings, and for anything that a working job may do on purpose. If those stopped a command,
 // they would block lockouts, undos and restores.

@@ -1,0 +1,10 @@
+package cli
+
+import "golang.org/x/sys/unix"
+
+// Requests of ioctl(2) for the settings of a terminal.
+const (
+	getTermios         = unix.TCGETS
+	setTermios         = unix.TCSETS
+	flushAndSetTermios = unix.TCSETSF
+)

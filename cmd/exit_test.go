@@ -114,6 +114,7 @@ func TestInterruptStopsFurtherRequests(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+	w.Env["CPCTL_SERVER"] = "h:1" // not the cause, so there is no hint about it
 	w.Run("tenant", "create", "a", "b", "c").Want(t, 130, "", "cpctl: interrupted\n")
 	if len(w.Requests) != 1 {
 		t.Errorf("%d requests after the interrupt, want the first only", len(w.Requests))

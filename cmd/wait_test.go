@@ -215,12 +215,13 @@ func TestWaitAllFailsUnlessAllNodesAndMirrorsConfirm(t *testing.T) {
 	} {
 		w := clitest.NewWorld()
 		w.WaitAnswers = tt.answers
+		w.Env["CPCTL_SERVER"] = "h:1" // the write has succeeded, so this is not the cause
 		timeout := "200ms"
 		if tt.code == 0 {
 			timeout = "1m"
 		}
-		if r := w.Run("key", "rotate", "-t", "acme", "--wait-all", "--timeout", timeout); r.Code != tt.code {
-			t.Errorf("%s: exit %d, want %d\n%s", name, r.Code, tt.code, r.Err)
+		if r := w.Run("key", "rotate", "-t", "acme", "--wait-all", "--timeout", timeout); r.Code != tt.code || strings.Contains(r.Err, "unset") {
+			t.Errorf("%s: exit %d, want %d and no advice to unset a variable\n%s", name, r.Code, tt.code, r.Err)
 		}
 	}
 }

@@ -65,7 +65,7 @@ var foreignFlags = []struct {
 	{theirs: "name", ours: "display-name", hint: "did you mean --display-name?"},
 	{theirs: "display-name", ours: "name", command: "client", hint: "did you mean --name?"},
 	{theirs: "sort-by", ours: "sort", hint: "did you mean --sort?"},
-	{theirs: "show-labels", ours: "selector", hint: "did you mean -o wide, which shows the labels?"},
+	{theirs: "show-labels", ours: "field-selector", hint: "did you mean -o wide, which shows the labels?"},
 	{theirs: "token", ours: "token-file", hint: "did you mean --token-file?"},
 	{theirs: "token", hint: `to use a token, first run "cpctl login" with --token-file;`},
 	{theirs: "id", command: "tenant", hint: "pass the tenant's slug as an argument, without a flag;"},

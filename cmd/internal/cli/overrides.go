@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -37,7 +39,7 @@ func (e *Env) variableHint(p problem) string {
 	var lines []string
 	at, err := e.targetCluster()
 	instead := e.withoutVariable(at.variable)
-	if err == nil && instead != "" {
+	if err == nil && instead != "" && !e.foundTenant(p) {
 		what := "the address"
 		if at.context {
 			what = "the context " + at.name
@@ -51,10 +53,21 @@ func (e *Env) variableHint(p problem) string {
 	}
 
 	tenant := e.GivenFlag("tenant")
-	if tenant.Source == FromEnvironment && p.Code != store.CodeUnavailable && strings.Contains(p.Message, string(output.Quoted(tenant.Value))) {
+	fromVariable := e.tenantUsed && tenant.Source == FromEnvironment
+	if fromVariable && p.Code != store.CodeUnavailable && strings.Contains(p.Message, string(output.Quoted(tenant.Value))) {
 		lines = append(lines, fmt.Sprintf("the tenant is set by %s; use -t SLUG to override it", tenant.From))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// tenantNotFound matches [errtext.TenantNotFound] with any slug.
+var tenantNotFound = lazy.Regexp(strings.Replace(errtext.TenantNotFound, "%q", doubleQuoted, 1))
+
+// foundTenant reports whether p is about something that is missing in an existing tenant. The name is then in
+// doubt, and not the cluster.
+func (e *Env) foundTenant(p problem) bool {
+	usesTenant := IsAmong(e.command, []string{"tenant", "client", "scope", "key", "session"})
+	return p.Code == store.CodeNotFound && usesTenant && !tenantNotFound().MatchString(p.Message)
 }
 
 // withoutVariable describes the cluster that would be used if CPCTL_SERVER or CPCTL_CONTEXT were

@@ -40,8 +40,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	p := e.withTimeoutHint(problemOf(e.timeoutError(err)))
 	if interrupted && p.Code != store.CodeUnknown { // if the outcome of a write is unknown, report that instead of the interrupt
 		p = problem{Code: store.CodeUnavailable, Message: "interrupted", Retryable: true}
-	}
-	if more := e.variableHint(p); more != "" {
+	} else if more := e.variableHint(p); more != "" {
 		p.Hint = strings.TrimPrefix(p.Hint+"\n"+more, "\n")
 	}
 	p = e.withSelection(p)
@@ -233,6 +232,9 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 		err := work(name)
 		if err != nil && ctx.Err() == context.Canceled { // the caller reports the interrupt
 			return fmt.Errorf("%v: %w", name, err)
+		}
+		if err == nil {
+			e.FoundTarget()
 		}
 		unanswered := err != nil && problemOf(err).Retryable
 		if !unanswered {

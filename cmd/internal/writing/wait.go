@@ -129,6 +129,7 @@ func (w *Wait) finish(ctx context.Context, e *cli.Env, commandErr error) error {
 		return commandErr
 	}
 
+	e.FoundTarget()
 	var err error
 	if !w.waited {
 		err = e.WithCluster(ctx, w.Confirm)

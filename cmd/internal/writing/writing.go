@@ -87,6 +87,7 @@ func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request,
 	if err != nil {
 		return nil, AddRetryHint(e, err, req.ID)
 	}
+	e.FoundTarget()
 	ShowNote(e, relevantNote(e, ans, expected))
 	warnOfDottedKeys(e, req, ans)
 	return ans, nil

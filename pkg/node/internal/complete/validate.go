@@ -102,6 +102,9 @@ func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if level > n.Level {
 		n.Level = level
 		n.Because = fmt.Sprintf("%s of %s", member, ref)
+		if member == "applied" { // apply adds this field, so the user has never seen it
+			n.Because = "applying manifests"
+		}
 	}
 	if client, ok := decoded.(*store.Client); ok && was != nil && n.Ends == "" && n.Level < revocation.EndedSecretsLevel && endsSecret(was, *client) {
 		n.Ends = ref.String()

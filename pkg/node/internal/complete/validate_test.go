@@ -252,3 +252,12 @@ func TestAcceptRefusesALookalikeInAFullDocument(t *testing.T) {
 		}
 	}
 }
+
+// The reason is shown to users, who do not know the field that apply adds.
+func TestAcceptNamesApplyAsTheReasonForItsLevel(t *testing.T) {
+	var need Need
+	need.add(store.Ref{Kind: "tenant", Name: "acme"}, nil, nil, &store.Tenant{Applied: &store.Applied{Owner: "git"}})
+	if need.Level != 2 || need.Because != "applying manifests" {
+		t.Errorf("need = %+v, want level 2 because of applying manifests", need)
+	}
+}

@@ -33,8 +33,8 @@ With OBJECT, the command searches the whole log and shows the request that chang
 Otherwise it shows the last 24 hours. Use -t to show one tenant's records. A user who is bound
 to a tenant sees only that tenant's records.
 
-Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or
-2026-12-20T14:00:00Z. A time without a zone is local.
+Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday,
+2026-12-20T14:00:00Z, or a Unix time in seconds. A time without a zone is local.
 
 --follow streams new records until interrupted; they may be slightly out of order. With
 -o json, each record is printed as it appears in the file.

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"regexp"
 	"slices"
@@ -84,6 +85,80 @@ why    apply (owner git)
         - a
         + b
 `, "")
+}
+
+func TestTerminalHistoryOmitsDefaultsAndShowsDays(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	tenant, err := store.CompleteTenant(nil, []byte(`{"slug":"acme","token_policy":{"refresh_token_ttl":"48h"},"labels":{"keep":"48h"}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	created, err := json.Marshal(tenant)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Changes = w.Changes[:2]
+	w.Changes[0].Object, w.Changes[0].Before, w.Changes[0].After = "tenant/acme", nil, created
+	w.Changes[1].Before, w.Changes[1].After = []byte(`{"refresh_token_ttl":"36h"}`), []byte(`{"refresh_token_ttl":"2160h"}`)
+
+	const want = `
++ tenant/acme
+    labels.keep: 48h
+    token_policy.refresh_token_ttl: 2d
+~ client/acme/web
+    ~ refresh_token_ttl: 36h -> 90d
+`
+	if r := w.Run("history"); !strings.HasSuffix(r.Out, want) {
+		t.Errorf("history prints:\n%s\nwant it to end with:%s", r.Out, want)
+	}
+	if r := w.Run("history", "-o", "wide"); !strings.Contains(r.Out, "    state: active\n") {
+		t.Errorf("history -o wide omits a default:\n%s", r.Out)
+	}
+	if r := w.Run("history", "--no-headers"); !strings.Contains(r.Out, "2160h") {
+		t.Errorf("history --no-headers rewrites a duration:\n%s", r.Out)
+	}
+}
+
+// Times and digests are shortened only for a reader, who gets a table if it fits and blocks otherwise.
+func TestTerminalWideTables(t *testing.T) {
+	const precise, short = "2026-02-10T21:00:00.123456Z", "2026-02-10T21:00:00Z"
+	digest := strings.Repeat("0123456789abcdef", 4)
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","created_at":"` + precise + `"}`
+	w.StatusAnswer.Nodes[0].Digest = digest
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		r := &cluster.AuditAnswer{Members: []cluster.MemberName{{Name: "n1", ID: "1"}}}
+		if !a.End && a.Behind.Seq == 0 {
+			r.Next.Seq = 1
+			r.Lines = []string{`{"seq":1,"time":"` + precise + `","node":"n1","actor":"operator/ana","type":"client.update","target":"client/acme/web"}`}
+		}
+		return r, nil
+	}
+
+	for _, tt := range []struct{ args, title, full, shortened string }{
+		{"client list -t acme", "CREATED", precise, short},
+		{"audit --since 0", "TIME", precise, short},
+		{"cluster status", "DIGEST", digest, digest[:12]},
+	} {
+		run := func(terminal bool, columns int, flags string) string {
+			w.Terminal, w.Columns = terminal, columns
+			return w.Run(strings.Fields(tt.args + " -o wide " + flags)...).Out
+		}
+		line := regexp.MustCompile("(?m)^" + tt.title + " +" + tt.shortened + "$")
+		if out := run(true, 80, ""); !line.MatchString(out) {
+			t.Errorf("%s at 80 columns has no line %s:\n%s", tt.args, line, out)
+		}
+		if out := run(true, 200, ""); !strings.Contains(out, tt.shortened+" ") || line.MatchString(out) {
+			t.Errorf("%s at 200 columns is not a table with %s:\n%s", tt.args, tt.shortened, out)
+		}
+		for _, out := range []string{run(false, 80, ""), run(true, 80, "--no-headers")} {
+			if !strings.Contains(out, tt.full) {
+				t.Errorf("%s for a script lacks %s:\n%s", tt.args, tt.full, out)
+			}
+		}
+	}
 }
 
 func TestTerminalGetAlignsValuesAndShowsDays(t *testing.T) {

@@ -22,7 +22,10 @@ func Describe(e *Env, doc json.RawMessage) error {
 	}
 
 	if e.OutTerminal {
-		showDays(output.RefOf(doc).Kind, lines)
+		kind := output.RefOf(doc).Kind
+		for i, line := range lines {
+			lines[i][1] = InDays(kind, line[0].(string), line[1].(string))
+		}
 	}
 
 	e.documents++
@@ -34,18 +37,17 @@ func Describe(e *Env, doc json.RawMessage) error {
 	return e.Pairs(lines)
 }
 
-// showDays rewrites the durations in lines that are whole days, such as 720h to 30d. Labels and other
+// InDays rewrites the value of a field if it is a duration of whole days, such as 720h to 30d. Labels and other
 // text that only looks like a duration are left alone.
-func showDays(kind string, lines []output.Pair) {
-	for i, line := range lines {
-		if f, ok := fields.Lookup(kind, line[0].(string)); !ok || f.Type != store.TypeDuration {
-			continue
-		}
-		d, err := store.ParseDuration(line[1].(string))
-		if days, whole := output.Days(time.Duration(d)); err == nil && whole {
-			lines[i][1] = days
-		}
+func InDays(kind, path, value string) string {
+	if f, ok := fields.Lookup(kind, path); !ok || f.Type != store.TypeDuration {
+		return value
 	}
+	d, err := store.ParseDuration(value)
+	if days, whole := output.Days(time.Duration(d)); err == nil && whole {
+		return days
+	}
+	return value
 }
 
 // flatten appends the fields of doc to lines, prefixing their names with path.

@@ -197,9 +197,16 @@ func (e *Env) styleOf(terminal bool) output.Painter {
 	return output.NewPainter(terminal && e.colored(terminal))
 }
 
+// ForReading reports whether a table is for a person to read, so that its form may change. Scripts parse the output
+// in a pipe, and with --no-headers also on a terminal.
+func ForReading(e *Env) bool { return e.OutTerminal && !e.Flags.NoHeaders }
+
 // Table prints a table.
 func (e *Env) Table(t output.Table) error {
 	t.Style = e.Style()
+	if ForReading(e) {
+		t.Shorten()
+	}
 	return t.Write(e.Out, !e.Flags.NoHeaders, e.Width())
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/olekukonko/tablewriter"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
+
+	"github.com/cpctl/cpctl/internal/base/lazy"
 )
 
 // Table is a human-readable table. A title that ends in ">" marks a right-aligned column.
@@ -24,9 +26,9 @@ type Table struct {
 const Gap = "   "
 
 // Write prints the table without borders. columns is the terminal width, or 0 for no limit. To fit
-// the table, Write tries wrapping long cells, then dropping minor columns, and finally continuing
-// each row on the next line. If two lines are not enough, it labels each cell instead of printing a
-// header. It never breaks a word.
+// the table, Write tries wrapping long cells, and then dropping minor columns. If it is still too wide,
+// Write prints a block for each row, or without headers, continues each row on the next line. It never
+// breaks a word.
 func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	rows := make([][]string, 0, len(t.Rows)+1)
 	header := make([]string, len(t.Titles))
@@ -43,15 +45,15 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	}
 
 	l.Widen(rows)
-	if !l.Fits() && !l.wrapTexts(rows, t.Paint) {
+	if !l.Fits() && !l.wrapTexts(rows, t.Paint, MinWrapWidth) {
 		if out := l.dropColumns(header, t.Minor); out != nil {
 			for i := range rows {
 				rows[i] = without(rows[i], out)
 			}
 		}
 	}
-	if headers && l.linesPerRow() > 2 {
-		return writeLabeled(to, rows[0], rows[1:], columns)
+	if headers && !l.Fits() && !l.wrapTexts(rows, t.Paint, tightWrapWidth) {
+		return t.WriteBlocks(to, columns)
 	}
 	if !l.Fits() || t.Style.colored() { // tablewriter's padding after a styled cell cannot be trimmed
 		return l.Write(to, rows)
@@ -59,29 +61,48 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	return writeTable(to, rows, l.Right)
 }
 
-// writeLabeled prints each row as its first cell, followed by the other cells with their titles. It
-// omits empty cells.
-func writeLabeled(to io.Writer, titles []string, rows [][]string, columns int) error {
-	indent := strings.Repeat(" ", continuationIndent)
+// WriteBlocks prints each row as lines of a title and a value, with an empty line between two rows.
+func (t Table) WriteBlocks(to io.Writer, columns int) error {
 	var b strings.Builder
-	for _, row := range rows {
-		line := Indented(row[0], columns, continuationIndent)
-		for i := 1; i < len(row); i++ {
-			if row[i] == "-" {
-				continue
-			}
-			cell := titles[i] + " " + row[i]
-			if width(line)+len(Gap)+width(cell) <= columns {
-				line += Gap + cell
-				continue
-			}
-			b.WriteString(line + "\n")
-			line = Indented(indent+cell, columns, continuationIndent)
+	for n, row := range t.Rows {
+		if n > 0 {
+			b.WriteByte('\n')
 		}
-		b.WriteString(line + "\n")
+		var lines []Pair
+		mark := "" // a cell without a title, such as the star of the current context, precedes the next value
+		for i, cell := range row {
+			if t.Titles[i] == "" {
+				mark = cell
+				continue
+			}
+			if mark != "" {
+				cell, mark = mark+" "+cell, ""
+			}
+			lines = append(lines, Pair{strings.TrimSuffix(t.Titles[i], ">"), cell})
+		}
+		b.WriteString(t.Style.Fields(lines, columns))
 	}
 	_, err := io.WriteString(to, b.String())
 	return err
+}
+
+// ShortDigest is the number of characters to which a digest is shortened.
+const ShortDigest = 12
+
+// preciseTime matches a timestamp with a fraction of a second. Its group is the part before the fraction.
+var preciseTime = lazy.Regexp(`^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.\d+Z$`)
+
+// Shorten cuts the times in the table to the second, and the digests to [ShortDigest] characters.
+func (t Table) Shorten() {
+	for _, row := range t.Rows {
+		for i, cell := range row {
+			if t.Titles[i] == "DIGEST" {
+				row[i] = cell[:min(len(cell), ShortDigest)]
+			} else if match := preciseTime().FindStringSubmatch(cell); match != nil {
+				row[i] = match[1] + "Z"
+			}
+		}
+	}
 }
 
 // Titles returns a copy of a table's header in bold.
@@ -237,18 +258,6 @@ func (l *Layout) writeCells(b *strings.Builder, row []string, indent, from, end 
 // Fits reports whether the rows fit into the terminal.
 func (l *Layout) Fits() bool { return l.Columns == 0 || l.total() <= l.Columns }
 
-// linesPerRow returns the number of lines over which a row's columns are spread.
-func (l *Layout) linesPerRow() int {
-	lines, used := 1, -len(Gap)
-	for i, w := range l.Widths {
-		used += len(Gap) + w
-		if l.Columns > 0 && used > l.Columns && i > 0 {
-			lines, used = lines+1, continuationIndent+w
-		}
-	}
-	return lines
-}
-
 func (l *Layout) total() int {
 	total := -len(Gap)
 	for _, w := range l.Widths {
@@ -260,15 +269,18 @@ func (l *Layout) total() int {
 // MinWrapWidth is the minimum width of a wrapped column.
 const MinWrapWidth = 24
 
-// wrapTexts wraps wide columns if that makes the table fit, and reports whether it did.
-func (l *Layout) wrapTexts(rows [][]string, painted map[int]func(string) string) bool {
+// tightWrapWidth replaces MinWrapWidth if the table would otherwise become blocks.
+const tightWrapWidth = 16
+
+// wrapTexts wraps wide columns, to no less than minWidth, if that makes the table fit. It reports whether it did.
+func (l *Layout) wrapTexts(rows [][]string, painted map[int]func(string) string, minWidth int) bool {
 	over := l.total() - l.Columns
 	narrow := slices.Clone(l.Widths)
 	for i := len(narrow) - 1; i >= 0 && over > 0; i-- { // long text is usually in the last columns
 		if narrow[i] <= MinWrapWidth || painted[i] != nil {
 			continue
 		}
-		least := MinWrapWidth
+		least := minWidth
 		for _, row := range rows {
 			least = max(least, longestWord(row[i]))
 		}

@@ -11,6 +11,8 @@ func TestTableFitsTheTerminalWidth(t *testing.T) {
 	keys := Table{Titles: []string{"KID", "AGE>", "STATE"}, Minor: []string{"AGE"}, Rows: [][]string{{"vTVHq0bTzXq0Zc0tq6zqkR", "3h", "active"}}}
 	clients := Table{Titles: []string{"ID", "SCOPES>", "LABELS", "CREATED", "UPDATED"}, Rows: [][]string{
 		{"0192f2c8-7b1e-7c55", "1", "", "2026-02-10T21:00:00Z", "2026-02-11T21:00:00Z"}, {"web", "2", "a=b", "2026-02-10T21:00:00Z", ""}}}
+	settings := Table{Titles: []string{"SETTING", "FROM"}, Rows: [][]string{{"data-dir", "environment CPCTL_DATA_DIR"}}}
+	contexts := Table{Titles: []string{"", "NAME", "SERVERS"}, Rows: [][]string{{"*", "production", "10.0.0.1:7700"}}}
 
 	for _, tt := range []struct {
 		fact    string
@@ -30,22 +32,36 @@ client/acme/web   use https, or an address on the
 tenant/acme       make keys with:
                   cpctl key rotate -t acme
 `},
+		{"narrow texts are better than blocks", settings, 30, `
+SETTING    FROM
+data-dir   environment
+           CPCTL_DATA_DIR
+`},
 		{"a minor column is left out", keys, 32, `
 KID                      STATE
 vTVHq0bTzXq0Zc0tq6zqkR   active
 `},
-		{"a row continues in the next line", keys, 30, `
-KID                      AGE
-    STATE
-vTVHq0bTzXq0Zc0tq6zqkR    3h
-    active
+		{"a table that cannot fit becomes blocks", clients, 60, `
+ID        0192f2c8-7b1e-7c55
+SCOPES    1
+LABELS    -
+CREATED   2026-02-10T21:00:00Z
+UPDATED   2026-02-11T21:00:00Z
+
+ID        web
+SCOPES    2
+LABELS    a=b
+CREATED   2026-02-10T21:00:00Z
+UPDATED   -
 `},
-		{"cells are labeled if a row needs more than two lines", clients, 44, `
-0192f2c8-7b1e-7c55   SCOPES 1
-    CREATED 2026-02-10T21:00:00Z
-    UPDATED 2026-02-11T21:00:00Z
-web   SCOPES 2   LABELS a=b
-    CREATED 2026-02-10T21:00:00Z
+		{"a block has the minor columns too", keys, 30, `
+KID     vTVHq0bTzXq0Zc0tq6zqkR
+AGE     3h
+STATE   active
+`},
+		{"a mark stays with its name", contexts, 24, `
+NAME      * production
+SERVERS   10.0.0.1:7700
 `},
 	} {
 		var b strings.Builder

@@ -18,13 +18,13 @@ import (
 // table prints audit records as they arrive. Each column is as wide as its widest cell so far,
 // so rows are buffered to get stable widths.
 type table struct {
-	env       *cli.Env
-	wanted    *auditlines.Filter
-	lines     int
-	rows      [][]string
-	layout    output.Layout
-	narrow    bool // the first rows did not fit into the terminal
-	hasHeader bool
+	env     *cli.Env
+	wanted  *auditlines.Filter
+	lines   int
+	rows    [][]string
+	layout  output.Layout
+	narrow  bool // the first rows did not fit into the terminal
+	started bool // rows have been printed
 }
 
 // manyNames limits the table rows for one audit record. A record normally gets one row for each
@@ -145,35 +145,55 @@ func (t *table) flush() error {
 			row[i] = cmp.Or(output.Clean(cell), "-")
 		}
 	}
-	if !t.hasHeader && t.env.Flags.Output != cli.FormatWide {
+	full := output.Table{Titles: titles, Rows: t.rows, Style: t.env.Style()}
+	t.rows = nil
+	if cli.ForReading(t.env) {
+		full.Shorten()
+	}
+	first := !t.started
+	t.started = true
+
+	if first && t.env.Flags.Output != cli.FormatWide {
 		trial := output.Layout{Columns: t.env.Width()}
 		trial.Widen([][]string{titles})
-		trial.Widen(t.rows)
+		trial.Widen(full.Rows)
 		t.narrow = !trial.Fits()
 	}
+	rows := t.arrange(full, first && !t.env.Flags.NoHeaders)
+	t.layout.Columns = t.env.Width()
+	t.layout.Widen(rows)
+	if t.layout.Fits() || !cli.ForReading(t.env) {
+		return t.layout.Write(t.env.Out, rows)
+	}
+
+	// Columns never shrink, so all later rows are blocks too.
+	if !first {
+		if err := t.env.Line(""); err != nil {
+			return err
+		}
+	}
+	return full.WriteBlocks(t.env.Out, t.env.Width())
+}
+
+// arrange returns the styled rows of a table, in the short form if the terminal is narrow.
+func (t *table) arrange(full output.Table, withHeader bool) (rows [][]string) {
+	titles := full.Titles
 	if t.narrow {
 		titles = inNarrowOrder(titles)
 		titles[0] = "TIME (UTC)"
 	}
-
-	style := t.env.Style()
-	for n, row := range t.rows {
+	if withHeader {
+		rows = append(rows, full.Style.Titles(titles))
+	}
+	for _, row := range full.Rows {
+		row = slices.Clone(row)
 		if t.narrow {
 			row = inNarrowOrder(abbreviate(row))
 		}
 		for i, cell := range row {
-			row[i] = style.Value(titles[i], cell)
+			row[i] = full.Style.Value(titles[i], cell)
 		}
-		t.rows[n] = row
+		rows = append(rows, row)
 	}
-	if !t.hasHeader && !t.env.Flags.NoHeaders {
-		t.rows = append([][]string{style.Titles(titles)}, t.rows...)
-	}
-	t.hasHeader = true
-
-	t.layout.Columns = t.env.Width()
-	t.layout.Widen(t.rows)
-	err := t.layout.Write(t.env.Out, t.rows)
-	t.rows = nil
-	return err
+	return rows
 }

@@ -81,16 +81,17 @@ func NewHistory(env *cli.Env) *cobra.Command {
 		Use: "history [OBJECT]...", SuggestFor: []string{"changes", "blame"}, Short: "Show the change history",
 		Long: `Show changes to tenants, clients, scopes and keys, newest first, with who made each change and
 the previous value of each field. The history shows that a secret changed, but never its value.
-On a terminal, each revision has a header followed by a diff. In a pipe, or with --no-headers,
-the output is a table with one row per changed field.
+On a terminal, each revision has a header followed by a diff, which omits the default values
+of a new object unless you pass -o wide. In a pipe, or with --no-headers, the output is a table
+with one row per changed field.
 
 OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
 With OBJECT, the command shows the object's whole history; otherwise, the last 24 hours. Use -t
 to show one tenant's changes. Each node keeps its history for 90 days, or up to 256 MiB
 (cpctl node --history-keep).
 
-Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or
-2026-12-20T14:00:00Z. A time without a zone is local.
+Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday,
+2026-12-20T14:00:00Z, or a Unix time in seconds. A time without a zone is local.
 
 Use "cpctl client get web -t acme --revision N" to see an earlier version of an object,
 "cpctl undo N" to revert a change, and "cpctl watch" to stream new changes.`,
@@ -148,7 +149,7 @@ Use "cpctl client get web -t acme --revision N" to see an earlier version of an 
 // showHistory prints changes, the newest first.
 func showHistory(e *cli.Env, f *found, filter history.Filter) error {
 	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
-	if forPeople && e.OutTerminal && !e.Flags.NoHeaders && len(f.changes) > 0 {
+	if forPeople && cli.ForReading(e) && len(f.changes) > 0 {
 		defer noteHoles(e, f.holes)
 		return writeLog(e, f.changes)
 	}

@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -43,7 +45,7 @@ func writeLog(e *cli.Env, changes []history.Change) error {
 			if c.Object == "" {
 				continue
 			}
-			o, err := diffOf(&c)
+			o, err := diffOf(&c, e.Flags.Output == cli.FormatWide)
 			if err != nil {
 				return err
 			}
@@ -124,26 +126,54 @@ func revokeReasons(c *history.Change) (reasons []string) {
 	return reasons
 }
 
-// diffOf returns a change in the form that "cpctl diff" prints.
-func diffOf(c *history.Change) (plan.Object, error) {
+// diffOf returns a change in the form that "cpctl diff" prints. Unless withDefaults is true, a new object has only
+// the fields that differ from their defaults.
+func diffOf(c *history.Change, withDefaults bool) (plan.Object, error) {
 	o := plan.Object{Action: plan.Update, Name: c.Object}
-	if c.After == nil {
+	switch {
+	case c.After == nil:
 		o.Action = plan.Delete
 		return o, nil
+	case c.Before == nil:
+		o.Action = plan.Create
 	}
 
-	fields, err := c.Difference()
-	o.Fields = append(fields, secretDifference(c)...)
-	if c.Before == nil {
-		o.Action = plan.Create
-		o.Fields = slices.DeleteFunc(o.Fields, isEmpty)
+	kind := c.Ref().Kind
+	changed, err := c.Difference()
+	for _, f := range slices.Concat(changed, secretDifference(c)) {
+		if o.Action == plan.Create && isImplied(kind, f, withDefaults) {
+			continue
+		}
+		f.Old, f.New = inDays(kind, f.Path, f.Old), inDays(kind, f.Path, f.New)
+		o.Fields = append(o.Fields, f)
 	}
 	return o, err
 }
 
+// isImplied reports whether a field of a new object can be omitted. A missing line stands for the default, so an
+// empty value is shown if the default is not empty.
+func isImplied(kind string, f store.FieldDifference, withDefaults bool) bool {
+	field, _ := fields.Lookup(kind, f.Path) // an unknown field has no default
+	if isEmpty(f) {
+		return field.Default == nil || slices.Contains(emptyValues, string(field.Default))
+	}
+	var value bytes.Buffer
+	return !withDefaults && json.Compact(&value, f.New) == nil && bytes.Equal(value.Bytes(), field.Default)
+}
+
+// emptyValues are the JSON values without content.
+var emptyValues = []string{`""`, "[]", "{}", "null"}
+
 // isEmpty reports whether a field of a new object has no value.
-func isEmpty(f store.FieldDifference) bool {
-	return slices.Contains([]string{`""`, "[]", "{}", "null"}, string(f.New))
+func isEmpty(f store.FieldDifference) bool { return slices.Contains(emptyValues, string(f.New)) }
+
+// inDays is [cli.InDays] for a JSON value.
+func inDays(kind, path string, value json.RawMessage) json.RawMessage {
+	text, _ := output.Text(value)
+	if days := cli.InDays(kind, path, text); days != text {
+		return json.RawMessage(strconv.Quote(days))
+	}
+	return value
 }
 
 // completeRevisions completes the latest revisions, newest first, each with a summary.

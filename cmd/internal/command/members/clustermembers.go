@@ -34,6 +34,9 @@ func runClusterMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	if versions {
 		t.Titles = append(t.Titles, "VERSION", "LEVEL>")
 	}
+	if cli.ForReading(e) && e.Flags.Output != cli.FormatWide {
+		t.Minor = []string{"ID"}
+	}
 	var names []string
 	for _, n := range st.Nodes {
 		item, err := output.JSON(n)

@@ -63,7 +63,7 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 		d := p.Directories[i]
 		digest := d.Digest
 		if !wide {
-			digest = digest[:min(len(digest), 12)]
+			digest = digest[:min(len(digest), output.ShortDigest)]
 		}
 		state := "damaged"
 		switch {

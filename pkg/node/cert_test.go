@@ -193,6 +193,24 @@ func TestNodeWithAnExpiredCertificateRejoins(t *testing.T) {
 	})
 }
 
+func TestNodeConnectionOutlivesTheRecordOfItsCertificate(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		first := c.serials()
+		go c.node("n2").Listener(ProtocolRPC).Accept() // this test runs no RPC server
+		_, conn := c.dialSerial(c.node("n1"), c.node("n2"))
+		for _, age := range []time.Duration{70 * day, 140 * day} {
+			before := c.serials()
+			c.clock.Store(int64(age))
+			c.renewed(before)
+		}
+		if kept := records.Certificate(c.leader().Image(), first["n1"]).Serial != ""; kept || !alive(conn) {
+			t.Errorf("record kept: %t; want an open connection without a record", kept)
+		}
+	})
+}
+
 // The removed node's certificate and its record expired long ago.
 func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 	t.Parallel()

@@ -97,6 +97,11 @@ func (c *cluster) client(own *pki.Credentials, n *live.Node) *rpc.Client {
 // open returns an idle TLS connection to a node.
 func (c *cluster) open(own *pki.Credentials, n *live.Node, protocol string) *tls.Conn {
 	c.t.Helper()
+	return c.openAt(own, c.address(n), protocol)
+}
+
+func (c *cluster) openAt(own *pki.Credentials, address, protocol string) *tls.Conn {
+	c.t.Helper()
 	id, err := own.Identity()
 	if err != nil {
 		c.t.Fatal(err)
@@ -105,7 +110,7 @@ func (c *cluster) open(own *pki.Credentials, n *live.Node, protocol string) *tls
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	conn, err := tls.Dial("tcp", c.address(n), cfg)
+	conn, err := tls.Dial("tcp", address, cfg)
 	if err != nil {
 		c.t.Fatal(err)
 	}

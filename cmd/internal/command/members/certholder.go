@@ -76,9 +76,8 @@ func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) 
 	lines := map[string]bool{}
 	for _, c := range slices.Backward(certs) { // visit the newest certificate of each chain first
 		a := holderFor(c.Role, c.Name, c.Tenant)
-		// A certificate from a retired CA no longer works, but holds its name until it is revoked.
-		revocable := c.State == cluster.CertGood || c.State == cluster.CertRenewed || c.State == cluster.CertRetired
-		if revocable && !lines[c.Line] {
+		// Even an expired certificate may have an open connection, and one from a retired CA holds its name.
+		if c.State != cluster.CertRevoked && !lines[c.Line] {
 			lines[c.Line] = true
 			a.serials = append(a.serials, c.Serial)
 		}

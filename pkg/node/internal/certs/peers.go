@@ -4,17 +4,27 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckPeer returns an error if the certificate of a connection was revoked, or its node
-// was removed.
+// CheckPeer returns an error if the certificate of a connection was revoked or can no longer be
+// revoked, or if its node was removed.
 func (h *Holder) CheckPeer(c *port.Conn) error {
 	if c.Peer.Role.Mirrors() { // the feed ends the stream itself, so that the mirror learns why
 		return nil
 	}
-	if why, _ := Refusal(h.Node.Image(), c.Peer.Serial, c.Peer.NodeID); why != nil {
+	img := h.Node.Image()
+	if why, _ := Refusal(img, c.Peer.Serial, c.Peer.NodeID); why != nil {
 		return why
+	}
+
+	// A node's connections end with its removal, which needs no record of that certificate.
+	expiredUser := c.Peer.Role != access.Node && !h.Clock().Before(c.Cert.NotAfter)
+	if expiredUser && records.Certificate(img, c.Peer.Serial).Serial == "" {
+		return store.Errorf(store.CodeDenied, "certificate %s has expired", c.Peer.Serial).WithHint("log in again with a new token")
 	}
 	return nil
 }

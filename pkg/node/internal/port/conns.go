@@ -43,7 +43,7 @@ type Conn struct {
 
 	conns  *Conns
 	turn   chan struct{} // the pacer's semaphore, while this connection's handshake holds a slot in it; otherwise nil
-	expiry *time.Timer   // closes the connection when a certificate from a trust expires; otherwise nil
+	expiry *time.Timer   // calls expire; nil for nodes and mirrors
 }
 
 // DialTCP connects to an address, without TLS.
@@ -82,13 +82,12 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 		c.open = map[*Conn]bool{}
 	}
 	c.open[conn] = true
-	// An open connection must not extend a login with a trust. A mirror's stream ends by itself.
-	if id.Trust != "" && !id.Role.Mirrors() {
+	if id.NodeID == "" && !id.Role.Mirrors() { // a mirror's stream ends by itself
 		now := time.Now
 		if c.Now != nil {
 			now = c.Now
 		}
-		conn.expiry = time.AfterFunc(conn.Cert.NotAfter.Sub(now()), func() { conn.Close() })
+		conn.expiry = time.AfterFunc(conn.Cert.NotAfter.Sub(now()), conn.expire)
 	}
 	c.mu.Unlock()
 
@@ -100,6 +99,14 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 		return err
 	}
 	return nil
+}
+
+// expire closes a connection whose certificate has just expired, unless it may stay open until it is
+// revoked. An open connection must not extend a login with a trust.
+func (c *Conn) expire() {
+	if check := c.conns.Check; c.Peer.Trust != "" || (check != nil && check(c) != nil) {
+		c.Close()
+	}
 }
 
 func (c *Conns) remove(conn *Conn) {

@@ -85,6 +85,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 	}
 
 	e.Note("mirrors and gates get no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir")
+	e.Note("stop the servers that read the files of the old members: they get no more revocations, and --wait-all no longer covers them")
 	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
 	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", c.Manifest.CreatedAt)
 	if hasLogin(c.Image) {

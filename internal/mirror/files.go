@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/files/freshness"
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -56,6 +57,10 @@ type files struct {
 
 	// damaged is set from the time findDamage reports a problem until publish has repaired it.
 	damaged bool
+
+	// forgetPaths is set if data.changes names objects of tenants that the mirror may no longer see.
+	// Without that file, readers reload everything once.
+	forgetPaths bool
 
 	comparedAt time.Time   // start of the last periodic comparison
 	comparing  atomic.Bool // that comparison is still running
@@ -173,6 +178,10 @@ func (f *files) publish(ctx context.Context, image *store.Image) error {
 	if err == nil && f.damaged {
 		_, err = f.publisher.Check(nil, true)
 		err = cmp.Or(err, f.checkMarker(image))
+	}
+	if err == nil && f.forgetPaths {
+		err = disk.Remove(disk.Or(f.config.Disk), filepath.Join(f.config.Dir, "data.changes"))
+		f.forgetPaths = err != nil
 	}
 
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 const (
@@ -204,7 +205,11 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 		return s.fatal
 	}
 	previous := m.dir.record.Token
-	addsTenants := previous != "" && previous != m.grantID && slices.ContainsFunc(w.Tenants, m.lacksTenant)
+	newGrant := previous != "" && previous != m.grantID
+	addsTenants := newGrant && slices.ContainsFunc(w.Tenants, m.lacksTenant)
+	if newGrant && m.hasOtherTenants(w.Tenants) {
+		m.files.forgetPaths = true
+	}
 	if err := m.apply(w, u); err != nil {
 		return err
 	}
@@ -233,6 +238,21 @@ func (m *Mirror) lacksTenant(slug string) bool {
 		}
 	}
 	return true
+}
+
+// hasOtherTenants reports whether the state has a tenant that is not among slugs. m.mu must be held.
+func (m *Mirror) hasOtherTenants(slugs []string) bool {
+	image := m.replica.Image()
+	if image == nil {
+		return false
+	}
+	listed := 0
+	for _, slug := range slugs {
+		if image.Get(store.TenantPath(slug)) != nil {
+			listed++
+		}
+	}
+	return listed < image.Counts().Tenants
 }
 
 func isCurrent(h *protocol.Heartbeat) bool { return h.Age >= 0 && h.Age <= maxMemberAge }

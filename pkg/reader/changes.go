@@ -3,6 +3,7 @@ package reader
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -102,7 +103,8 @@ func readRing(path string, from, to uint64) (text string, ok bool) {
 	if _, err = ring.ReadAt(b[:beforeEnd], int64(start)); err == nil {
 		_, err = ring.ReadAt(b[beforeEnd:], 0)
 	}
-	return string(b), err == nil
+	// A ring that has just been created again has only zeros, and the marker may not reveal that yet.
+	return string(b), err == nil && !slices.Contains(b, 0)
 }
 
 // refOf parses a path relative to data/ into a document reference.

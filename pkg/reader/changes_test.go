@@ -91,6 +91,7 @@ func TestChangesSupportsIncrementalReads(t *testing.T) {
 func TestCacheSeesAChangeWhoseListIsLost(t *testing.T) {
 	for name, lose := range map[string]func(path string) error{
 		"removed":    os.Remove,
+		"recreated":  func(path string) error { return os.WriteFile(path, make([]byte, 64<<10), 0o600) },
 		"other size": func(path string) error { return os.WriteFile(path, make([]byte, 128<<10), 0o600) },
 	} {
 		w := newWorld(t)

@@ -86,36 +86,50 @@ func appendField[T string | []byte](b []byte, field T) []byte {
 	return append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
 }
 
-// readFile returns the newest state in a file, and the offset at which its record ends.
-func readFile(file *os.File) (image *store.Image, at Position, length int64, err error) {
+// contents describes the newest state in a file.
+type contents struct {
+	image    *store.Image
+	position Position
+	length   int64 // the offset at which its record ends
+
+	// lostTenant is set if earlier records have a tenant that the state lacks. Versions before 1.5.0
+	// leave such files.
+	lostTenant bool
+}
+
+// readFile replays the records of a file.
+func readFile(file *os.File) (*contents, error) {
 	info, err := file.Stat()
 	if err != nil {
-		return nil, at, 0, err
+		return nil, err
 	}
 	in := &decoder{in: bufio.NewReaderSize(file, 64<<10), left: info.Size()}
 	head := in.next(headerSize)
 	if !bytes.HasPrefix(head, []byte(magic)) {
-		return nil, at, 0, errors.New("unknown file format")
+		return nil, errors.New("unknown file format")
 	}
 	synced := int64(binary.BigEndian.Uint64(head[len(magic):]))
 	if !bytes.Equal(head, header(synced)) {
 		synced = info.Size()
 	}
 
-	tx := store.NewImage().Begin()
-	for length = headerSize; ; length = info.Size() - in.left {
+	tx, saved := store.NewImage().Begin(), new(contents)
+	for saved.length = headerSize; ; saved.length = info.Size() - in.left {
 		changes, c, err := in.record()
-		if err != nil && length >= synced && image != nil {
-			return image, at, length, nil
+		if err != nil && saved.length >= synced && saved.image != nil {
+			return saved, nil
 		}
 		if err == nil {
 			err = applyChanges(tx, changes, c.Digest)
 		}
 		if err != nil {
-			return nil, Position{}, 0, fmt.Errorf("record at offset %d: %w", length, err)
+			return nil, fmt.Errorf("record at offset %d: %w", saved.length, err)
 		}
-		at = c.Position
-		image, _ = freeze(tx, at)
+		image, changed := freeze(tx, c.Position)
+		if saved.image != nil && losesTenant(saved.image, image, changed) {
+			saved.lostTenant = true
+		}
+		saved.image, saved.position = image, c.Position
 	}
 }
 

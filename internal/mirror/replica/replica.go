@@ -5,8 +5,8 @@
 // private key in plaintext.
 //
 // The file is a log. A change costs one append and one sync, and the file is rewritten when it has
-// grown to twice the size of the state. format.go describes the layout, and how a write that a crash
-// interrupted is told apart from damage.
+// grown to twice the size of the state, or has documents of a tenant that the state has lost. format.go
+// describes the layout, and how a write that a crash interrupted is told apart from damage.
 package replica
 
 import (
@@ -16,6 +16,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -97,12 +98,12 @@ func (r *Replica) Load() error {
 	file := os.NewFile(uintptr(fd), r.path)
 	defer file.Close()
 
-	image, position, length, err := readFile(file)
+	saved, err := readFile(file)
 	if err != nil {
 		return store.Errorf(store.CodeIntegrity, "%s is damaged: %v", r.path, err)
 	}
-	r.image, r.position = image, position
-	if err := r.resume(length); err != nil {
+	r.image, r.position = saved.image, saved.position
+	if saved.lostTenant || r.resume(saved.length) != nil {
 		// The state is intact, so serve it. Sync writes a new file, or reports why it cannot.
 		r.closeFile()
 		r.unsynced = map[string]struct{}{}
@@ -153,6 +154,9 @@ func (r *Replica) Apply(to Position, changes []Change, digest store.Digest) (cha
 		return nil, nil
 	}
 
+	if losesTenant(base, image, changed) {
+		r.closeFile() // the next Sync writes a file without the tenant's secret hashes
+	}
 	r.image, r.position = image, to
 	if r.unsynced == nil {
 		r.unsynced = make(map[string]struct{}, len(changed))
@@ -161,6 +165,19 @@ func (r *Replica) Apply(to Position, changes []Change, digest store.Digest) (cha
 		r.unsynced[path] = struct{}{}
 	}
 	return changed, nil
+}
+
+// losesTenant reports whether a tenant of one image is missing from the next, or was replaced by another
+// with the same slug. changed lists the paths at which the images differ.
+func losesTenant(before, after *store.Image, changed []string) bool {
+	return slices.ContainsFunc(changed, func(path string) bool {
+		doc := before.Get(path)
+		if doc == nil {
+			return false
+		}
+		tenant, ok := doc.Head.(*store.Tenant)
+		return ok && after.TenantUID(tenant.Slug) != before.TenantUID(tenant.Slug)
+	})
 }
 
 func freeze(tx *store.Tx, at Position) (image *store.Image, changed []string) {

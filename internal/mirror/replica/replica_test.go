@@ -258,3 +258,56 @@ func TestApplyRejectsAWrongDigest(t *testing.T) {
 		t.Errorf("error %v, index %d", err, r.Image().Index)
 	}
 }
+
+// putTenant replaces the state with one tenant and its client, or with nothing if uid is empty.
+func putTenant(t *testing.T, r *Replica, uid string) {
+	t.Helper()
+	changes := []Change{{Path: store.ClientPath("acme", "web")}, {Path: store.TenantPath("acme")}}
+	want := store.NewImage().Begin()
+	if uid != "" {
+		changes[0].Bytes = fmt.Appendf(nil, `{"client_name":"of %s"}`, uid)
+		changes[1].Bytes = fmt.Appendf(nil, `{"slug":"acme","uid":%q}`, uid)
+		for _, c := range changes {
+			if err := want.Load(c.Path, c.Bytes); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if _, err := r.Apply(Position{Generation: 1, Index: r.Position().Index + 1}, changes, want.DataSum()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLostTenantLeavesTheFile(t *testing.T) {
+	for _, tt := range []struct {
+		name, nextUID  string
+		earlierVersion bool // the loss was appended to the file
+	}{
+		{name: "deleted"},
+		{name: "replaced", nextUID: "second"},
+		{name: "deleted by an earlier version", earlierVersion: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			r := open(t, nil, dir)
+			putTenant(t, r, "first")
+			err := r.Sync()
+			putTenant(t, r, tt.nextUID)
+			if tt.earlierVersion {
+				err = errors.Join(err, r.resume(r.size), r.Sync())
+				r = open(t, nil, dir)
+				err = errors.Join(err, r.Load())
+			}
+			if err := errors.Join(err, r.Sync()); err != nil {
+				t.Fatal(err)
+			}
+
+			if content, err := os.ReadFile(filepath.Join(dir, FileName)); err != nil || strings.Contains(string(content), "of first") {
+				t.Errorf("the file still has the tenant's client: %q, %v", content, err)
+			}
+			if image, err := load(t, dir); err != nil || image.TenantUID("acme") != tt.nextUID {
+				t.Errorf("the state is wrong or lost: %v", err)
+			}
+		})
+	}
+}

@@ -29,6 +29,10 @@ func upgraded() *cluster.Status {
 
 // The cases check each command's exact stdout and stderr.
 func TestCommandOutput(t *testing.T) {
+	const stillJoining = "warning: this node is still joining its cluster, so the list of members may be incomplete or outdated; use another node with --server\n"
+	joining := func(w *clitest.World) {
+		w.StatusAnswer = &cluster.Status{ClusterID: "c1", Joining: true, Nodes: []cluster.NodeStatus{{Name: "n1"}}}
+	}
 	for _, tt := range []struct {
 		name, args string
 		env        map[string]string
@@ -268,6 +272,8 @@ n1     leader     ● alive     0       0ms   -
 n2     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 `},
+		{name: "the status at a joining node", args: "cluster status -o name -q", change: joining, out: "cluster/c1\n", err: stillJoining},
+		{name: "the members at a joining node", args: "cluster members -o name", change: joining, out: "node/n1\n", err: stillJoining},
 		{name: "ready", args: "cluster health", change: func(w *clitest.World) {
 			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true}
 		},

@@ -91,7 +91,7 @@ func (m *Mirror) floor() replica.Position {
 // apply applies an update to the state in memory. m.mu must be held.
 func (m *Mirror) apply(w *protocol.Welcome, u *protocol.Update) error {
 	to := replica.Position{Generation: w.Generation, Index: u.Index, Term: u.Term, Revision: u.Revision}
-	from := m.floor()
+	from, previous := m.floor(), m.replica.Position()
 	if to.Before(from) {
 		return fmt.Errorf("the member's state (generation %d, index %d) is older than the local copy (generation %d, index %d)",
 			to.Generation, to.Index, from.Generation, from.Index)
@@ -105,6 +105,11 @@ func (m *Mirror) apply(w *protocol.Welcome, u *protocol.Update) error {
 		m.log.Warn("the cluster was recovered; following it, even if that reverts changes",
 			"generation", to.Generation, "revision", to.Revision, "index", to.Index, "previous_revision", from.Revision, "previous_index", from.Index)
 		m.files.fresh.Clear()
+	}
+	if to.Generation == previous.Generation && (to.Term < previous.Term || to.Revision < previous.Revision) {
+		m.log.Warn("the cluster has returned to an older state; following it, although revocations may have been lost",
+			"revision", to.Revision, "term", to.Term, "previous_revision", previous.Revision, "previous_term", previous.Term,
+			"hint", "if a node's disk was reverted, see docs/reference/recovery.md#revert-to-a-disk-snapshot")
 	}
 	m.files.changed = append(m.files.changed, changed...)
 	if m.keys != nil {

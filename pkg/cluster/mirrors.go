@@ -10,6 +10,10 @@ const (
 	MirrorDisconnected = "disconnected"
 )
 
+// MirrorAhead is the [Mirror.Reason] of a mirror that is refused because it reports a later state than
+// the cluster has.
+const MirrorAhead = "ahead of the cluster"
+
 // Mirror describes a mirror that is connected to a member, or that a member still waits for.
 type Mirror struct {
 	// Instance, Name and Version are reported by the mirror itself.
@@ -82,6 +86,9 @@ type MirrorSummary struct {
 	Disconnected int   `json:"disconnected"` // and still awaited by --wait-all
 	MaxLagMS     int64 `json:"max_lag_ms"`
 
+	// Ahead counts the disconnected mirrors whose reason is [MirrorAhead].
+	Ahead int `json:"ahead,omitempty"`
+
 	// Unknown names the members that did not respond, whose mirrors are not counted.
 	Unknown []string `json:"unknown,omitempty"`
 }
@@ -141,6 +148,9 @@ type Tally struct {
 	Confirmed int `json:"confirmed"`
 	Pending   int `json:"pending"` // reachable or connected, but without the change
 	Absent    int `json:"absent"`  // unreachable nodes, or mirrors that are disconnected or do not receive a tenant
+
+	// Ahead counts the absent mirrors whose reason is [MirrorAhead].
+	Ahead int `json:"ahead,omitempty"`
 
 	// Unconfirmed names some of those that are pending or absent, the pending ones first. A caller
 	// that is bound to a tenant is given only the mirrors that serve no other tenant.

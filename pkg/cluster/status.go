@@ -20,6 +20,10 @@ type Status struct {
 	NoBackup bool       `json:"no_backup,omitempty"`           // no member has automatic backups, and the cluster is older than a day
 	Ending   []CertInfo `json:"ending_certificates,omitempty"` // certificates that are about to expire and may still be in use; shown only to admins
 
+	// Joining is set if the responding node has not finished joining. The other fields then describe
+	// some time in the cluster's past.
+	Joining bool `json:"joining,omitempty"`
+
 	// EndingOmitted counts the certificates that do not fit into Ending. They expire later than those in it.
 	EndingOmitted int `json:"ending_certificates_omitted,omitempty"`
 

@@ -69,13 +69,9 @@ func (n *Node) keepFresh(ctx context.Context) {
 
 // catchUp waits until the files contain everything that was committed when it was called.
 func (n *Node) catchUp(ctx context.Context) error {
-	readIndex := n.cfg.ReadIndex
-	if readIndex == nil {
-		readIndex = n.ReadIndex
-	}
 	request, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
-	index, err := readIndex(request)
+	index, err := n.askReadIndex(request)
 	if err != nil {
 		return err
 	}
@@ -83,4 +79,13 @@ func (n *Node) catchUp(ctx context.Context) error {
 	// This wait has no timeout. Starting over would not help, because the next read index would be at
 	// least as high.
 	return n.files.Wait(ctx, index)
+}
+
+// askReadIndex requests the read index from the leader, and checks that this node is not ahead of it.
+func (n *Node) askReadIndex(ctx context.Context) (uint64, error) {
+	readIndex := n.cfg.ReadIndex
+	if readIndex == nil {
+		readIndex = n.ReadIndex
+	}
+	return n.CheckReadIndex(func() (uint64, error) { return readIndex(ctx) })
 }

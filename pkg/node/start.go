@@ -287,6 +287,9 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 		n.cfg.Log.Warn("finished an interrupted recovery", "cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
 	}
 
+	if err := n.checkNotMarkedAhead(); err != nil {
+		return nil, err
+	}
 	if _, err := os.Lstat(n.dir.File(home.OfflineFile)); err == nil {
 		return nil, store.Errorf(store.CodeRefused, "the restore of an archive into %s was interrupted", n.dir.Path).
 			WithHint("run it again, which also cleans up the partial restore: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))

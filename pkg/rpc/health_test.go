@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -101,6 +102,18 @@ func TestHealthReportsPublishingErrors(t *testing.T) {
 	h, err := c.Health(soon(t), false)
 	if err != nil || !h.Ready || h.Files != "files cannot be written: remove tenants/acme: invalid cross-device link" {
 		t.Errorf("%+v, %v", h, err)
+	}
+}
+
+func TestHealthNamesAFileOnlyToCallersWhoMaySeeTheStatus(t *testing.T) {
+	t.Parallel()
+	for role, wantPath := range map[access.Role]bool{access.Reader: true, access.Backup: false} {
+		connect := servePort(t, &fake{leads: true, img: store.NewImage(), record: &fakeAuditLog{}, at: []cluster.Progress{{Degraded: true}},
+			files: errors.New("write tenants/globex/clients/merger.json: permission denied")})
+		h, err := connect(role, "kim").Health(soon(t), false)
+		if err != nil || h.Files == "" || strings.Contains(h.Files, "globex") != wantPath {
+			t.Errorf("%s: Health = %+v, %v; want a reason, with the path: %t", role, h, err, wantPath)
+		}
 	}
 }
 

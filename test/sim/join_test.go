@@ -172,6 +172,9 @@ func (o *operator) examineAtNewcomer(n *live.Node) {
 			o.t.Errorf("%s at the joining node = %v, want it to be unavailable", command, err)
 		}
 	}
+	if !o.m.StatusAt(n).Joining || o.m.StatusAt(o.node).Joining {
+		o.t.Error("the status must say that the new node is joining, and no other")
+	}
 }
 
 // compactLog makes the only voter replace its log with a snapshot.

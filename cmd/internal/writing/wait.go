@@ -33,6 +33,11 @@ const (
 	maxListed = 10
 )
 
+// AheadHint explains what to do about a mirror or gate whose reason is [cluster.MirrorAhead].
+const AheadHint = `a mirror or gate that is ahead of the cluster gets no changes
+if a node's disk was reverted, follow docs/reference/recovery.md#revert-to-a-disk-snapshot
+if not, revoke its token (cpctl token revoke ID), and dismiss it (cpctl cluster dismiss NAME)`
+
 // Wait is the --wait flag of a command that writes. It implements pflag.Value.
 //
 // A command only has to call [AddWait]. Its client and [Call] then record what it changes, and the
@@ -266,6 +271,8 @@ func absentMirrorsError(mirrors, gates *cluster.Tally) error {
 	}
 	hint := "see: cpctl cluster mirrors"
 	switch {
+	case mirrors.Ahead+gates.Ahead > 0: // a dismissal alone would hide that it still serves
+		hint += "\n" + AheadHint
 	case dismissible != "":
 		hint += "\nif a " + noun + " and its server are gone for good, an admin can dismiss it:\n  cpctl cluster dismiss" + dismissible
 	case len(names) < count:

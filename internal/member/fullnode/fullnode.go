@@ -25,6 +25,7 @@ import (
 // Node has all optional methods. Add the method of a new call here.
 type Node interface {
 	feed.Node
+	AheadChecker
 	Archives
 	Baseline
 	ClusterKeyExporter
@@ -35,6 +36,12 @@ type Node interface {
 	Policy
 	RequestKeys
 	Trusts
+}
+
+// AheadChecker detects that the node has applied entries which its leader lacks.
+type AheadChecker interface {
+	CheckReadIndex(request func() (uint64, error)) (uint64, error)
+	CheckNotAhead(context.Context) error
 }
 
 // Archives authenticates and keeps archives.

@@ -57,9 +57,10 @@ type Options struct {
 	Node Node
 	Log  *slog.Logger
 
-	// CatchUp waits briefly until the node has applied everything that is committed. It returns nil
-	// if no leader can be reached, and an error if the node is known to be behind.
-	CatchUp func(context.Context) error
+	// CatchUp waits briefly until the node has applied everything that is committed, and reports
+	// whether it has. It returns an error if the node is known to be behind, but not if no leader
+	// can be reached.
+	CatchUp func(context.Context) (current bool, err error)
 
 	// Audit writes an event to the audit log. If secret is true, the event is about private keys,
 	// which must not be sent if Audit returns an error.

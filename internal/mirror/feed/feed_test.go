@@ -375,6 +375,21 @@ func TestStreamEndsWhenTokenOrCertificateExpires(t *testing.T) {
 	})
 }
 
+func TestMirrorIsAheadOnlyOfANodeThatIsCurrent(t *testing.T) {
+	run(t, func(w *world) {
+		m := w.connect(w.token("acme"))
+		m.hello.Instance, m.hello.Index = "other", m.hello.Index+1
+		for _, confirmed := range []bool{false, true} {
+			w.locked(func() { w.confirmed = confirmed })
+			w.wantGoodbye(m.dial(), protocol.Behind)
+			listed := slices.ContainsFunc(w.feed.Mirrors(), func(m Mirror) bool { return m.Reason == cluster.MirrorAhead })
+			if listed != confirmed {
+				w.Errorf("confirmed by a leader: %t, but listed as ahead: %t", confirmed, listed)
+			}
+		}
+	})
+}
+
 func TestOlderNodeDoesNotServeNewerMirror(t *testing.T) {
 	run(t, func(w *world) {
 		m := w.connect(w.token("acme"))

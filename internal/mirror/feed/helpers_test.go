@@ -44,6 +44,7 @@ type world struct {
 	members   []cluster.Member
 	unsound   *store.Error
 	behind    error
+	confirmed bool          // a leader confirms that the node is current
 	lag       time.Duration // how long catching up takes
 	keyDelay  time.Duration // how long decrypting a key takes
 	logDelay  time.Duration // how long writing an audit event takes
@@ -95,14 +96,14 @@ func (w *world) pause(delay *time.Duration) {
 	time.Sleep(d)
 }
 
-func (w *world) catchUp(context.Context) (err error) {
+func (w *world) catchUp(context.Context) (current bool, err error) {
 	var lag time.Duration
 	w.locked(func() {
-		err, lag = w.behind, w.lag
+		current, err, lag = w.confirmed, w.behind, w.lag
 		w.catchUps++
 	})
 	time.Sleep(lag) // simulated time
-	return err
+	return current, err
 }
 
 func (w *world) audit(_ context.Context, e audit.Event, secret bool) error {

@@ -61,7 +61,7 @@ type Mirror struct {
 
 	ConnectedAt    time.Time `json:"connected_at,omitzero"`
 	DisconnectedAt time.Time `json:"disconnected_at,omitzero"` // zero while the mirror is connected
-	Reason         string    `json:"reason,omitempty"`         // why it was disconnected: a [protocol.Reason], or a constant above
+	Reason         string    `json:"reason,omitempty"`         // why it was disconnected: a [protocol.Reason], cluster.MirrorAhead, or a constant above
 
 	// Dismissed is set if an operator has dismissed a mirror that had said goodbye, or if too many
 	// mirrors have lapsed.

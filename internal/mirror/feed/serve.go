@@ -60,6 +60,7 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 		return f.receiveGoodbye(s, hello)
 	}
 	if goodbye := f.join(s, hello); goodbye != nil {
+		_ = f.save() // join may have listed the mirror as ahead; the error is logged
 		return reject(conn, goodbye)
 	}
 	if err := f.remember(s.report()); err != nil {
@@ -144,7 +145,7 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	id := s.identity
 	var behind error
 	if known, _ := readToken(f.inbox.latest(), tokenID(id)); known.RevokedAt == 0 {
-		behind = f.CatchUp(ctx)
+		s.nodeCurrent, behind = f.CatchUp(ctx)
 	}
 	if goodbye := f.checkNode(); goodbye != nil {
 		return nil, goodbye
@@ -218,6 +219,11 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 		return goodbye
 	}
 	if goodbye := f.checkPosition(s.identity, hello); goodbye != nil {
+		// The mirror has fixed its position before it connected, so the cluster must have lost that state.
+		if goodbye.Reason == protocol.Behind && s.nodeCurrent {
+			goodbye.Message += "; the cluster has no later state, so see docs/reference/recovery.md#revert-to-a-disk-snapshot"
+			f.listAhead(s.describe(hello), goodbye)
+		}
 		return goodbye
 	}
 	if goodbye := s.checkIssuer(f.cluster.CA); goodbye != nil {
@@ -271,6 +277,18 @@ func (f *Feed) checkPosition(id pki.Identity, hello *protocol.Hello) *protocol.G
 		return goodbyef(protocol.Behind, "node %s is at index %d, and the local copy is at index %d", f.Node.Name(), f.img.Index, hello.Index)
 	}
 	return nil
+}
+
+// listAhead lists a mirror that reports a later state than the cluster has committed. Nothing proves
+// that claim, so it affects only the mirror's own entry. f.mu must be held.
+func (f *Feed) listAhead(m Mirror, goodbye *protocol.Goodbye) {
+	if f.departed[m.key()].Reason == cluster.MirrorAhead {
+		return
+	}
+	m.DisconnectedAt, m.Reason = time.Now(), cluster.MirrorAhead
+	f.departed.add(m)
+	f.version++
+	f.Log.Warn("a mirror or gate is ahead of the cluster, and gets no changes", "token", m.TokenName, "host", m.Host, "error", goodbye.Message)
 }
 
 // leave unregisters a session whose connection has ended. served is false if nothing was sent on it.

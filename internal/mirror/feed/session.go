@@ -62,6 +62,7 @@ type session struct {
 	token          *mutation.MirrorRecord
 	signingKeys    bool
 	acceptedAt     time.Time
+	nodeCurrent    bool          // the node has everything that was committed by acceptedAt
 	wake           chan struct{} // signals that there are items, or that the session has ended
 
 	lastBeat   time.Time    // guarded by Feed.mu

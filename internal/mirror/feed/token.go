@@ -67,7 +67,7 @@ func (f *Feed) catchUpForToken(ctx context.Context) *protocol.Goodbye {
 	default:
 		return nil
 	}
-	if err := f.CatchUp(ctx); err != nil {
+	if _, err := f.CatchUp(ctx); err != nil {
 		return goodbyef(protocol.Behind, "%v", err)
 	}
 	return nil

@@ -27,6 +27,7 @@ func runClusterMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	if err != nil {
 		return err
 	}
+	noteIfJoining(e, st)
 
 	l := cli.Listing{Kind: "member_list", Index: st.CommitIndex}
 	t := output.Table{Titles: []string{"NODE", "ROLE", "STATE", "ADDRESS", "ID"}, Paint: map[int]func(string) string{2: e.Painter().State}}

@@ -55,6 +55,9 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped b
 	for _, member := range list.Unknown {
 		e.Note("the mirrors and gates of node %s are unknown: %s", member.Name, member.Reason)
 	}
+	if slices.ContainsFunc(list.Items, func(m cluster.Mirror) bool { return m.Reason == cluster.MirrorAhead }) {
+		e.NoteLines(writing.AheadHint)
+	}
 
 	l := cli.Listing{Kind: "mirror_list", Index: list.Index}
 	var names []string
@@ -117,6 +120,9 @@ func mirrorsText(s *cluster.MirrorSummary) string {
 	}
 	if s.Disconnected > 0 {
 		text += fmt.Sprintf(", %d disconnected", s.Disconnected)
+	}
+	if s.Ahead > 0 {
+		text += fmt.Sprintf(" (%d %s)", s.Ahead, cluster.MirrorAhead)
 	}
 	if len(s.Unknown) > 0 {
 		text += "; unknown on " + strings.Join(s.Unknown, ", ")

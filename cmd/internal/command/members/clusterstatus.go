@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -53,6 +54,7 @@ func showStatus(e *cli.Env, st *cluster.Status) error {
 	if st.Nodes == nil {
 		st.Nodes = []cluster.NodeStatus{}
 	}
+	noteIfJoining(e, st)
 	return e.View(st, "cluster/"+st.ClusterID, func() error {
 		cluster, content := output.Panel{Title: "Cluster", Lines: clusterLines(e, st)}, output.Panel{Title: "Store", Lines: storeLines(st.Counts)}
 		if e.OutTerminal {
@@ -66,13 +68,24 @@ func showStatus(e *cli.Env, st *cluster.Status) error {
 	})
 }
 
-// showNodes prints the table of members, and a hint if they have no majority.
+// noteIfJoining explains that a joining node reports the members of some earlier time.
+func noteIfJoining(e *cli.Env, st *cluster.Status) {
+	if st.Joining {
+		cli.Warn(e, cli.EvenIfQuiet, "this node is still joining its cluster, so the list of members may be incomplete or outdated; use another node with --server")
+	}
+}
+
+// showNodes prints the table of members, and hints if they have no majority or a mirror is ahead of them.
 func showNodes(e *cli.Env, st *cluster.Status) error {
 	if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
 		return err
 	}
 	if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 && !needsRebuild(e, st) {
 		e.Note("%s", recoverHint)
+	}
+	isAhead := func(s *cluster.MirrorSummary) bool { return s != nil && s.Ahead > 0 }
+	if isAhead(st.Mirrors) || isAhead(st.Gates) {
+		e.NoteLines(writing.AheadHint)
 	}
 	return nil
 }

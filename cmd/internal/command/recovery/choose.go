@@ -11,6 +11,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// forkedText describes [node.Outlook.Forked].
+const forkedText = "some members lack acknowledged changes, probably because their disks were reverted"
+
+// restartSuffices reports whether starting the nodes would continue the cluster with every acknowledged change.
+func restartSuffices(o *node.Outlook) bool { return o.Majority && !o.Forked }
+
 // choose returns the directory to recover from: that of the named node, or the best one if name is
 // empty. It returns an error if recovering from that directory is impossible, unnecessary or unsafe.
 func choose(o *node.Outlook, name string) (*node.Survivor, error) {
@@ -52,6 +58,9 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 		return nil, store.Errorf(store.CodeIntegrity, "%s", message).WithHint("see: cpctl recover plan%s\nnothing was changed", dirFlags(o.All))
 	case best.Begun != 0 || name != "":
 		return best, nil // the operator named a node or is resuming a recovery, so skip the checks below
+	case o.Forked:
+		return nil, store.Errorf(store.CodeRefused, "%s", forkedText).
+			WithHint("see what each choice loses: cpctl recover plan%s --node NAME\nthen choose a node: --node NAME", dirFlags(o.All))
 	case o.Majority:
 		reason := "the only voter's directory is available"
 		if o.Voters > 1 {

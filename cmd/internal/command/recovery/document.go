@@ -20,6 +20,7 @@ type planDocument struct {
 	Voters        int             `json:"voters,omitempty"` // number of voters; 0 if unknown because every directory is damaged
 	Missing       []string        `json:"missing"`          // names of the voters whose directories are missing
 	Majority      bool            `json:"majority"`
+	Forked        bool            `json:"forked,omitempty"`
 	Answering     []planPeer      `json:"answering"` // running nodes
 	Differ        [][2]string     `json:"differ"`    // directories with the same last entry but different states
 	Unsure        int             `json:"unsure"`
@@ -62,7 +63,7 @@ type planLoss struct {
 }
 
 func planOf(o *node.Outlook) *planDocument {
-	p := &planDocument{FormatVersion: store.FormatVersion, Kind: "recovery_plan", Why: o.Why, Voters: o.Voters, Majority: o.Majority, Unsure: o.Unsure,
+	p := &planDocument{FormatVersion: store.FormatVersion, Kind: "recovery_plan", Why: o.Why, Voters: o.Voters, Majority: o.Majority, Forked: o.Forked, Unsure: o.Unsure,
 		Directories: []planDirectory{}, Missing: []string{}, Answering: []planPeer{}, Differ: [][2]string{}, Next: []string{}}
 	for _, s := range o.All {
 		p.ClusterID, p.Generation = cmp.Or(p.ClusterID, s.ClusterID), cmp.Or(p.Generation, s.Generation)

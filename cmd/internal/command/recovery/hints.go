@@ -61,7 +61,7 @@ func nextCommands(o *node.Outlook) (commands []string) {
 		return []string{"cpctl recover run --dir " + store.ShellWord(o.Best.Dir) + unlockFlag(o.Best)}
 	case o.Later() != nil:
 		return commands
-	case o.Majority, len(o.Answers) > 0:
+	case restartSuffices(o), len(o.Answers) > 0 && !o.Forked && !o.Best.Ahead:
 		for _, s := range o.All {
 			if s.Starts() && !isRunning(o, s) {
 				commands = append(commands, startCommand(s))
@@ -74,7 +74,7 @@ func nextCommands(o *node.Outlook) (commands []string) {
 	switch {
 	case o.Chosen != nil:
 		command += " --node " + store.ShellWord(o.Chosen.Name)
-	case len(o.Differ) > 0:
+	case len(o.Differ) > 0, o.Forked:
 		command += " --node NAME" // only the operator can decide
 	case o.Costs():
 		command += " --node " + store.ShellWord(o.Best.Name)

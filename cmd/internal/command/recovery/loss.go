@@ -41,12 +41,12 @@ func lossDescriptions(o *node.Outlook) (all []string) {
 // lossText describes what a recovery would lose, as far as that can be known.
 func lossText(o *node.Outlook) (lines []output.Pair) {
 	all := lossDescriptions(o)
-	if !o.Majority && len(all) == 0 {
+	if !restartSuffices(o) && len(all) == 0 {
 		all = append(all, "nothing from these directories")
 	}
 
 	switch n := len(o.Missing); {
-	case o.Majority:
+	case restartSuffices(o):
 	case n == 1:
 		all = append(all, "any changes that only the missing voter had (cannot be determined)")
 	case n > 1:
@@ -54,7 +54,7 @@ func lossText(o *node.Outlook) (lines []output.Pair) {
 	}
 
 	lines = repeatKey("lost", all)
-	if o.Unsure > 0 && !o.Majority {
+	if o.Unsure > 0 && !restartSuffices(o) {
 		lines = append(lines, output.Pair{"kept", "the entire log; " + unsureText(o.Unsure)})
 	}
 	return lines

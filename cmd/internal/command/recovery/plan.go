@@ -26,6 +26,9 @@ acknowledged change that any of the directories has. Changes that only the lost 
 cannot be determined. With --node, the plan shows what would be lost by recovering from that
 node instead.
 
+If members were reverted to older copies of their disks, no directory may have every change.
+The plan then reports a "conflict" (in JSON, "forked"), and you have to choose a node.
+
 The command tries each member's last known address for up to two seconds, and lists the nodes
 that respond ("running"). If any does, "recover run" refuses to recover the cluster. It also
 lists directories that end at the same log entry but have different states ("mismatch").

@@ -55,6 +55,8 @@ func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 		hint = "do not start the node with the data in " + s.Dir + ": move the contents of its data directory aside, and join it again"
 	case isRunning(o, s):
 		hint = s.Dir + " is a copy, and its node is running elsewhere; to recover, stop all running nodes first"
+	case s.Ahead || o.Forked: // starting the node would not help
+		hint = stop
 	}
 
 	return store.Errorf(store.CodeRefused, "%s", answersText(o)).WithHint("%s\nnothing was changed", hint)

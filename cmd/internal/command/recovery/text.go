@@ -40,6 +40,9 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 		if len(o.Answers) > 0 {
 			lines = append(lines, output.Pair{"running", answersText(o)})
 		}
+		if o.Forked {
+			lines = append(lines, output.Pair{"conflict", forkedText})
+		}
 		for i, d := range o.Differ {
 			lines = append(lines, output.Pair{map[bool]string{true: "mismatch"}[i == 0], differText(d)})
 		}
@@ -69,6 +72,8 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 		switch {
 		case s.Begun != 0:
 			state = "unfinished"
+		case s.Whole() && s.Ahead:
+			state = "ahead"
 		case s.Whole() && len(s.Faults) == 0:
 			state = "intact"
 		case s.Whole():
@@ -118,7 +123,7 @@ func votersText(o *node.Outlook) string {
 		}
 		text += ", missing " + strings.Join(names, ", ")
 	}
-	if o.Majority {
+	if restartSuffices(o) {
 		return text + ": this is a majority, so start these nodes; no recovery is needed"
 	}
 	return text

@@ -139,8 +139,8 @@ func ready(w http.ResponseWriter, r *http.Request, n *Running) {
 		http.Error(w, "not ready: "+h.Reason, http.StatusServiceUnavailable)
 	default:
 		fmt.Fprintf(w, "ready: leader %s, index %d\n", h.Leader, h.Index)
-		if h.Files != "" {
-			fmt.Fprintf(w, "this node's published files are out of date: %s\n", h.Files)
+		if h.Files != "" { // the reason may name a tenant's file, and this endpoint is open to everyone
+			fmt.Fprintln(w, "this node's published files are out of date; see: cpctl cluster health")
 		}
 	}
 }

@@ -80,6 +80,11 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 		}
 	}
 
+	n.health.Files = "write tenants/globex/tenant.json: permission denied"
+	if code, body := get(t, s, "/readyz"); code != 200 || !strings.Contains(body, "out of date") || strings.Contains(body, "globex") {
+		t.Errorf("/readyz with outdated files: %d %q, want it to say so without a path", code, body)
+	}
+
 	// /livez must succeed without a quorum, or an orchestrator would restart all
 	// nodes.
 	n.health = cluster.HealthAnswer{Reason: "there is no leader"}

@@ -58,6 +58,10 @@ func makePrivate(path string, want os.FileMode) (warning string, err error) {
 // files are incomplete during that time, so a node refuses to start.
 const OfflineFile = "offline.json"
 
+// AheadFile exists if the node has stopped because its leader lacked entries that it had applied. The
+// node does not start until a recovery or an operator removes the file.
+const AheadFile = "ahead.json"
+
 // IsSpare reports whether a directory that contains name still counts as empty. This applies to
 // the lock file, lost+found, the backups and a partially written [OfflineFile].
 func IsSpare(name string) bool {

@@ -16,6 +16,9 @@ import (
 // last term, then highest index) holds every committed entry that any survivor holds. Its directory
 // is the best choice, provided it is intact. The index that a node has exposed to readers is weaker
 // evidence, because it lags behind the log.
+//
+// None of that holds if voters were reverted to older copies of their disks. The logs then fork, each
+// branch may have acknowledged changes, and only the operator can choose between them.
 type Outlook struct {
 	All      []*Survivor
 	Best     *Survivor // nil if no directory is intact
@@ -23,7 +26,8 @@ type Outlook struct {
 	Why      string    // why Best was selected
 	Voters   int       // number of voters in the last known configuration
 	Missing  []cluster.Member
-	Majority bool // a majority of the voters could start unchanged, so no recovery is needed
+	Majority bool // a majority of the voters could start unchanged, so no recovery is needed unless Forked is set
+	Forked   bool // the directories show that some members have continued without acknowledged changes
 	Lost     []Loss
 	Unsure   int            // number of kept changes that may never have been acknowledged
 	Differ   [][2]*Survivor // pairs of intact directories with the same last entry but different states
@@ -63,21 +67,38 @@ func Judge(all []*Survivor) (*Outlook, error) {
 	o.countVoters()
 	o.Differ = differing(ranked)
 	o.findLosses()
+	o.Forked = o.forked()
 	o.Why = o.reason()
 	return o, nil
 }
 
-// compareEnds sorts the most up-to-date log first. Ties go to voters, and then to the node that
-// has exposed the higher index to readers.
+// compareEnds sorts the most up-to-date log first, unless a node was ahead of its leader, whose log may
+// end later. Ties go to voters, and then to the node that has exposed the higher index to readers.
 func compareEnds(a, b *Survivor) int {
-	votes := 0
-	if a.Votes() != b.Votes() {
-		votes = 1
-		if a.Votes() {
-			votes = -1
-		}
+	return cmp.Or(
+		trueFirst(a.Ahead, b.Ahead),
+		cmp.Compare(b.LastTerm, a.LastTerm),
+		cmp.Compare(b.LastIndex, a.LastIndex),
+		trueFirst(a.Votes(), b.Votes()),
+		cmp.Compare(b.Shown, a.Shown),
+	)
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
 	}
-	return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), votes, cmp.Compare(b.Shown, a.Shown))
+	return 1
+}
+
+// forked returns the value of [Outlook.Forked]. Acknowledged changes that only a damaged directory has
+// prove nothing, unless a majority lacks them.
+func (o *Outlook) forked() bool {
+	marked := len(o.All) > 1 && slices.ContainsFunc(o.All, func(s *Survivor) bool { return s.Ahead })
+	return marked || slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged && (o.Majority || l.Of.Whole()) })
 }
 
 // countVoters finds out which voters are missing, and whether those that could start are a
@@ -142,6 +163,10 @@ func (o *Outlook) reason() string {
 		unusable = "; " + strings.Join(damaged, " and ") + " cannot be used"
 	}
 	switch {
+	case best.Ahead:
+		return "it has acknowledged changes that its leader lacked" + unusable
+	case o.Forked:
+		return "it has the latest log entry among the intact directories " + end + ", but another one has changes that it lacks" + unusable
 	case alone:
 		return "it is the only intact directory" + unusable
 	case sameEnd && len(o.Differ) > 0:

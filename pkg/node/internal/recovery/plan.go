@@ -86,7 +86,10 @@ func (p *plan) finish(d *home.Dir) error {
 		return err
 	}
 
-	// 2. Replace the credentials and node.json.
+	// 2. Replace the credentials and node.json. The node no longer has a leader that it could be ahead of.
+	if err := disk.Remove(d.Disk, d.File(home.AheadFile)); err != nil {
+		return err
+	}
 	credentials := pki.Credentials{CertPEM: []byte(p.CertPEM), KeyPEM: keyPEM, CAPEM: []byte(p.CAPEM)}
 	if err := d.ReplaceTLS(credentials); err != nil {
 		return err

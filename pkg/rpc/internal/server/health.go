@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/member/fullnode"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -42,7 +43,10 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 	switch progress := s.node.Progress(); {
 	case progress.Degraded:
 		if err := s.node.WaitPublished(ctx, index); err != nil { // does not block while the node is degraded
-			h.Files = err.Error()
+			h.Files = "the node cannot write them"
+			if access.Check(by.Actor, access.Status, "") == nil { // the error may name another tenant's file
+				h.Files = err.Error()
+			}
 		}
 	case progress.Published == 0:
 		// A new node begins to publish only now, and scripts read its files as soon as it is ready.
@@ -80,7 +84,7 @@ func (s *Server) ready(ctx context.Context, by Caller) (uint64, error) {
 			return 0, err
 		}
 	}
-	index, err := onLeader(ctx, s, by, peerReady, struct{}{})
+	index, err := s.checkedIndex(ctx, by, peerReady)
 	if err != nil {
 		return 0, err
 	}

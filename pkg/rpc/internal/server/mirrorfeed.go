@@ -107,20 +107,24 @@ func (s *Server) recordRejectedMirror(by access.Actor, goodbye *protocol.Goodbye
 }
 
 // catchUpForMirror implements [feed.Options.CatchUp].
-func (s *Server) catchUpForMirror(ctx context.Context) error {
+func (s *Server) catchUpForMirror(ctx context.Context) (current bool, err error) {
 	if _, ok := s.node.Leader(); !ok {
-		return nil
+		return false, nil
 	}
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	index, err := s.readIndex(asking)
+	if errors.Is(err, store.ErrIntegrity) { // this node is ahead of its leader, and is stopping
+		return false, err
+	}
 	if err != nil {
-		return nil // serve the mirror anyway; heartbeats tell it how stale this node may be
+		return false, nil // serve the mirror anyway; heartbeats tell it how stale this node may be
 	}
 
 	applying, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return s.node.WaitApplied(applying, index)
+	err = s.node.WaitApplied(applying, index)
+	return err == nil, err
 }
 
 // auditMirror implements [feed.Options.Audit].

@@ -471,6 +471,9 @@ func (all *survey) addTo(st *cluster.Status, withGates bool) {
 func (m *mirrorReport) countIn(summary *cluster.MirrorSummary) {
 	if !m.connected() {
 		summary.Disconnected++
+		if m.Reason == cluster.MirrorAhead {
+			summary.Ahead++
+		}
 		return
 	}
 	summary.Connected++

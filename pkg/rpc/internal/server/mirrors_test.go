@@ -39,7 +39,7 @@ func TestMirrorsAreCountedOnceAcrossMembers(t *testing.T) {
 		st := &cluster.Status{Nodes: []cluster.NodeStatus{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
 		all.addTo(st, false)
 		got := fmt.Sprint(st.Mirrors, st.Nodes[0].Mirrors, st.Nodes[1].Mirrors, st.Nodes[2].Mirrors)
-		if want := "&{2 1 2 0 [n3]} &{0 0 2 0 []} &{2 1 0 0 []} <nil>"; got != want {
+		if want := "&{2 1 2 0 0 [n3]} &{0 0 2 0 0 []} &{2 1 0 0 0 []} <nil>"; got != want {
 			t.Errorf("the summaries of the cluster and its nodes are %s, want %s", got, want)
 		}
 	}

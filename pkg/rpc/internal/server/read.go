@@ -7,6 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -17,11 +18,21 @@ import (
 // readIndex returns the leader's read index. The request changes nothing, so a lost response is
 // CodeUnavailable, and never an unknown outcome.
 func (s *Server) readIndex(ctx context.Context) (uint64, error) {
-	index, err := onLeader(ctx, s, Caller{}, peerReadIndex, struct{}{})
+	index, err := s.checkedIndex(ctx, Caller{}, peerReadIndex)
 	if errors.Is(err, store.ErrUnknown) {
 		return 0, store.Errorf(store.CodeUnavailable, "%v", err)
 	}
 	return index, err
+}
+
+// checkedIndex calls a method that returns the leader's read index. It fails if this node is ahead of
+// that index, so that no read, mirror or health check takes such a node for current.
+func (s *Server) checkedIndex(ctx context.Context, by Caller, method *Method[struct{}, uint64]) (uint64, error) {
+	request := func() (uint64, error) { return onLeader(ctx, s, by, method, struct{}{}) }
+	if node, ok := s.node.(fullnode.AheadChecker); ok {
+		return node.CheckReadIndex(request)
+	}
+	return request()
 }
 
 // AskReadIndex requests the leader's read index on behalf of this node.

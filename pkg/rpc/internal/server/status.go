@@ -60,6 +60,7 @@ func (s *Server) memberStatus(ctx context.Context) (*cluster.Status, error) {
 		CommitIndex:   self.Commit,
 		Level:         level(s.node.Image().Counters().Level),
 		Counts:        s.node.Image().Counts(),
+		Joining:       s.isJoining(),
 		Nodes:         make([]cluster.NodeStatus, len(members)),
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -88,9 +90,25 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 	return answer, nil
 }
 
-// waitHere waits for this node's files and mirrors. unpublished is the reason why the files lack the
-// change, if they do.
+// waitHere waits for this node's files and mirrors. unpublished is the reason why the files may lack
+// the change, if they do.
 func (s *Server) waitHere(ctx context.Context, req *cluster.WaitRequest) (mirrors []feed.Mirror, unpublished string) {
+	mirrors, unpublished = s.waitForIndex(ctx, req)
+	node, ok := s.node.(fullnode.AheadChecker)
+	if !ok {
+		return mirrors, unpublished
+	}
+	if err := node.CheckNotAhead(ctx); err != nil { // the index may then be that of another change
+		for i := range mirrors {
+			mirrors[i].Confirmed = false
+		}
+		unpublished = cmp.Or(unpublished, "cannot check its state against the leader's: "+err.Error())
+	}
+	return mirrors, unpublished
+}
+
+// waitForIndex is like waitHere, but relies on log indexes alone.
+func (s *Server) waitForIndex(ctx context.Context, req *cluster.WaitRequest) (mirrors []feed.Mirror, unpublished string) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTime(req))
 	defer cancel()
 	if err := s.node.WaitPublished(ctx, req.Index); err != nil {
@@ -185,6 +203,9 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 			list = &stopped
 		}
 		*count++
+		if m.Reason == cluster.MirrorAhead {
+			tally.Ahead++
+		}
 		if bound == "" || slices.Equal(m.Tenants, []string{bound}) {
 			*list = append(*list, entry)
 		}

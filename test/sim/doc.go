@@ -25,6 +25,10 @@
 // -run Operations lets each operation of a cluster be followed by a join and by both rotations.
 // -run InterruptedJoin stops a join at each of its stages.
 //
+// -run Revert returns members to earlier copies of their disks, and restarts those that exit. It checks
+// that no member confirms a change that it lacks. In all other tests, a node that exits is a failure, so
+// they show that other faults are never mistaken for a revert.
+//
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //
 //   - a follower installed a snapshot,

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -25,7 +26,15 @@ type stateChecker struct {
 	served        map[string]uint64 // like indexes, but only of the states that were readable
 	droppedStages map[string]bool   // by stage ID
 	revisions     []mixture.State   // the first state of each revision
+
+	// After a revert, the states may fork, and are only recorded.
+	mayFork  bool
+	branches map[position]string // the first digest at each position
+	forks    []position          // those at which a second digest was seen
 }
+
+// position identifies a log entry, unless a revert has led to two leaders in one term.
+type position struct{ term, index uint64 }
 
 func newStateChecker(t *testing.T) *stateChecker {
 	return &stateChecker{
@@ -34,6 +43,7 @@ func newStateChecker(t *testing.T) *stateChecker {
 		indexes:       map[string]uint64{},
 		served:        map[string]uint64{},
 		droppedStages: map[string]bool{},
+		branches:      map[position]string{},
 	}
 }
 
@@ -43,7 +53,7 @@ func (c *stateChecker) watch(ctx context.Context, n *node.Node) {
 	for current := previous; ctx.Err() == nil && c.check(n, previous, current); previous, current = current, n.Image() {
 		err := n.WaitApplied(ctx, current.Index+1)
 		if err != nil {
-			if ctx.Err() == nil {
+			if ctx.Err() == nil && !c.forksAllowed() { // a fork may be reported as drift
 				c.t.Errorf("node %s: %v", n.Name(), err)
 			}
 			return
@@ -55,6 +65,16 @@ func (c *stateChecker) check(n *node.Node, previous, current *store.Image) (ok b
 	name, isServed := n.Name(), n.Readable() == nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	at := position{current.Term, current.Index}
+	if first, seen := c.branches[at]; !seen {
+		c.branches[at] = current.StateDigest()
+	} else if first != current.StateDigest() {
+		c.forks = append(c.forks, at)
+	}
+	if c.mayFork {
+		return true
+	}
 
 	if last := c.served[name]; current.Index < last {
 		c.t.Errorf("node %s went back from index %d to %d", name, last, current.Index)
@@ -80,6 +100,27 @@ func (c *stateChecker) check(n *node.Node, previous, current *store.Image) (ok b
 		c.droppedStages[stage.ID] = true
 	}
 	return true
+}
+
+// allowForks ends the checks, because a disk is about to be reverted.
+func (c *stateChecker) allowForks() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mayFork = true
+}
+
+func (c *stateChecker) forksAllowed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mayFork
+}
+
+// isUndetectable reports whether new entries have reached the state that a node had when the forks began,
+// in the same term. Raft cannot tell such logs apart.
+func (c *stateChecker) isUndetectable(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.forks, func(at position) bool { return at.index >= c.indexes[name] })
 }
 
 // indexesOf returns the indexes of a node's latest state and of its latest readable one.

@@ -66,6 +66,9 @@ var tenantNotFound = lazy.Regexp(strings.Replace(errtext.TenantNotFound, "%q", d
 // foundTenant reports whether p is about something that is missing in an existing tenant. The name is then in
 // doubt, and not the cluster.
 func (e *Env) foundTenant(p problem) bool {
+	if IsAmong(e.command, []string{"client verify-secret"}) {
+		return false // it reports a missing tenant as a missing client
+	}
 	usesTenant := IsAmong(e.command, []string{"tenant", "client", "scope", "key", "session"})
 	return p.Code == store.CodeNotFound && usesTenant && !tenantNotFound().MatchString(p.Message)
 }

@@ -377,6 +377,14 @@ chgrp 23456 'old file' && chmod g+r 'old file'
 			}
 		})
 	}
+	t.Run("a narrow terminal does not break the command", func(t *testing.T) {
+		mustSucceed(t, errors.Join(os.WriteFile("shared.tgz", nil, 0o600), os.Chmod("shared.tgz", 0o640)))
+		w := shellWorld(t)
+		w.Terminal, w.Columns = true, 30
+		if r := w.Run("snapshot", "save", "shared.tgz"); !strings.Contains(r.Err, " shared.tgz && chmod g+r shared.tgz\n") {
+			t.Errorf("stderr = %q, want the command on one line", r.Err)
+		}
+	})
 	t.Run("the group keeps its access", func(t *testing.T) {
 		privilege.NeedRoot(t, "give a file to another group")
 		if stderr := replace(t, "key export -t acme --group 23456 --out", 0o640, -1, 23456); stderr != "" {

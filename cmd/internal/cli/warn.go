@@ -39,14 +39,15 @@ func IsServer(e *Env) bool { return IsAmong(e.command, serverCommands) }
 
 // Warn prints a warning on stderr, and never stops the command. It is for a command's effect, which includes all
 // of the leader's warnings, and for anything that a working job may do on purpose. If those stopped a command,
-// they would block lockouts, undos and restores.
+// they would block lockouts, undos and restores. Lines after the first are commands to run.
 func Warn(e *Env, visibility Visibility, format string, args ...any) {
 	if e.Flags.quiet && visibility == UnlessQuiet {
 		return
 	}
-	text := fmt.Sprintf(format, args...)
-	for line := range strings.SplitSeq("warning: "+text, "\n") { // further lines are commands to run
-		PrintStderr(e, line)
+	text, commands, _ := strings.Cut(fmt.Sprintf(format, args...), "\n")
+	PrintStderr(e, "warning: "+text)
+	for line := range strings.Lines(commands) { // not wrapped, so that they can be copied
+		writeLine(e.Err, 0, 0, strings.TrimSpace(RepeatSelection(e, line)))
 	}
 }
 

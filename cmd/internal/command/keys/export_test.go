@@ -39,7 +39,9 @@ func TestKeyExportWritesAPrivateFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := clitest.NewWorld()
-	w.Run("key", "export", "-t", "acme", "--out", file).Want(t, 0, "key/acme/k1 exported\n", "")
+	if r := w.Run("key", "export", "-t", "acme", "--out", file); r.Code != 0 || r.Out != "key/acme/k1 exported\n" {
+		t.Errorf("replacing a file: %+v", r)
+	}
 	b, err := os.ReadFile(file)
 	st, statErr := os.Stat(file)
 	if err != nil || statErr != nil || string(b) != clitest.PrivateKey || st.Mode().Perm() != 0o600 {

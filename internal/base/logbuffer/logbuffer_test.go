@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"sync"
 	"syscall"
@@ -122,6 +123,30 @@ func TestFailedWritesAreReportedAsDropped(t *testing.T) {
 	}
 	if got := f.text.String(); got != "3 dropped\nkept\n" || w.Dropped() != 3 {
 		t.Errorf("got %q, and a count of %d", got, w.Dropped())
+	}
+}
+
+func TestStderrReportsDroppedLinesInTheLogFormat(t *testing.T) {
+	const message = "log lines were dropped because stderr was blocked or failed"
+	for format, want := range map[string]string{
+		"text": `level=WARN msg="` + message + `" lines=1`,
+		"json": `"level":"WARN","msg":"` + message + `","lines":1`,
+	} {
+		f := &flakyStream{err: syscall.ENOSPC}
+		w := logbuffer.NewStderr(f, format, slog.LevelWarn)
+		io.WriteString(w, "lost\n")
+		f.await(t, 1)
+
+		f.mu.Lock()
+		f.err = nil
+		f.mu.Unlock()
+		io.WriteString(w, "kept\n")
+		if err := w.Close(); err != nil {
+			t.Errorf("close: %v", err)
+		}
+		if got := f.text.String(); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want a line with %s", format, got, want)
+		}
 	}
 }
 

@@ -26,8 +26,9 @@ import (
 // later entries or a snapshot would overwrite it, so a marker keeps the node from starting again.
 // Reporting drift would be wrong, because a repair erases the log.
 //
-// The detection is best effort. It misses a node that first returns when the leader has compacted its
-// log, or when new entries that reuse the lost ones' term have reached the node's index.
+// The detection is best effort. It misses a node that first returns when it or the leader has compacted
+// its log, or when new entries that reuse the lost ones' term have reached the node's index. A node that
+// joined after the copy was made is no longer a member, and never hears from the leader.
 
 const (
 	// maxCheckAge is how long a passed check lets a node confirm changes. A running node checks every
@@ -105,7 +106,8 @@ type guardedLog struct {
 func (l guardedLog) DeleteRange(min, max uint64) error {
 	applied := l.node.Image()
 	first, err := l.FirstIndex()
-	if err == nil && first < min && min <= applied.Index {
+	conflicts := err == nil && first > 0 && first < min
+	if conflicts && min <= applied.Index {
 		// After an interrupted installation of a snapshot, the log may still have a deposed leader's
 		// entries below the applied index. Those were never applied, and must be replaced.
 		var entry raft.Log
@@ -152,6 +154,7 @@ func (n *Node) aheadError(finding string) error {
 	return store.Errorf(store.CodeIntegrity, "%s: some members were probably reverted to an older copy of their disks", finding).
 		WithHint("keep this data directory: it may have the only copy of acknowledged changes, such as revocations\n"+
 			"stop all members, and compare their directories: cpctl recover plan --dir %s --dir OTHER_DIR\n"+
+			"recover from a member that was not reverted, which may not be this one\n"+
 			"see: docs/reference/recovery.md#revert-to-a-disk-snapshot\n"+
 			"to overrule this and start the node, which may erase those changes: rm %s",
 			store.ShellWord(n.dir.Path), store.ShellWord(n.dir.File(home.AheadFile)))

@@ -118,11 +118,6 @@ func TestRecoveryFromAMemberThatIsAheadKeepsARevocation(t *testing.T) {
 	revert2()
 
 	// Even before a member has noticed, the directories do not pass for a healthy majority.
-	n1.Start()
-	n2.Start()
-	w.Await(n1, n2)
-	n1.Kill()
-	n2.Kill()
 	dirs := "--dir " + n1.Dir + " --dir " + n2.Dir + " --dir " + n3.Dir
 	wantConflict := func() {
 		t.Helper()
@@ -133,6 +128,12 @@ func TestRecoveryFromAMemberThatIsAheadKeepsARevocation(t *testing.T) {
 			t.Errorf("the advice is wrong:\n%s", text)
 		}
 	}
+	wantConflict()
+	n1.Start()
+	n2.Start()
+	w.Await(n1, n2)
+	n1.Kill()
+	n2.Kill()
 	wantConflict()
 
 	n1.Start()
@@ -152,7 +153,8 @@ func TestRecoveryFromAMemberThatIsAheadKeepsARevocation(t *testing.T) {
 	n2.Stop()
 	wantConflict()
 	wantOutput(t, w.try("recover plan", dirs), 0, `(?s)\nn3 [^\n]* ahead .*\nbest +n3 `)
-	wantOutput(t, w.try("recover run --yes --dir", n3.Dir), 0, "recovered")
+	wantOutput(t, w.try("recover run --yes --dir", n3.Dir), 8, "^$") // a member that stops may be a reverted one
+	wantOutput(t, w.try("recover run --yes --node n3 --dir", n3.Dir), 0, "recovered")
 	n3.Start()
 	w.Await(n3)
 	until(t, "the mirror follows the recovered cluster", func() bool {

@@ -60,7 +60,7 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 		return best, nil // the operator named a node or is resuming a recovery, so skip the checks below
 	case o.Forked:
 		return nil, store.Errorf(store.CodeRefused, "%s", forkedText).
-			WithHint("see what each choice loses: cpctl recover plan%s --node NAME\nthen choose a node: --node NAME", dirFlags(o.All))
+			WithHint("see what each choice loses: cpctl recover plan%s --node NAME\nthen choose a node that was not reverted: --node NAME", dirFlags(o.All))
 	case o.Majority:
 		reason := "the only voter's directory is available"
 		if o.Voters > 1 {

@@ -41,7 +41,7 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 			lines = append(lines, output.Pair{"running", answersText(o)})
 		}
 		if o.Forked {
-			lines = append(lines, output.Pair{"conflict", forkedText})
+			lines = append(lines, repeatKey("conflict", []string{forkedText, "choose a node that was not reverted"})...)
 		}
 		for i, d := range o.Differ {
 			lines = append(lines, output.Pair{map[bool]string{true: "mismatch"}[i == 0], differText(d)})

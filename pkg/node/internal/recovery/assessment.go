@@ -27,7 +27,7 @@ type Outlook struct {
 	Voters   int       // number of voters in the last known configuration
 	Missing  []cluster.Member
 	Majority bool // a majority of the voters could start unchanged, so no recovery is needed unless Forked is set
-	Forked   bool // the directories show that some members have continued without acknowledged changes
+	Forked   bool // some members have continued without acknowledged changes, or would if they were started
 	Lost     []Loss
 	Unsure   int            // number of kept changes that may never have been acknowledged
 	Differ   [][2]*Survivor // pairs of intact directories with the same last entry but different states
@@ -94,11 +94,25 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// forked returns the value of [Outlook.Forked]. Acknowledged changes that only a damaged directory has
-// prove nothing, unless a majority lacks them.
+// forked returns the value of [Outlook.Forked].
 func (o *Outlook) forked() bool {
-	marked := len(o.All) > 1 && slices.ContainsFunc(o.All, func(s *Survivor) bool { return s.Ahead })
-	return marked || slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged && (o.Majority || l.Of.Whole()) })
+	if slices.ContainsFunc(o.All, func(s *Survivor) bool { return s.Ahead }) {
+		return true
+	}
+	// Acknowledged changes that only a damaged directory has prove nothing, unless a majority lacks them.
+	if slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged && (o.Majority || l.Of.Whole()) }) {
+		return true
+	}
+
+	// The logs have not forked yet, but would if a majority that lacks acknowledged entries started first.
+	lacking := 0
+	for _, m := range o.Best.Members {
+		lacks := func(s *Survivor) bool { return s.NodeID == m.ID && s.Whole() && s.LastIndex < o.Best.Shown }
+		if m.Voter && slices.ContainsFunc(o.All, lacks) {
+			lacking++
+		}
+	}
+	return lacking > o.Voters/2
 }
 
 // countVoters finds out which voters are missing, and whether those that could start are a
@@ -164,8 +178,8 @@ func (o *Outlook) reason() string {
 	}
 	switch {
 	case best.Ahead:
-		return "it has acknowledged changes that its leader lacked" + unusable
-	case o.Forked:
+		return "it has acknowledged changes that its leader lacked, but may itself have been reverted" + unusable
+	case o.Forked && o.Costs():
 		return "it has the latest log entry among the intact directories " + end + ", but another one has changes that it lacks" + unusable
 	case alone:
 		return "it is the only intact directory" + unusable

@@ -20,7 +20,7 @@ func TestSnapshotSave(t *testing.T) {
 	good := clitest.EmptyArchive(t)
 	t.Run("to a file, in place of what is there", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "b.tgz")
-		if err := os.WriteFile(path, []byte("old"), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		w := clitest.NewWorld()

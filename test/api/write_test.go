@@ -283,6 +283,14 @@ func TestRoutesForSingleObjects(t *testing.T) {
 				}
 			}
 		}
+
+		soon := time.Now().Add(time.Hour).Unix()
+		for bound, wantChanges := range map[string]bool{"since": false, "until": true} {
+			path := fmt.Sprintf("/v1/history?%s=%d", bound, soon)
+			if got := decode(node.want(200, "", "GET", path, "").body).Items; (len(got) > 0) != wantChanges {
+				t.Errorf("GET %s returns %d changes, want some: %t", path, len(got), wantChanges)
+			}
+		}
 	})
 
 	run("streams", func(t *testing.T, node *apiClient, tenant string) {

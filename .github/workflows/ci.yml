@@ -20,7 +20,7 @@ jobs:
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
-  newest: # new users have the newest Go
+  newest: # new users have the newest Go, and the releases are built with it
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -25,6 +25,11 @@ OBJECT            WHAT TO DO
 client/acme/web   use https, or an address on the loopback interface
 tenant/acme       make keys with: cpctl key rotate -t acme
 `},
+		{"wide characters", Table{Titles: []string{"NAME", "AGE>"}, Rows: [][]string{{"日本語", "3h"}, {"Müller", "15m"}}}, 0, `
+NAME     AGE
+日本語    3h
+Müller   15m
+`},
 		{"texts are wrapped, and a command stays whole", findings, 50, `
 OBJECT            WHAT TO DO
 client/acme/web   use https, or an address on the

@@ -2,14 +2,17 @@ package wire
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
 	"iter"
 	"math"
 	"runtime"
+	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/parallel"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -139,9 +142,23 @@ func (b *lineBatch[T]) decode() {
 	defer func() { b.lines = nil }()
 	b.list = make([]T, len(b.lines))
 	for i, line := range b.lines {
-		b.err = json.Unmarshal(line, &b.list[i])
+		b.err = decodeLine(line, &b.list[i])
 		if b.err != nil {
 			return
 		}
 	}
+}
+
+// decodeLine is like [json.Unmarshal], but scans an item that has only a document once instead of
+// twice. The result may share memory with line.
+func decodeLine(line []byte, v any) error {
+	if item, ok := v.(*cluster.StateItem); ok {
+		doc, starts := bytes.CutPrefix(line, []byte(`{"document":`))
+		doc, ends := bytes.CutSuffix(doc, []byte("}\n"))
+		if starts && ends && json.Valid(doc) {
+			item.Document = slices.Clip(bytes.TrimSpace(doc))
+			return nil
+		}
+	}
+	return json.Unmarshal(line, v)
 }

@@ -2,12 +2,15 @@ package wire
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -41,6 +44,26 @@ func TestReadLinesRejectsMalformedInput(t *testing.T) {
 	} {
 		if got, err := ReadLines[int](strings.NewReader(c.text)); err == nil || c.want != nil && !errors.Is(err, c.want) {
 			t.Errorf("a list that is %s: %d numbers, %v", caseName, len(got), err)
+		}
+	}
+}
+
+func TestDecodeLineAgreesWithUnmarshal(t *testing.T) {
+	for _, line := range []string{
+		`{"document":{"kind":"client","name":"}\u2028"}}`,
+		`{"document": {"kind": "client"} }`,
+		`{"document":null}`,
+		`{"document":{},"exports":[{"kid":"k"}]}`,
+		`{"document":{},"newer":{}}`,
+		`{"document":{"a":1},"document":{"a":2}}`,
+		`{"document":{"kind":}}`,
+		`{"document":{}`,
+		`{"document":}`,
+	} {
+		var got, want cluster.StateItem
+		err, wantErr := decodeLine([]byte(line+"\n"), &got), json.Unmarshal([]byte(line), &want)
+		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
+			t.Errorf("decodeLine(%s) = %+v, %v, want %+v, %v", line, got, err, want, wantErr)
 		}
 	}
 }

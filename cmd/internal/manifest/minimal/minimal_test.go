@@ -62,6 +62,9 @@ func wantManifest(t *testing.T, ref store.Ref, doc []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if want, err := ofDecoded(doc); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("Of(%s) = %s, but without the fast path, it is %s, %v", ref, got, want, err)
+	}
 	d, err := read(doc)
 	if err != nil {
 		t.Fatal(err)
@@ -204,6 +207,46 @@ func TestManifestKeepsUnknownFields(t *testing.T) {
 	got, err := Of([]byte(doc))
 	if err != nil || !strings.Contains(string(got), `"region": "eu"`) || !strings.Contains(string(got), `"grace":"1m"`) || strings.Contains(string(got), "revision") {
 		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestManifestTakesTheFastPathOnlyForCanonicalClients(t *testing.T) {
+	const manifest = `{"redirect_uris":["https://a.example/cb"],"access_token_ttl":"1h","labels":{"a":"1","b":"2"}}`
+	shown, err := shownDocument(t, store.Ref{Kind: "client", Tenant: "acme", Name: "web"}, []byte(manifest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sent := string(store.AppendCompact(nil, shown))
+
+	for _, c := range []struct {
+		name, old, updated string
+		wantFast           bool
+	}{
+		{"as a node sends it", `"web"`, `"web"`, true},
+		{"other scopes", `["openid"]`, `["email","openid"]`, true},
+		{"no scopes", `["openid"]`, `[]`, true},
+		{"null scopes", `["openid"]`, `null`, false},
+		{"another derived field", `"application_type":"web"`, `"application_type":"native"`, false},
+		{"unknown field", `"enabled"`, `"region":"eu","enabled"`, false},
+		{"server-set field of another kind", `"enabled"`, `"session_revocations":[],"enabled"`, false},
+		{"missing field", `"description":"",`, ``, false},
+		{"reordered fields", `"client_name":"","description":""`, `"description":"d","client_name":"n"`, false},
+		{"unsorted labels", `"a":"1","b":"2"`, `"b":"2","a":"1"`, false},
+		{"needless escape", `"client_name":""`, `"client_name":"\u0041"`, false},
+		{"other form of a duration", `"1h"`, `"60m"`, false},
+		{"invalid by a newer rule", `https://a.example/cb`, `https://a.example/cb#x`, false},
+	} {
+		if !strings.Contains(sent, c.old) {
+			t.Fatalf("%s: the document lacks %s: %s", c.name, c.old, sent)
+		}
+		doc := []byte(strings.Replace(sent, c.old, c.updated, 1))
+		if fast := ofUsualClient(doc) != nil; fast != c.wantFast {
+			t.Errorf("%s: fast path = %t, want %t", c.name, fast, c.wantFast)
+		}
+		got, _ := Of(doc)
+		if want, err := ofDecoded(doc); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: Of = %s, want %s, %v", c.name, got, want, err)
+		}
 	}
 }
 

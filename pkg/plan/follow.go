@@ -3,6 +3,7 @@ package plan
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -198,14 +199,14 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	o := Object{Name: ref.String(), path: path, NeedsSecret: next.needsSecret}
 	exists := doc != nil && doc.Revision > 0
 	if exists {
-		// Compare the documents both before and after setting the owner. If only the ownership record
-		// differs, the change is an adoption and not an update.
+		// Compare the documents before setting the owner. If only the ownership record differs, the
+		// change is an adoption and not an update.
 		o.Revision = doc.Revision
 		sameValues := bytes.Equal(store.Encode(next.value), doc.Bytes)
+		sameOwnership := equalApplied(*next.applied, applied)
 		*next.applied = applied
-		identical := bytes.Equal(store.Encode(next.value), doc.Bytes)
 		switch {
-		case identical && sameValues, sameValues && ref.Kind == kinds.Tenant && p.KeepTenants:
+		case sameValues && sameOwnership, sameValues && ref.Kind == kinds.Tenant && p.KeepTenants:
 			p.plan.Unchanged++
 			return nil
 		case sameValues:
@@ -261,6 +262,14 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	}
 	p.plan.Objects = append(p.plan.Objects, o)
 	return nil
+}
+
+// equalApplied reports whether two ownership records, which may be nil, have the same encoding.
+func equalApplied(a, b *store.Applied) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Owner == b.Owner && slices.Equal(a.Fields, b.Fields)
 }
 
 // recordOperatorChange restricts a client's registration access token when an operator changes the

@@ -220,6 +220,17 @@ func TestNestedFieldsAreManagedIndividually(t *testing.T) {
 	}
 }
 
+// A manifest that starts to set a field to its current value changes only the ownership record.
+func TestApplyAdoptsAField(t *testing.T) {
+	w := newWorld(t)
+	w.apply(mine, acme, `scope/acme/read {}`)
+	for _, want := range []string{"=scope/acme/read", ""} {
+		if got := summary(w.apply(mine, acme, `scope/acme/read {"description":""}`)); got != want {
+			t.Errorf("plan = %q, want %q", got, want)
+		}
+	}
+}
+
 // Apply adopts an object that was created some other way. Only its ownership record
 // changes.
 func TestApplyAdoptsAnUnmanagedObject(t *testing.T) {

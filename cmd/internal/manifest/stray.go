@@ -102,12 +102,13 @@ func hideStrayKeys(n *yaml.Node, topLevel bool, textAt scalarText) {
 		return
 	}
 
-	afterSecret := false
+	afterRenamed := false
 	for i := 0; i < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		name := key.Value
 		mayLackColon := n.Style&yaml.FlowStyle != 0 || key.Column > n.Column // the latter follows "? "
 		if mayLackColon && isEmptyNode(value) && knownName(name) != name {
+			afterSecret := afterRenamed || (i > 0 && n.Content[i-1].Kind == yaml.ScalarNode && store.SecretKey(n.Content[i-2].Value))
 			isOdd := !lowercaseName().MatchString(name)
 			isInvalid := topLevel && (isOdd || afterSecret)
 			isSuspect := (afterSecret && isOdd) || mentionsSecret(name)
@@ -117,7 +118,7 @@ func hideStrayKeys(n *yaml.Node, topLevel bool, textAt scalarText) {
 				key.Value = fmt.Sprintf("%s%s (field %d)", knownName(name), hidden, i/2+1)
 			}
 		}
-		afterSecret = key.Value != name || (store.SecretKey(name) && value.Kind == yaml.ScalarNode)
+		afterRenamed = key.Value != name
 		if !slices.Contains(freeNames, name) {
 			hideStrayKeys(value, false, textAt)
 		}

@@ -118,6 +118,29 @@ func TestStrayLinesAreHiddenInMessages(t *testing.T) {
 	}
 }
 
+// A comma in a secret turns the rest of it into keys without values.
+func TestStrayKeysAreHiddenOnlyAfterASecret(t *testing.T) {
+	for text, want := range map[string][]string{
+		"{password: a, one, two}":  {"password", "", ""},
+		"{one, password: a}":       {"one", "password"},
+		"{description: a, one}":    {"description", "one"},
+		"{password: {a: b}, one}":  {"password", "one"},
+		"{password: a, b: c, one}": {"password", "b", "one"},
+	} {
+		root, err := parseYAML([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		hideStrays(root, []byte(text))
+		for i, name := range want {
+			got := root.Content[2*i].Value
+			if isHidden := strings.HasPrefix(got, hidden); isHidden != (name == "") {
+				t.Errorf("%s: key %d = %q, want hidden: %t", text, i+1, got, name == "")
+			}
+		}
+	}
+}
+
 // manifestUpTo returns a manifest that ends with the key of a field, and the start of a line below that key.
 func manifestUpTo(f fields.Field) (text, indent string) {
 	required := map[string][]string{

@@ -6,6 +6,7 @@
 package drift
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -200,7 +201,11 @@ func (f *finder) fields(ref store.Ref, d *store.Doc, w *plan.Wanted, builtin boo
 	if after == nil {
 		after = d.Bytes
 	}
-	differences, err := store.Difference(store.Encode(defaults), after)
+	created := store.Encode(defaults)
+	if bytes.Equal(withoutServerFields(created), withoutServerFields(after)) {
+		return nil, nil // the usual case, in which comparing by path would take several times as long
+	}
+	differences, err := store.Difference(created, after)
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +217,26 @@ func (f *finder) fields(ref store.Ref, d *store.Doc, w *plan.Wanted, builtin boo
 		}
 	}
 	return fields, nil
+}
+
+// serverFields lists the fields in which a stored document usually differs from a new one.
+// [store.Difference] ignores them.
+var serverFields = []string{"uid", "secrets", "applied", "create_revision", "revision", "created_at", "updated_at", "updated_by"}
+
+// withoutServerFields returns the other lines of a canonical document. Only top-level fields are
+// indented by exactly two spaces.
+func withoutServerFields(doc []byte) []byte {
+	kept, skip := make([]byte, 0, len(doc)), false
+	for line := range bytes.Lines(doc) {
+		if field, ok := bytes.CutPrefix(line, []byte(`  "`)); ok {
+			name, _, _ := bytes.Cut(field, []byte(`"`))
+			skip = slices.Contains(serverFields, string(name))
+		}
+		if !skip {
+			kept = append(kept, line...)
+		}
+	}
+	return kept
 }
 
 // defaultsOf returns the document that a manifest would create, because some defaults depend on other

@@ -61,6 +61,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
 		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
 		{`-xzf host.tgz`, "tar -czf host.tgz etc"},
+		{`-C /var/lib cpctl`, "mkdir var/lib/cpctl"},
 	} {
 		if regexp.MustCompile(need.pattern).MatchString(script) {
 			setup += need.command + "\n"

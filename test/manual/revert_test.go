@@ -70,6 +70,7 @@ func TestRevertProceduresKeepARevocation(t *testing.T) {
 		"keep the directories": `
 			for n in $nodes; do (cd $n; bash ../save); done
 			revert
+			(cd n1; fails bash ../save) # it would replace the newer copy
 			(cd n1; mv node.tgz good.tgz; head -c 1000 good.tgz >node.tgz; fails bash ../put-back; test ! -e started; mv good.tgz node.tgz)
 			for n in $nodes; do (cd $n; bash ../put-back; rm started); start $n; done`,
 
@@ -98,7 +99,7 @@ func TestRevertProceduresKeepARevocation(t *testing.T) {
 			t.Run(fmt.Sprintf("%s of %d", name, len(nodes)), func(t *testing.T) {
 				t.Parallel()
 				w := openWithProcedures(t, nil)
-				w.saveScript("save", serviceManager+shellBlock(t, recoveryPage, "tar -czf node.tgz"))
+				w.saveScript("save", serviceManager+shellBlock(t, recoveryPage, ">node.tgz"))
 				w.saveScript("put-back", serviceManager+shellBlock(t, recoveryPage, "tar -xzf node.tgz"))
 				w.saveScript("restore", strings.Replace(shellBlock(t, recoveryPage, "--node n1"), "127.0.0.1:7799", live.ReserveAddress(t), 1))
 				w.must(slowElections, fmt.Sprintf("nodes='%s' spare=%d", strings.Join(nodes, " "), len(nodes)/2))

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/olekukonko/tablewriter"
-	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
 
@@ -114,9 +113,6 @@ func (u Painter) Titles(header []string) []string {
 	}
 	return bold
 }
-
-// Most cells are short, so measuring one takes less time than finding it in tablewriter's cache.
-func init() { twwidth.SetCacheCapacity(0) }
 
 // writeTable writes rows that fit into the terminal.
 func writeTable(to io.Writer, rows [][]string, right []bool) error {

@@ -124,6 +124,8 @@ func (v statusView) text(e *cli.Env) string {
 		line(output.Yellow, "this view is "+output.Span(e.CurrentTime().Sub(v.updated))+" old")
 	}
 
+	noteIfJoining(&frame, v.status)
+
 	// Without the boxes of the plain status, the view fits on a screen of 24 rows.
 	counts := v.status.Counts
 	b.WriteByte('\n')

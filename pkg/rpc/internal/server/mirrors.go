@@ -3,8 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +17,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Each member knows only its own mirrors. This file collects and merges the members' reports, for
-// "cluster mirrors", "cluster status" and --wait.
+// Each member knows only its own mirrors. This file collects the members' reports, for
+// "cluster mirrors", "cluster status" and --wait. mirrormerge.go reduces them to one for each mirror.
 
 const (
 	// reportTimeout is how long a member has to respond, beyond the time that it is asked to wait.
@@ -53,117 +51,6 @@ type memberReport struct {
 	// before 0.7.0 set neither.
 	Durable bool       `json:"durable,omitempty"`
 	Now     store.Time `json:"now,omitempty"`
-}
-
-// mirrorReport is a mirror as one member sees it.
-type mirrorReport struct {
-	cluster.Mirror
-	Runs      []string `json:"runs,omitempty"` // see [protocol.Hello.Runs]
-	Confirmed bool     `json:"confirmed,omitempty"`
-
-	// Dropped means that the member disconnected the mirror during the wait for being unresponsive.
-	Dropped bool `json:"dropped,omitempty"`
-
-	Retired bool `json:"retired,omitempty"` // see [feed.Mirror.Retired]
-	Lapsed  bool `json:"lapsed,omitempty"`  // see [feed.Mirror.Lapsed]
-	Acked   bool `json:"acked,omitempty"`   // it has confirmed a state on this connection
-	Durable bool `json:"durable,omitempty"` // see memberReport
-
-	// The process was running at least from StartedAt to HeardAt. fetchReport converts both to this
-	// node's clock.
-	StartedAt store.Time `json:"started_at,omitempty"`
-	HeardAt   store.Time `json:"heard_at,omitempty"`
-
-	// excluded is the tenant for which markIncomplete has voided the mirror's confirmation.
-	excluded string
-}
-
-// family identifies a mirror, its earlier processes, and its clones with the same name.
-func (m *mirrorReport) family() string { return m.Instance + " " + m.Name }
-
-// key identifies a mirror's process across members.
-func (m *mirrorReport) key() string {
-	if len(m.Runs) == 0 {
-		return m.family()
-	}
-	return m.family() + " " + m.Runs[0]
-}
-
-func (m *mirrorReport) connected() bool { return m.State != cluster.MirrorDisconnected }
-
-// final reports whether the mirror's process has said goodbye, so that all its connections have ended.
-func (m *mirrorReport) final() bool { return protocol.EndsProcess(m.Reason) && len(m.Runs) > 0 }
-
-// restarts reports whether m is a later process in the data directory of another one of its family.
-// If both have run at the same time, m is a clone instead.
-func (m *mirrorReport) restarts(earlier *mirrorReport) bool {
-	if len(m.Runs) == 0 || len(earlier.Runs) == 0 {
-		return false
-	}
-	if !slices.Contains(m.Runs[1:], earlier.Runs[0]) {
-		return false
-	}
-	// The conversion of a time is off by as much as the report was delayed.
-	return m.StartedAt == 0 || earlier.HeardAt <= m.StartedAt.Add(store.Duration(reportTimeout))
-}
-
-// supersedes reports whether m describes the mirror better than another of its connections. A mirror
-// has several if it has moved to another member, or is looking for one.
-func (m *mirrorReport) supersedes(other *mirrorReport) bool {
-	switch {
-	case m.final() != other.final():
-		return m.final()
-	case m.Confirmed != other.Confirmed:
-		return m.Confirmed
-	case m.Retired && other.Retired && m.Lapsed != other.Lapsed: // versions before 1.0.0 do not report Lapsed
-		return m.Lapsed
-	case m.final() && m.Revision != other.Revision: // every member has the goodbye, but only one had the stream
-		return m.Revision > other.Revision
-	case m.connected() != other.connected():
-		return m.connected()
-	}
-	return cmp.Or(cmp.Compare(m.DisconnectedAt, other.DisconnectedAt), cmp.Compare(m.Revision, other.Revision),
-		cmp.Compare(m.ConnectedAt, other.ConnectedAt)) > 0
-}
-
-// mergeMirrors returns one report per mirror, sorted by key. A mirror that was restarted counts once,
-// but each of its clones counts separately.
-func mergeMirrors(reports []mirrorReport) []mirrorReport {
-	later := map[string][]*mirrorReport{} // by the key of an earlier process
-	ambiguous := map[string]bool{}        // by family; version 0.4.0 of a mirror or member reports no runs
-	for i := range reports {
-		m := &reports[i]
-		if len(m.Runs) == 0 {
-			ambiguous[m.family()] = true
-			continue
-		}
-		for _, run := range m.Runs[1:] {
-			key := m.family() + " " + run
-			later[key] = append(later[key], m)
-		}
-	}
-
-	best := map[string]*mirrorReport{}
-	for i := range reports {
-		m := &reports[i]
-		restarted := slices.ContainsFunc(later[m.key()], func(next *mirrorReport) bool { return next.restarts(m) })
-		stillRuns := m.connected() || m.Dropped
-		switch {
-		case ambiguous[m.family()]:
-			m.Runs = nil
-		case restarted && !stillRuns: // if it still runs, it was cloned instead
-			continue
-		}
-		if other := best[m.key()]; other == nil || m.supersedes(other) {
-			best[m.key()] = m
-		}
-	}
-
-	merged := make([]mirrorReport, 0, len(best))
-	for _, key := range slices.Sorted(maps.Keys(best)) {
-		merged = append(merged, *best[key])
-	}
-	return merged
 }
 
 // pageOfMirrors returns as many of the merged mirrors after a key as fit in a response, and the key
@@ -412,73 +299,4 @@ func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsR
 		list.Items = append(list.Items, m.Mirror)
 	}
 	return list, nil
-}
-
-// everHadMirrors reports whether a token for mirrors or gates was ever created.
-func everHadMirrors(img *store.Image) bool {
-	for range img.Scan(applier.MirrorsPrefix) {
-		return true
-	}
-	return false
-}
-
-func everHadGates(img *store.Image) bool {
-	for doc := range img.Scan(applier.MirrorsPrefix) {
-		var token struct{ Gate bool }
-		if json.Unmarshal(doc.Bytes, &token) == nil && token.Gate {
-			return true
-		}
-	}
-	return false
-}
-
-// addTo adds the counts of mirrors and gates to the status of the cluster and of each member that responded.
-func (all *survey) addTo(st *cluster.Status, withGates bool) {
-	var unknown []string
-	for _, member := range all.unreachable {
-		unknown = append(unknown, member.Name)
-	}
-	summarize := func(node string) (mirrors, gates *cluster.MirrorSummary) {
-		mirrors, gates = new(cluster.MirrorSummary), new(cluster.MirrorSummary)
-		if node == "" {
-			mirrors.Unknown, gates.Unknown = unknown, unknown
-		}
-		for i := range all.mirrors {
-			switch m := &all.mirrors[i]; {
-			case node != "" && m.Node != node:
-				continue
-			case m.Gate:
-				m.countIn(gates)
-			default:
-				m.countIn(mirrors)
-			}
-		}
-		if !withGates {
-			gates = nil
-		}
-		return mirrors, gates
-	}
-
-	st.Mirrors, st.Gates = summarize("")
-	for i := range st.Nodes {
-		n := &st.Nodes[i]
-		if name := cmp.Or(n.Name, n.ID); !slices.Contains(unknown, name) {
-			n.Mirrors, n.Gates = summarize(name)
-		}
-	}
-}
-
-func (m *mirrorReport) countIn(summary *cluster.MirrorSummary) {
-	if !m.connected() {
-		summary.Disconnected++
-		if m.Reason == cluster.MirrorAhead {
-			summary.Ahead++
-		}
-		return
-	}
-	summary.Connected++
-	summary.MaxLagMS = max(summary.MaxLagMS, m.LagMS)
-	if m.State == cluster.MirrorLagging {
-		summary.Lagging++
-	}
 }

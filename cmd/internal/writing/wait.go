@@ -36,7 +36,7 @@ const (
 // AheadHint explains what to do about a mirror or gate whose reason is [cluster.MirrorAhead].
 const AheadHint = `a mirror or gate that is ahead of the cluster gets no changes
 if a node's disk was reverted, follow docs/reference/recovery.md#revert-to-a-disk-snapshot
-if not, revoke its token (cpctl token revoke ID), and dismiss it (cpctl cluster dismiss NAME)`
+if not, revoke its token (cpctl token revoke ID) or delete its trust, and dismiss it (cpctl cluster dismiss NAME)`
 
 // Wait is the --wait flag of a command that writes. It implements pflag.Value.
 //

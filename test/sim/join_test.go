@@ -186,6 +186,11 @@ func (o *operator) compactLog() {
 	o.m.Await(o.node)
 	last := o.m.StatusAt(o.node).CommitIndex
 	poll.Until(o.t, live.Patience, "there is a snapshot", func() bool { return o.node.NewestSnapshot() >= last })
+
+	// A leader that waits for a member has already read the entries for it, and would still send them.
+	o.node.Stop()
+	o.node.Start()
+	o.m.Await(o.node)
 }
 
 // wantJoined waits until n is ready and has its role, and checks its files.

@@ -5,8 +5,16 @@ package main
 import (
 	"os"
 
+	"github.com/olekukonko/tablewriter/pkg/twwidth"
+
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/internal/base/ctrlc"
 )
 
-func main() { ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:])) }
+func main() {
+	// Most cells of a table are short, so measuring one takes less time than finding it in tablewriter's cache.
+	// The setting applies to the whole process, so package cmd leaves it to the program.
+	twwidth.SetCacheCapacity(0)
+
+	ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:]))
+}

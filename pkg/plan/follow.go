@@ -3,7 +3,6 @@ package plan
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -203,7 +202,7 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 		// change is an adoption and not an update.
 		o.Revision = doc.Revision
 		sameValues := bytes.Equal(store.Encode(next.value), doc.Bytes)
-		sameOwnership := equalApplied(*next.applied, applied)
+		sameOwnership := bytes.Equal(store.Encode(*next.applied), store.Encode(applied))
 		*next.applied = applied
 		switch {
 		case sameValues && sameOwnership, sameValues && ref.Kind == kinds.Tenant && p.KeepTenants:
@@ -262,14 +261,6 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	}
 	p.plan.Objects = append(p.plan.Objects, o)
 	return nil
-}
-
-// equalApplied reports whether two ownership records, which may be nil, have the same encoding.
-func equalApplied(a, b *store.Applied) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Owner == b.Owner && slices.Equal(a.Fields, b.Fields)
 }
 
 // recordOperatorChange restricts a client's registration access token when an operator changes the

@@ -221,7 +221,7 @@ func (f *finder) fields(ref store.Ref, d *store.Doc, w *plan.Wanted, builtin boo
 
 // serverFields lists the fields in which a stored document usually differs from a new one.
 // [store.Difference] ignores them.
-var serverFields = []string{"uid", "secrets", "applied", "create_revision", "revision", "created_at", "updated_at", "updated_by"}
+var serverFields = []string{"uid", "secrets", "ended_secrets", "applied", "create_revision", "revision", "created_at", "updated_at", "updated_by"}
 
 // withoutServerFields returns the other lines of a canonical document. Only top-level fields are
 // indented by exactly two spaces.

@@ -2,6 +2,7 @@ package drift
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -48,6 +49,15 @@ func TestFieldsSkipsOnlyServerFields(t *testing.T) {
 		shortcut := bytes.Equal(withoutServerFields(store.Encode(created)), withoutServerFields(doc.Bytes))
 		if want := c.want == nil; shortcut != want {
 			t.Errorf("%s: shortcut = %t, want %t", c.patch, shortcut, want)
+		}
+	}
+}
+
+func TestServerFieldsAreIgnoredByDifference(t *testing.T) {
+	for _, name := range serverFields {
+		with := func(value int) []byte { return fmt.Appendf(nil, "{\n  %q: %d\n}\n", name, value) }
+		if got, err := store.Difference(with(1), with(2)); err != nil || len(got) > 0 {
+			t.Errorf("Difference in %s = %v, %v, want none", name, got, err)
 		}
 	}
 }

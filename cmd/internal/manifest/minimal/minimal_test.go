@@ -225,6 +225,7 @@ func TestManifestTakesTheFastPathOnlyForCanonicalClients(t *testing.T) {
 		{"as a node sends it", `"web"`, `"web"`, true},
 		{"other scopes", `["openid"]`, `["email","openid"]`, true},
 		{"no scopes", `["openid"]`, `[]`, true},
+		{"HTML characters", `"client_name":""`, `"client_name":"<a&b>"`, true},
 		{"null scopes", `["openid"]`, `null`, false},
 		{"another derived field", `"application_type":"web"`, `"application_type":"native"`, false},
 		{"unknown field", `"enabled"`, `"region":"eu","enabled"`, false},

@@ -24,9 +24,11 @@ const (
 	opJoin       = "join by snapshot"
 	opList       = "client list -A"
 	opExport     = "export"
+	opDiff       = "diff, none changed"
+	opApply      = "apply, all changed"
 )
 
-var bulkOperations = []string{opSave, opInspect, opRestoreFew, opRestoreAll, opRebuild, opRestart, opJoin, opList, opExport}
+var bulkOperations = []string{opSave, opInspect, opRestoreFew, opRestoreAll, opRebuild, opRestart, opJoin, opList, opExport, opDiff, opApply}
 
 // cost is what one operation took.
 type cost struct {

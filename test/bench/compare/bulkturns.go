@@ -36,7 +36,7 @@ const (
 
 // bulkState is the state from which every turn starts.
 type bulkState struct {
-	dir     string            // holds the archives, and the node that saved them
+	dir     string            // holds the archives, their manifests, and the node that saved them
 	digests map[string]string // by archive
 	docs    []*store.Doc      // of the original archive
 }
@@ -80,7 +80,7 @@ func (s *bulkState) create(binary string, size int) error {
 	for i := 0; i < size; i += clientsPerTenant {
 		tenants = fmt.Appendf(tenants, `{"kind":"tenant","slug":%q,"issuer":"https://id.example/%[1]s","key_policy":{"alg":"ES256"}}`+"\n", slug(i))
 	}
-	if err := c.apply(tenants); err != nil {
+	if err := c.apply("tenants.jsonl", tenants); err != nil {
 		return err
 	}
 	for i := 0; i < size; i += clientsPerTenant {
@@ -98,7 +98,7 @@ func (s *bulkState) create(binary string, size int) error {
 			for i := first; i < min(first+clientsPerApply, step.changed); i++ {
 				clients = appendClient(clients, slug(i), i, version)
 			}
-			if err := c.apply(clients); err != nil {
+			if err := c.apply(fmt.Sprintf("%s-%d.yaml", step.archive, first), clients); err != nil {
 				return err
 			}
 		}
@@ -118,9 +118,9 @@ func foundSingle(dir, binary string) (*cpctl, error) {
 	return c, c.Found(1)
 }
 
-// apply applies manifests in JSON Lines, and waits for the mirrors.
-func (c *cpctl) apply(manifests []byte) error {
-	file := filepath.Join(c.Base, "manifests.jsonl")
+// apply saves manifests under the given name, applies them, and waits for the mirrors.
+func (c *cpctl) apply(name string, manifests []byte) error {
+	file := filepath.Join(c.Base, name)
 	if err := os.WriteFile(file, manifests, 0o600); err != nil {
 		return err
 	}
@@ -130,15 +130,29 @@ func (c *cpctl) apply(manifests []byte) error {
 
 // appendClient appends the manifest of client i. Every other client has a secret.
 func appendClient(b []byte, tenant string, i, version int) []byte {
-	credential := `"token_endpoint_auth_method":"none"`
+	credential := "token_endpoint_auth_method: none"
 	if i%2 == 1 {
 		random, encode := sha512.Sum384(fmt.Append(nil, i)), base64.RawURLEncoding.EncodeToString
-		credential = fmt.Sprintf(`"client_secret":{"hashes":["sha256$%s$%s"]}`, encode(random[:16]), encode(random[16:]))
+		credential = fmt.Sprintf("client_secret:\n  hashes:\n    - sha256$%s$%s", encode(random[:16]), encode(random[16:]))
 	}
-	const manifest = `{"kind":"client","tenant":%[1]q,"client_id":"c%07[2]d","client_name":"Application %[2]d of the customer portal",` +
-		`"description":"Shows orders and invoices, version %[3]d.","redirect_uris":["%[4]s/oauth/callback","%[4]s/signin-oidc"],` +
-		`"post_logout_redirect_uris":["%[4]s/signed-out"],"grant_types":["authorization_code","refresh_token"],` +
-		`"contacts":["owner-%[2]d@example.com"],%[5]s}` + "\n"
+	const manifest = `---
+kind: client
+tenant: %[1]s
+client_id: c%07[2]d
+client_name: Application %[2]d of the customer portal
+description: Shows orders and invoices, version %[3]d.
+redirect_uris:
+  - %[4]s/oauth/callback
+  - %[4]s/signin-oidc
+post_logout_redirect_uris:
+  - %[4]s/signed-out
+grant_types:
+  - authorization_code
+  - refresh_token
+contacts:
+  - owner-%[2]d@example.com
+%[5]s
+`
 	return fmt.Appendf(b, manifest, tenant, i, version, fmt.Sprintf("https://app-%08d.customers.example.com", i), credential)
 }
 
@@ -167,6 +181,15 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 		ctl("n1", "restore", s.path(archive), "--yes")
 		awaitFiles("n1", archive)
 	}
+	withManifests := func(archive string, args ...string) {
+		files, err := filepath.Glob(s.path(archive + "-*.yaml"))
+		if err != nil || len(files) == 0 {
+			m.do(func() error { return fmt.Errorf("%s has no manifests of %s", s.dir, archive) })
+		}
+		for _, file := range files {
+			ctl("n1", append(args, "-f", file)...)
+		}
+	}
 
 	m.measure(opRebuild, func() {
 		ctl("n1", "restore", s.path(original), "--offline", "--cluster-key-file", s.path("n1/cluster.key"), "--name", "n1")
@@ -185,6 +208,8 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 	m.measure(opList, func() { ctl("n1", "client", "list", "-A") })
 	m.measure(opExport, func() { ctl("n1", "export") })
 	m.measure(opRestoreAll, func() { restore(allChanged) })
+	m.measure(opDiff, func() { withManifests(allChanged, "diff") })
+	m.measure(opApply, func() { withManifests(original, "apply", "--wait") })
 	m.stop(os.Kill)
 	m.measure(opInspect, func() { ctl("n1", "snapshot", "inspect", m.path("saved.tgz")) })
 }

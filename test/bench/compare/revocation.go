@@ -60,7 +60,7 @@ func revocationTurn(dir, binary, role string) (time.Duration, error) {
 	}
 	defer c.End()
 	const crowd = `{"kind":"tenant","slug":"crowd","issuer":"https://id.crowd.example","gated":true,"quotas":{"max_clients":20000}}`
-	if err := errors.Join(c.CreateGatedTenant(), c.apply([]byte(crowd))); err != nil {
+	if err := errors.Join(c.CreateGatedTenant(), c.apply("tenant.jsonl", []byte(crowd))); err != nil {
 		return 0, err
 	}
 	node, crowdToken, allToken := c.Nodes[0], filepath.Join(dir, "crowd.token"), filepath.Join(dir, "all.token")
@@ -96,7 +96,7 @@ func (c *cpctl) revokeDuringApply(file string) (longest time.Duration, err error
 		clients = appendClient(clients, "crowd", i, 0)
 	}
 	applied := make(chan error)
-	go func() { applied <- c.apply(clients) }()
+	go func() { applied <- c.apply("clients.yaml", clients) }()
 
 	var running sync.WaitGroup
 	var mu sync.Mutex

@@ -16,7 +16,7 @@ var owners = []struct {
 }{
 	{"github.com/charmbracelet/lipgloss", []string{"cmd/internal/output/ui.go"}},
 	{"github.com/muesli/termenv", []string{"cmd/internal/output/ui.go"}},
-	{"github.com/olekukonko/tablewriter", []string{"cmd/internal/output/table.go"}},
+	{"github.com/olekukonko/tablewriter", []string{"cmd/internal/output/table.go", "./main.go"}}, // main.go only makes a process-wide setting
 	{"github.com/spf13/cobra", []string{"cmd"}},
 	{"github.com/spf13/cobra/doc", []string{"cmd/internal/manpage"}},
 	{"go.yaml.in/yaml", []string{"cmd/internal/manifest", "cmd/internal/output", "pkg/config", "internal/gateserver", "internal/ssoprovider"}},
@@ -130,7 +130,7 @@ func TestForbiddenLibraryImportsAreDetected(t *testing.T) {
 		{"lipgloss in another file of cmd", "cmd/internal/output/table.go", "github.com/charmbracelet/lipgloss",
 			"cmd/internal/output/table.go imports github.com/charmbracelet/lipgloss, which only cmd/internal/output/ui.go may"},
 		{"a package of tablewriter", "cmd/internal/output/ui.go", "github.com/olekukonko/tablewriter/tw",
-			"cmd/internal/output/ui.go imports github.com/olekukonko/tablewriter/tw, which only cmd/internal/output/table.go may"},
+			"cmd/internal/output/ui.go imports github.com/olekukonko/tablewriter/tw, which only cmd/internal/output/table.go and ./main.go may"},
 		{"the log store outside its package", "pkg/fsm/fsm.go", "github.com/hashicorp/raft-boltdb/v2",
 			"pkg/fsm/fsm.go imports github.com/hashicorp/raft-boltdb/v2, which only pkg/node/internal/raftlog may"},
 		{"raft below the state machine", "pkg/applier/applier.go", "github.com/hashicorp/raft",

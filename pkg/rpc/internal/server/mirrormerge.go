@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// mirrorReport is a mirror as one member sees it.
+// mirrorReport is one member's report on a mirror.
 type mirrorReport struct {
 	cluster.Mirror
 	Runs      []string `json:"runs,omitempty"` // see [protocol.Hello.Runs]
@@ -46,11 +46,11 @@ func (m *mirrorReport) key() string {
 
 func (m *mirrorReport) connected() bool { return m.State != cluster.MirrorDisconnected }
 
-// final reports whether the mirror's process has said goodbye, so that all its connections have ended.
+// final reports whether the mirror's process has announced its exit, which ends all its connections.
 func (m *mirrorReport) final() bool { return protocol.EndsProcess(m.Reason) && len(m.Runs) > 0 }
 
-// restarts reports whether m is a later process in the data directory of another one of its family.
-// If both have run at the same time, m is a clone instead.
+// restarts reports whether m replaced the process earlier, that is, whether it started later in the same data directory.
+// If the two processes ran at the same time, the directory was copied, and m is a clone instead.
 func (m *mirrorReport) restarts(earlier *mirrorReport) bool {
 	if len(m.Runs) == 0 || len(earlier.Runs) == 0 {
 		return false
@@ -58,12 +58,12 @@ func (m *mirrorReport) restarts(earlier *mirrorReport) bool {
 	if !slices.Contains(m.Runs[1:], earlier.Runs[0]) {
 		return false
 	}
-	// The conversion of a time is off by as much as the report was delayed.
+	// A time that was converted to this node's clock can be wrong by the report's delay, which is at most reportTimeout.
 	return m.StartedAt == 0 || earlier.HeardAt <= m.StartedAt.Add(store.Duration(reportTimeout))
 }
 
-// supersedes reports whether m describes the mirror better than another of its connections. A mirror
-// has several if it has moved to another member, or is looking for one.
+// supersedes reports whether m takes precedence over another report on the same process. Several members report
+// on a mirror if it has moved from one to another, or is still choosing one.
 func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 	switch {
 	case m.final() != other.final():
@@ -72,7 +72,7 @@ func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 		return m.Confirmed
 	case m.Retired && other.Retired && m.Lapsed != other.Lapsed: // versions before 1.0.0 do not report Lapsed
 		return m.Lapsed
-	case m.final() && m.Revision != other.Revision: // every member has the goodbye, but only one had the stream
+	case m.final() && m.Revision != other.Revision: // all members learn of the exit, but only one was streaming
 		return m.Revision > other.Revision
 	case m.connected() != other.connected():
 		return m.connected()

@@ -252,9 +252,10 @@ func TestRoutesForSingleObjects(t *testing.T) {
 	})
 
 	run("history", func(t *testing.T, node *apiClient, tenant string) {
+		node.want(201, "", "POST", "/v1/tenants", `{"slug": "bystander", "key_policy": {"alg": "ES256"}}`)
 		for i := range 4 {
 			node.want(200, "", "PATCH", tenant, fmt.Sprintf(`{"display_name": "Name %d"}`, i))
-			node.want(201, "", "POST", "/v1/tenants/errors/scopes", fmt.Sprintf(`{"name": "s%d"}`, i))
+			node.want(201, "", "POST", "/v1/tenants/bystander/scopes", fmt.Sprintf(`{"name": "s%d"}`, i))
 		}
 		type page struct {
 			Items    []any

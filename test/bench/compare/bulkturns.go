@@ -208,8 +208,9 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 	m.measure(opList, func() { ctl("n1", "client", "list", "-A") })
 	m.measure(opExport, func() { ctl("n1", "export") })
 	m.measure(opRestoreAll, func() { restore(allChanged) })
-	m.measure(opDiff, func() { withManifests(allChanged, "diff") })
+	m.measure(opDiff, func() { withManifests(allChanged, "diff", "--exit-code") })
 	m.measure(opApply, func() { withManifests(original, "apply", "--wait") })
+	withManifests(original, "diff", "--exit-code") // new revisions change the digest, so compare with the manifests
 	m.stop(os.Kill)
 	m.measure(opInspect, func() { ctl("n1", "snapshot", "inspect", m.path("saved.tgz")) })
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -177,6 +178,7 @@ func TestCheckReplacesADamagedSnapshot(t *testing.T) {
 				if err != nil || len(states) != 1 {
 					t.Fatalf("snapshots: %q, %v", states, err)
 				}
+				synctest.Wait() // the node's own check after its start must not replace the snapshot
 				files.FlipBit(t, states[0], 8*100)
 				id := filepath.Base(filepath.Dir(states[0]))
 				wantFound(t, n.Check(context.Background(), false), "raft/snapshots/"+id+": ")

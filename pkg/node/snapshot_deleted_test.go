@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -22,9 +23,11 @@ func compact(t *testing.T, n *Node) {
 	}
 }
 
-// deleteMatches deletes the files of a node that match a pattern.
+// deleteMatches deletes the files of a node that match a pattern. It first waits until the node is
+// idle, because a node that has just started checks its snapshots, and would replace them during the deletion.
 func deleteMatches(t *testing.T, n *Node, pattern string) {
 	t.Helper()
+	synctest.Wait()
 	paths, err := filepath.Glob(n.dir.File(pattern))
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("nothing matches %s: %v", pattern, err)
@@ -121,9 +124,7 @@ func TestDeletedSnapshotsAreReplacedForAFollower(t *testing.T) {
 				}
 
 				follower := c.open("n3", false)
-				if err := os.RemoveAll(follower.dir.File("raft", "snapshots")); err != nil {
-					t.Fatal(err)
-				}
+				deleteMatches(t, follower, "raft/snapshots")
 				c.agree()
 
 				// The follower's log is empty now, so its whole state depends on the snapshot.

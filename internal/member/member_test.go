@@ -30,7 +30,8 @@ func TestAgeForMirrorsStaysLowWhileFilesCannotBeWritten(t *testing.T) {
 
 	// The publisher cannot create temporary files while a file is in the place of their directory.
 	blocked := filepath.Join(dir, "restore.tmp")
-	if err := errors.Join(os.RemoveAll(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil {
+	block := func() error { return errors.Join(os.RemoveAll(blocked), os.WriteFile(blocked, nil, 0o600)) }
+	if err := poll.Retry(patience, block); err != nil { // the publisher may recreate the directory
 		t.Fatal(err)
 	}
 	create := &mutation.Request{ID: "create-acme-0001", Seed: make([]byte, 32), Op: mutation.OpTenantCreate, Name: "acme"}

@@ -29,6 +29,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/crash"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
+	testfiles "github.com/cpctl/cpctl/test/support/files"
 )
 
 // serves reports whether readers of the mirror's files see the state at index.
@@ -170,7 +171,7 @@ func TestMirrorWithAFullDiskPublishesButDoesNotAcknowledge(t *testing.T) {
 func TestDamagedFilesAreRepaired(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(data, older string) error{
-		"data deleted": func(data, _ string) error { return os.RemoveAll(data) },
+		"data deleted": func(data, _ string) error { return testfiles.RemoveInUse(data) },
 		"data replaced": func(data, older string) error {
 			return errors.Join(os.Rename(data, data+".old"), os.Rename(older, data))
 		},
@@ -215,7 +216,7 @@ func TestMirrorIsNotReadyUntilDamagedFilesAreRepaired(t *testing.T) {
 				}
 				return nil
 			})
-			check(t, os.RemoveAll(filepath.Join(m.cfg.FilesDir, "data", lost)))
+			check(t, testfiles.RemoveInUse(filepath.Join(m.cfg.FilesDir, "data", lost)))
 			poll.Until(t, patience, "the repair fails", func() bool { return m.Status().Failing })
 			if status := m.Status(); status.NotReady == "" || status.AgeKnown {
 				t.Errorf("status without the files: %+v", status)

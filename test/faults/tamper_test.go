@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 // tamperings lists manual changes to data/, each with the first problem that
@@ -28,7 +29,7 @@ var tamperings = []struct {
 	{"a document is edited", func(d string) error {
 		return os.WriteFile(d+"/tenants/acme/clients/app-00003.json", []byte(`{"client_id":"app-00003","redirect_uris":["https://evil.example"]}`), 0o600)
 	}, "data/tenants/acme/clients/app-00003.json   changed"},
-	{"keys are deleted", func(d string) error { return os.RemoveAll(d + "/keys") }, "data/keys/acme/jwks.json"},
+	{"keys are deleted", func(d string) error { return files.RemoveInUse(d + "/keys") }, "data/keys/acme/jwks.json"},
 	{"a client is added", func(d string) error {
 		return os.WriteFile(d+"/tenants/acme/clients/evil.json", []byte("{}"), 0o600)
 	}, "data/tenants/acme/clients/evil.json   foreign"},
@@ -144,11 +145,11 @@ func wantArchive(t *testing.T, fact, file string, want map[string][]byte) {
 func checkSnapshots(t *testing.T, n *live.Node, document string) {
 	t.Helper()
 	n.Stop()
-	files, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "state.bin"))
-	if err != nil || len(files) == 0 {
+	states, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "state.bin"))
+	if err != nil || len(states) == 0 {
 		t.Fatalf("no snapshots: %v", err)
 	}
-	for _, file := range files {
+	for _, file := range states {
 		f, err := os.Open(file)
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 func keyFiles(t *testing.T, dir string) (names []string) {
@@ -92,7 +94,7 @@ func TestKeysAreRestoredWithoutTheCluster(t *testing.T) {
 
 	restoredAfter("the file is emptied", os.Truncate(path, 0))
 	n.Kill()
-	restoredAfter("the directory is removed", os.RemoveAll(w.keysDir()))
+	restoredAfter("the directory is removed", files.RemoveInUse(w.keysDir()))
 	m.Stop()
 	m.Start()
 	m.Ready()

@@ -5,6 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Read returns a file's content, or fails the test.
@@ -30,6 +33,12 @@ func FlipBit(t testing.TB, path string, bit int) (restore func()) {
 	}
 	flip()
 	return flip
+}
+
+// RemoveInUse removes a tree that a running node or mirror maintains. It retries, because
+// [os.RemoveAll] fails if a file is recreated before its directory is gone.
+func RemoveInUse(path string) error {
+	return poll.Retry(10*time.Second, func() error { return os.RemoveAll(path) })
 }
 
 // CopyDir copies the directories and regular files below src, with their permissions.

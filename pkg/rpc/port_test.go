@@ -147,7 +147,8 @@ func (p *port) cut() {
 	p.conns = nil
 }
 
-// unusedAddress returns an address on which nothing listens.
+// unusedAddress returns an address on which nothing listens. An open connection occupies its port until
+// the test ends, so that the system does not assign the port to another test's server.
 func unusedAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -155,6 +156,17 @@ func unusedAddress(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
+	dialed, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dialed.Close() })
+	accepted, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { accepted.Close() })
 	return l.Addr().String()
 }
 

@@ -114,7 +114,7 @@ func TestErrorsIncludeHostNameAndAddress(t *testing.T) {
 	t.Parallel()
 	needLoopbackRange(t)
 	ana := member(t, newAuthority(t), access.Operator, "ana", 1, time.Now())
-	names := &dns{hosts: []string{"127.0.0.2", "127.0.0.3"}}
+	names := &dns{hosts: []string{"127.0.0.8", "127.0.0.9"}} // oneService listens on lower addresses
 	_, port, _ := net.SplitHostPort(unusedAddress(t))
 	c := NewClient(Options{Servers: []string{service + ":" + port}, Credentials: &ana, Lookup: names.lookup})
 	defer c.Close()

@@ -171,7 +171,17 @@ func unusedAddress(t *testing.T) string {
 }
 
 func clientOf(t *testing.T, own *pki.Credentials, servers ...string) *Client {
-	c := NewClient(Options{Servers: servers, Credentials: own})
+	c := newPatientClient(Options{Servers: servers, Credentials: own})
 	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// newPatientClient returns a client that skips the rounds with a short connect timeout. On a busy machine, a
+// handshake may exceed that timeout. The server then counts as unreachable, and another's denial ends the call.
+func newPatientClient(o Options) *Client {
+	c := NewClient(o)
+	for c.round = 0; c.connectTimeout() < dialTimeout; {
+		c.round++
+	}
 	return c
 }

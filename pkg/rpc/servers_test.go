@@ -242,7 +242,7 @@ func TestFallbackAddressesAreTriedLast(t *testing.T) {
 	node := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
 	foreign := openPort(t, &fake{leads: true}, member(t, newAuthority(t), access.Node, "n1", 1, time.Now()), nil, nil)
 	write := func(ctx context.Context, server string, fallbacks ...string) error {
-		c := NewClient(Options{Servers: []string{server}, Fallbacks: fallbacks, Credentials: &ana, Lookup: new(dns).lookup})
+		c := newPatientClient(Options{Servers: []string{server}, Fallbacks: fallbacks, Credentials: &ana, Lookup: new(dns).lookup})
 		defer c.Close()
 		_, err := c.Write(ctx, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
 		return err

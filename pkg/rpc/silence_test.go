@@ -123,7 +123,8 @@ func TestClientSkipsAnUnreachableServerQuickly(t *testing.T) {
 
 	// A busy machine delays some calls. A client that waits too long delays all of them.
 	err = poll.Retry(patience, func() error {
-		c := clientOf(t, &ana, ln.Addr().String(), "unix:"+path)
+		c := NewClient(Options{Servers: []string{ln.Addr().String(), "unix:" + path}, Credentials: &ana})
+		defer c.Close()
 		began := time.Now()
 		if _, err := c.Status(soon(t)); err != nil {
 			t.Fatal(err)

@@ -110,6 +110,7 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 	x := &tenant{t: t, slug: "company", issuer: sso.URL + "/company"}
 	admin := func(line string) string { return x.cpctl(strings.Fields(line)...) }
 	admin("tenant create company --issuer " + x.issuer)
+	t.Cleanup(func() { admin("tenant delete company --yes") })
 	admin("key rotate -t company")
 	x.export()
 	admin("scope create groups -t company --claim groups --claim email")
@@ -131,6 +132,7 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 	if err != nil || suggested == nil {
 		t.Fatalf("trust create: %v\n%s", err, out)
 	}
+	t.Cleanup(func() { admin("trust delete staff --yes") })
 	login := strings.Fields(string(suggested[1]))
 
 	t.Run("member of the group", func(t *testing.T) {

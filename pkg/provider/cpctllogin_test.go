@@ -110,9 +110,7 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 	x := &tenant{t: t, slug: "company", issuer: sso.URL + "/company"}
 	admin := func(line string) string { return x.cpctl(strings.Fields(line)...) }
 	admin("tenant create company --issuer " + x.issuer)
-	t.Cleanup(func() { admin("tenant delete company --yes") })
-	admin("key rotate -t company")
-	x.export()
+	x.createKeys()
 	admin("scope create groups -t company --claim groups --claim email")
 	admin("client create cpctl -t company --public --grant-type urn:ietf:params:oauth:grant-type:device_code --scope openid --scope email --scope groups")
 

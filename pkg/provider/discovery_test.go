@@ -33,9 +33,7 @@ func TestOIDCLibraryDiscoversATenantAndVerifiesTokens(t *testing.T) {
 	x := &tenant{t: t, slug: slug, issuer: issuer}
 	x.cpctl("tenant", "create", slug, "--issuer", issuer, "--set", "endpoints.authorization_endpoint="+issuer+"/authorize",
 		"--set", "endpoints.token_endpoint="+issuer+"/token", "--set", "registration=open", "--set", `registration_scopes=["openid"]`)
-	t.Cleanup(func() { x.cpctl("tenant", "delete", slug, "--yes") })
-	x.cpctl("key", "rotate", "-t", slug)
-	x.export()
+	x.createKeys()
 
 	// 1. Discover the tenant and register a client.
 	found, err := oidc.NewProvider(t.Context(), issuer)

@@ -180,8 +180,6 @@ func clientOf(t *testing.T, own *pki.Credentials, servers ...string) *Client {
 // handshake may exceed that timeout. The server then counts as unreachable, and another's denial ends the call.
 func newPatientClient(o Options) *Client {
 	c := NewClient(o)
-	for c.round = 0; c.connectTimeout() < dialTimeout; {
-		c.round++
-	}
+	c.round = 3 // firstDialTimeout has grown to dialTimeout by then
 	return c
 }

@@ -149,6 +149,14 @@ func TestClientSkipsAnUnreachableServerQuickly(t *testing.T) {
 	}
 }
 
+func TestConnectTimeoutGrowsInLaterRounds(t *testing.T) {
+	t.Parallel()
+	c := newPatientClient(Options{Servers: []string{"n1.example:7700", "n2.example:7700"}})
+	if got := c.connectTimeout(); got != dialTimeout {
+		t.Errorf("connectTimeout() in round %d = %s, want %s", c.round, got, dialTimeout)
+	}
+}
+
 // A server that is still working does not count as silent, however long it takes.
 func TestClientWaitsForASlowServer(t *testing.T) {
 	t.Parallel()

@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -275,13 +274,11 @@ func (k *Key) checkPublicKey(at string, errs *fieldErrors) {
 	}
 }
 
-// checkChain checks that each x5c entry parses as a certificate. It does not verify the chain.
+// checkChain checks the encoding and size of each x5c entry. Only the leader parses certificates,
+// because Go releases disagree about which are valid, and every member must reach the same verdict.
 func (k *Key) checkChain(at string, errs *fieldErrors) {
 	checkList(at, k.X5C, maxChain, errs, func(s string) error {
 		der, err := base64.StdEncoding.Strict().DecodeString(s)
-		if err == nil && len(der) <= maxJWK {
-			_, err = x509.ParseCertificate(der)
-		}
 		if err != nil || len(der) > maxJWK {
 			return errors.New("must be a base64-encoded DER certificate")
 		}

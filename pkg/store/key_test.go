@@ -193,7 +193,7 @@ func TestKeysetOptionalFieldsAreValidated(t *testing.T) {
 		{"rotation to HS256", func(ks *Keyset) { ks.Rotation.Alg = "HS256" }, "rotation.alg: invalid value"},
 		{"two next keys", func(ks *Keyset) { ks.More[1] = signingKey(t, 8, KeyNext) }, "more[1].state: only one"},
 		{"chain is not base64", func(ks *Keyset) { ks.Keys[0].X5C = []string{"!"} }, "keys[0].x5c[0]: must be"},
-		{"chain is not DER", func(ks *Keyset) { ks.Keys[0].X5C = []string{"AAAA"} }, "keys[0].x5c[0]: must be"},
+		{"certificate is too large", func(ks *Keyset) { ks.Keys[0].X5C = []string{strings.Repeat("AAAA", maxJWK/3+1)} }, "keys[0].x5c[0]: must be"},
 		{"other imported kid", func(ks *Keyset) { ks.Keys[0].Imported, ks.Keys[0].KID = true, "x" }, "keys[0].kid: is"},
 		{"erased public key", func(ks *Keyset) { ks.Keys[3].PublicJWK = []byte("null") }, ""},
 		{"malformed kid", func(ks *Keyset) { ks.Keys[3].PublicJWK, ks.Keys[3].KID = nil, "/" }, "keys[3].kid: must be"},

@@ -19,6 +19,7 @@ var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm", "inte
 var impure = []string{
 	"os", "net/http", "net/rpc", "syscall", "golang.org/x/sys", "io/ioutil", "path/filepath", "log", "log/slog",
 	"crypto/rand", "math/rand", "math/rand/v2", "runtime", "plugin", "testing",
+	"crypto/x509", // Go releases accept different certificates
 }
 
 // outside lists nondeterministic functions and variables by package, such as the

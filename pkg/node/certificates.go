@@ -151,11 +151,12 @@ func (n *Node) may(by access.Actor, do access.Action, tenant string) error {
 	return access.Check(by, do, tenant)
 }
 
-// stopIfSuperseded stops this node if err proves, with a certificate from the cluster's CA, that the
-// cluster was recovered without it. The node's data is then obsolete.
+// stopIfSuperseded stops this node if err proves, with a member's certificate, that the cluster was
+// recovered without it. The node's data is then obsolete. A caller's certificate proves nothing: it
+// may have been renewed at an isolated copy on which somebody rehearsed a recovery.
 func (n *Node) stopIfSuperseded(err error) bool {
 	var other *pki.OtherGeneration
-	if !errors.As(err, &other) || !other.Later() {
+	if !errors.As(err, &other) || !other.Later() || other.Peer.Role != access.Node {
 		return false
 	}
 	n.fail(other)

@@ -107,7 +107,9 @@ func (e *OtherGeneration) refusal() *store.Error {
 // recovery.
 func leftBehindHint(own, peer Identity) string {
 	if own.Role != access.Node {
-		return "that node was not part of the recovery: connect to another server, and shut that node down permanently"
+		return "that node was not part of the recovery: connect to another server, and shut that node down permanently\n" +
+			"if the recovery was only a rehearsal on a copy, keep that node, and get a new token from it instead\n" +
+			"to return a context: cpctl login HOST:PORT --token-file FILE --name CONTEXT --replace"
 	}
 	return rejoinHint(peer)
 }

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"os"
@@ -57,9 +56,6 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 	if err != nil && wire.TimeIsOver(err) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	}
-	if other := new(pki.OtherGeneration); errors.As(err, &other) && other.Earlier() {
-		presentCertificate(ctx, to.address, cfg)
-	}
 	if err == nil && c.isSelf(conn.(*tls.Conn)) {
 		conn.Close()
 		return nil, errSelf
@@ -75,18 +71,6 @@ func (c *Client) isSelf(conn *tls.Conn) bool {
 	}
 	id, err := pki.IdentityOf(conn.ConnectionState().PeerCertificates[0])
 	return err == nil && id.NodeID == own.NodeID
-}
-
-// presentCertificate makes a node that missed a disaster recovery stop itself. It connects and
-// presents the client's certificate, from which the node learns that the cluster was recovered
-// without it. This needs a second connection, because dial aborts the handshake before the
-// certificate is sent.
-func presentCertificate(ctx context.Context, server string, cfg *tls.Config) {
-	cfg = cfg.Clone()
-	cfg.VerifyConnection = nil
-	if conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", server); err == nil {
-		conn.Close()
-	}
 }
 
 // clientTLS returns a TLS configuration with the client's certificate. Invalid credentials yield

@@ -159,16 +159,16 @@ func TestRecoverFromLostMajority(t *testing.T) {
 			t.Errorf("the member of before says\n%s\nwithout %q", log, want)
 		}
 	}
-	// If no other member is running, the old member learns of the recovery from the first user who
-	// connects.
+	// A user refuses the old member, which runs until it meets the recovered one.
 	n3.Kill()
 	n2.Start()
 	asked := c.offline(7, "tenant", "list", "--context", "prod", "-s", n2Address)
 	if want := "server " + n2Address + ": node/n2 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2 on "; !strings.Contains(asked.Stderr, want) {
 		t.Errorf("a person who asks it is told %s, want %q", asked.Stderr, want)
 	}
-	n2.Ends(7)
+	c.Must(n2.Server(), "tenant", "list", "--stale")
 	n3.Start()
+	n2.Ends(7)
 	alone.Await(n3)
 	mixed := c.offline(2, "recover", "plan", "--dir", behind, "--dir", copyOf(t, n3.Dir))
 	if !strings.Contains(mixed.Stderr, behind+" (generation 1) predates a recovery of the cluster") {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -239,7 +239,7 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 	q.hello.UptimeMS = time.Since(q.started).Milliseconds()
 	tokenReplaced := q.cfg.Trust == nil && q.admission.grantID != q.token.ID
 	if q.admission.grantID != "" && !tokenReplaced {
-		stream, err := protocol.Dial(ctx, q.dial, address, q.admission.credentials, q.hello)
+		stream, err := protocol.Dial(ctx, q.dialer(), address, q.admission.credentials, q.hello)
 		if err == nil || !mayNeedAdmission(err) {
 			return stream, err
 		}
@@ -261,7 +261,7 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 		return nil, err
 	}
 	q.admission = admission{cmp.Or(id.Trust, q.token.ID), credentials}
-	return protocol.Dial(ctx, q.dial, address, credentials, q.hello)
+	return protocol.Dial(ctx, q.dialer(), address, credentials, q.hello)
 }
 
 // admit obtains a certificate with the mirror's trust or token.
@@ -271,7 +271,7 @@ func (q *request) admit(ctx context.Context, address string) (credentials pki.Cr
 		grant, create = "trust "+q.cfg.Trust.Name, "cpctl trust create"
 		credentials, err = q.logIn(ctx, address)
 	} else {
-		credentials, err = protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
+		credentials, err = protocol.Admit(ctx, q.dialer(), address, q.token, q.bundle)
 	}
 	if err != nil {
 		return pki.Credentials{}, err
@@ -320,18 +320,13 @@ func mayNeedAdmission(err error) bool {
 	return !errors.Is(err, context.DeadlineExceeded)
 }
 
-// dial connects to a random address of a host, because one name may stand for all members.
-func (q *request) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	resolved, err := hosts.Addresses(ctx, q.cfg.Lookup, address)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+// dialer tries the addresses of a host in random order, because one name may stand for all members.
+func (q *request) dialer() network.Dialer {
+	lookup := func(ctx context.Context, host string) ([]string, error) {
+		ips, err := q.cfg.Lookup(ctx, host)
+		return shuffle(slices.Clone(ips)), err
 	}
-	for _, address := range shuffle(resolved) {
-		if conn, err = q.cfg.Dial(ctx, network, address); err == nil {
-			break
-		}
-	}
-	return conn, err
+	return network.Dialer{Lookup: lookup, Connect: q.cfg.Dial}
 }
 
 // reasonOf returns the reason if err is an authenticated member's goodbye, and "" otherwise.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/internal/base/hosts"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/replica"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -77,7 +77,7 @@ type Config struct {
 
 	// The remaining fields replace parts of the system, and may be left unset.
 	Lookup hosts.Lookup
-	Dial   protocol.DialFunc
+	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Disk   disk.FS
 	BootID string
 }
@@ -126,6 +126,9 @@ func Open(cfg Config) (_ *Mirror, err error) {
 	cfg.Disk = disk.Or(cfg.Disk)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.FilesDir = cmp.Or(cfg.FilesDir, cfg.DataDir)
+	if cfg.Lookup == nil {
+		cfg.Lookup = network.For(cfg.DataDir).LookupHost
+	}
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{KeepAlive: -1}).DialContext // the stream has heartbeats
 	}

@@ -57,7 +57,7 @@ func (q *request) logIn(ctx context.Context, address string) (pki.Credentials, e
 	}
 
 	login := protocol.TrustLogin{Trust: trust.Name, JWT: jwt, Fingerprints: trust.Fingerprints, ServedTrust: q.servedTrust}
-	credentials, err := protocol.AdmitWithTrust(ctx, q.dial, address, login, q.bundle)
+	credentials, err := protocol.AdmitWithTrust(ctx, q.dialer(), address, login, q.bundle)
 	if failed, ok := errors.AsType[*protocol.AdmitError](err); ok && q.servedTrust != "" && errors.Is(err, store.ErrNotFound) {
 		// The trust was deleted while the mirror was disconnected. If another has taken its name, the
 		// mirror tries that one before it withdraws.

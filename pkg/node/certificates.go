@@ -33,7 +33,7 @@ func (n *Node) loadCredentials() error {
 	n.keys = n.newKeys()
 	n.keys.Use(ring)
 
-	n.open = &port.Conns{Dialer: n.dialTCP, Now: n.cfg.Now}
+	n.open = &port.Conns{Dialer: n.dialTCP, Lookup: n.network().LookupHost, Now: n.cfg.Now}
 	options := certs.Options{
 		Node:        host{n},
 		Identity:    n.self,

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
@@ -79,6 +80,7 @@ func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
 	if err := port.CheckFree(n.network(), n.cfg.Listen); err != nil {
 		return nil, err
 	}
+	ctx = network.NewContext(ctx, n.network())
 	return members.Applicant{Name: n.cfg.Name, Voter: !n.cfg.NonVoter, Dir: n.dir, Joiner: n.cfg.Join, Log: n.cfg.Log}.Enrol(ctx)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/base/testhook"
 	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -82,7 +83,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	}
 	cfg.Record = n.withTenantUID(cfg.Record)
 	n.cfg.Record = cfg.Record
-	n.alive, n.stop = context.WithCancel(context.Background())
+	n.alive, n.stop = context.WithCancel(network.NewContext(context.Background(), n.network()))
 	opened := n // keep a reference for cleanup, because returning an error sets n to nil
 	defer func() {
 		if err != nil {

@@ -46,7 +46,7 @@ func TestUnauthorizedCallIsDeniedBeforeDecoding(t *testing.T) {
 		access.Auditor: "Ping Health Addresses Renew Audit AuditCheck",
 	}
 	for role, methods := range allowed {
-		conn, _, err := connect(role, "eve").connection(soon(t))
+		conn, _, err := connect(role, "eve").connection(soon(t), false)
 		if err != nil {
 			t.Fatal(err)
 		}

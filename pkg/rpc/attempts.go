@@ -113,6 +113,9 @@ func (a *attempts) timedOut(ctx context.Context) error {
 	if ctx.Err() == context.Canceled {
 		return errInterrupted
 	}
+	if refusal, _ := a.likelyRefusal(); refusal != nil {
+		return refusal
+	}
 	return a.client.timedOut(a.failures, time.Since(a.began))
 }
 

@@ -104,7 +104,7 @@ func TestUnknownOutcomeFromANodeIsNotPassedOnForADryRun(t *testing.T) {
 			checkOutcome(t, "Apply", err, !dryRun)
 
 			// HTTP callers get the server's own code.
-			conn, _, err := c.connection(soon(t))
+			conn, _, err := c.connection(soon(t), false)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -55,7 +55,7 @@ type Options struct {
 	Log *slog.Logger
 
 	// Lookup returns the addresses of a host name. If it is nil, the system resolver is
-	// used.
+	// used. It may be called concurrently.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
@@ -65,6 +65,10 @@ type Options struct {
 type Client struct {
 	opts        Options
 	credentials atomic.Pointer[pki.Credentials] // opts.Credentials, until they are replaced
+
+	// connecting is a lock that lets one call at a time resolve names or connect. It is taken before mu, which
+	// is not held meanwhile. Changing servers or round needs both.
+	connecting chan struct{}
 
 	mu           sync.Mutex
 	conn         *wire.Conn
@@ -110,7 +114,7 @@ func NewClient(o Options) *Client {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Client{opts: o, round: -1}
+	c := &Client{opts: o, round: -1, connecting: make(chan struct{}, 1)}
 	c.credentials.Store(o.Credentials)
 	for _, name := range o.Servers {
 		c.servers = append(c.servers, endpoint{name: name, address: name})

@@ -43,7 +43,7 @@ func TestOversizedFramesCloseTheConnection(t *testing.T) {
 func TestUndecodableArgumentsReturnAnError(t *testing.T) {
 	t.Parallel()
 	c, _ := serveFake(t, &fake{leads: true})
-	conn, _, err := c.connection(soon(t))
+	conn, _, err := c.connection(soon(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -17,21 +19,27 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// dialTimeout limits a single connection attempt, which leaves time to try the next server.
+// dialTimeout limits each handshake of a connection attempt, which leaves time to try the next server.
 const dialTimeout = 5 * time.Second
 
 // firstDialTimeout replaces dialTimeout during the first pass through the server list, if there are
 // several servers.
 const firstDialTimeout = time.Second
 
+// A connection attempt that times out fails with one of these errors, which read the same. errHurried means
+// that it had less than dialTimeout, so the server may only be slow.
+var (
+	errDialTimeout error = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	errHurried     error = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+)
+
 // dial connects to a node's Unix socket or TLS port and selects the given protocol.
-func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Conn, error) {
+func (c *Client) dial(ctx context.Context, to endpoint, protocol string, timeout time.Duration) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(to.address, "unix:"); ok {
 		return dialSocket(ctx, path, protocol)
 	}
 
-	host, _, err := net.SplitHostPort(to.name)
-	if err != nil {
+	if _, _, err := net.SplitHostPort(to.name); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be unix:PATH or HOST:PORT", to.name)
 	}
 	c.loadRenewed()
@@ -45,22 +53,32 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	if to.err != nil {
-		return nil, to.err
+	conn, err := to.dialTLS(ctx, c.opts.Lookup, cfg, timeout)
+	if err != nil {
+		return nil, err
 	}
-
-	cfg.ServerName = host // for proxies that route by SNI; nodes ignore it
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", to.address)
-	if err != nil && wire.TimeIsOver(err) {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
-	}
-	if err == nil && c.isSelf(conn.(*tls.Conn)) {
+	if c.isSelf(conn) {
 		conn.Close()
 		return nil, errSelf
 	}
-	return conn, err
+	return conn, nil
+}
+
+// dialTLS connects to a server and authenticates it with cfg. Only a fallback still needs the lookup.
+func (s endpoint) dialTLS(ctx context.Context, lookup hosts.Lookup, cfg *tls.Config, timeout time.Duration) (*tls.Conn, error) {
+	if s.err != nil {
+		return nil, s.err
+	}
+
+	cfg.ServerName, _, _ = net.SplitHostPort(s.name) // for proxies that route by SNI; nodes ignore it
+	conn, err := network.Dialer{Timeout: timeout, Lookup: lookup}.DialTLS(ctx, s.address, cfg)
+	if !wire.TimeIsOver(err) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return conn, err
+	}
+	if timeout < dialTimeout || deadlinePassed(ctx) {
+		return nil, errHurried
+	}
+	return nil, errDialTimeout
 }
 
 // isSelf reports whether a node has connected to itself.

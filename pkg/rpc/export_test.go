@@ -61,7 +61,7 @@ func TestNoPrivateKeyTravelsBetweenNodes(t *testing.T) {
 	t.Parallel()
 	f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
 	c, _ := serveFake(t, f)
-	conn, _, err := c.connection(soon(t))
+	conn, _, err := c.connection(soon(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -403,7 +404,7 @@ func socketPath(t *testing.T) string {
 }
 
 func soon(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(simnet.Context(t), patience)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -431,7 +432,7 @@ func timeOut(t *testing.T, call func(context.Context) error, causes ...string) (
 }
 
 func within(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), d)
+	ctx, cancel := context.WithTimeout(simnet.Context(t), d)
 	t.Cleanup(cancel)
 	return ctx
 }

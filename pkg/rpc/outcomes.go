@@ -14,6 +14,7 @@ type lastAttempt struct {
 	number   uint64       // counts the client's outcomes, from 1
 	refusal  *store.Error // set if the server rejected the client, or the client rejected the server
 	answered bool         // the server accepted a call
+	hurried  bool         // see errHurried
 }
 
 // recordAttempt stores the outcome of a failed attempt. raw is nil if no connection was established.
@@ -32,6 +33,8 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 			WithHint("%s", c.loginHint())
 	case wire.TimeIsOver(err), errors.Is(err, wire.ErrSilent): // reveals nothing about the server
 		return nil
+	case errors.Is(err, errHurried):
+		o.hurried = true
 	case raw == nil:
 		if !c.isFallback(server) { // a former member's address may belong to something else by now
 			o.refusal = c.explainRefusal(server, err)
@@ -44,6 +47,9 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if o.hurried && c.outcomes[server].refusal != nil {
+		return nil // the refusal reveals more
+	}
 	if c.outcomes == nil {
 		c.outcomes = map[string]lastAttempt{}
 	}
@@ -62,37 +68,45 @@ func (c *Client) refusalAfterClose(server string, raw *wire.RawConn) *store.Erro
 	return c.explainRefusal(server, raw.ReadError())
 }
 
-// finalRefusal decides whether to stop trying. It returns an error once every server has been tried,
-// at least one has rejected the client, and the rest are unreachable. It returns nil while a server
-// may still accept the client. Two kinds of rejection do not end the attempts while another server is
-// merely unreachable: an unknown host name, and a server whose state has diverged.
+// finalRefusal returns the refusal that ends the attempts, or nil while a server may still accept the client.
 func (a *attempts) finalRefusal() *store.Error {
+	if refusal, hurried := a.likelyRefusal(); !hurried {
+		return refusal
+	}
+	return nil
+}
+
+// likelyRefusal returns an error once every server has been tried, at least one has rejected the client, and
+// the rest are unreachable. hurried is set if one of the rest has yet to get a full attempt. Two kinds of
+// rejection do not count while another server is merely unreachable: an unknown host name, and a server whose
+// state has diverged.
+func (a *attempts) likelyRefusal() (refusal *store.Error, hurried bool) {
 	c := a.client
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	var refusal *store.Error
 	unreached := false
 	for _, server := range c.servers {
 		o, asked := a.outcomeLocked(server.String())
 		switch {
 		case !asked || o.answered:
-			return nil
+			return nil, false
 		case o.refusal == nil:
 			unreached = true
+			hurried = hurried || o.hurried
 		case refusal == nil || refusal.Code == store.CodeUnavailable:
 			refusal = o.refusal
 		}
 	}
 
 	if refusal == nil {
-		return nil
+		return nil, false
 	}
 	concernsOneServer := refusal.Code == store.CodeUnavailable || refusal.Code == store.CodeIntegrity
 	if unreached && concernsOneServer {
-		return nil // another server may be starting
+		return nil, false // another server may be starting
 	}
-	return refusal
+	return refusal, hurried
 }
 
 // hasRefused reports whether a server rejected the client's most recent attempt during this call.

@@ -72,7 +72,7 @@ func TestOnlyNodesGetTheClusterKey(t *testing.T) {
 	t.Parallel()
 	f := &fake{leads: true, cluster: []byte("cpctl-cluster-key-1:SECRET:1\n")}
 	c, _ := serveFake(t, f)
-	conn, _, err := c.connection(soon(t))
+	conn, _, err := c.connection(soon(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestCallIsCanceledWhenTheCallerDisconnects(t *testing.T) {
 		return nil, ctx.Err()
 	}}
 	c, path := serveFake(t, f)
-	conn, _, err := c.connection(soon(t))
+	conn, _, err := c.connection(soon(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}

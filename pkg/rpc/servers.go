@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -44,31 +45,36 @@ func (c *Client) checkServers() error {
 }
 
 // resolveServers resolves server names to endpoints, preserving their order and dropping duplicate
-// addresses.
+// addresses. The lookups run concurrently, because each may take seconds.
 func resolveServers(ctx context.Context, lookup hosts.Lookup, names []string) []endpoint {
+	found := make([][]endpoint, len(names))
+	var lookups parallel.Group
+	for i, name := range names {
+		lookups.Go(func() { found[i] = resolveServer(ctx, lookup, name) })
+	}
+	lookups.Wait()
+
 	var all []endpoint
-	add := func(s endpoint) {
+	for _, s := range slices.Concat(found...) {
 		if !slices.ContainsFunc(all, func(e endpoint) bool { return e.address == s.address }) {
 			all = append(all, s)
 		}
 	}
+	return all
+}
 
-	for _, name := range names {
-		if strings.HasPrefix(name, "unix:") {
-			add(endpoint{name: name, address: name})
-			continue
-		}
-
-		addresses, err := hosts.Addresses(ctx, lookup, name)
-		if err != nil {
-			add(endpoint{name: name, address: name, err: &net.OpError{Op: "dial", Net: "tcp", Err: err}})
-			continue
-		}
-		for _, address := range addresses {
-			add(endpoint{name: name, address: address})
-		}
+func resolveServer(ctx context.Context, lookup hosts.Lookup, name string) (all []endpoint) {
+	if strings.HasPrefix(name, "unix:") {
+		return []endpoint{{name: name, address: name}}
 	}
 
+	addresses, err := hosts.Addresses(ctx, lookup, name)
+	if err != nil {
+		return []endpoint{{name: name, address: name, err: &net.OpError{Op: "dial", Net: "tcp", Err: err}}}
+	}
+	for _, address := range addresses {
+		all = append(all, endpoint{name: name, address: address})
+	}
 	return all
 }
 
@@ -88,16 +94,26 @@ func (c *Client) isFallback(server string) bool {
 	return slices.ContainsFunc(c.allServers(), func(e endpoint) bool { return e.fallback && e.name == server })
 }
 
-// currentLocked returns the server in use or the next one to try. After the last server
-// it begins a new round and resolves the names again, because their addresses may have
-// changed. The caller holds mu.
-func (c *Client) currentLocked(ctx context.Context) endpoint {
-	if c.current >= len(c.servers) {
-		c.servers = withFallbacks(resolveServers(ctx, c.opts.Lookup, c.opts.Servers), c.opts.Fallbacks)
-		c.current = 0
-		c.round++
+// position returns the servers, and the index of the one in use or the next one to try. After the last server
+// it begins a new round and resolves the names again, because their addresses may have changed. The caller
+// holds connecting.
+func (c *Client) position(ctx context.Context) ([]endpoint, int) {
+	c.mu.Lock()
+	servers, current := c.servers, c.current
+	c.mu.Unlock()
+	if current < len(servers) {
+		return servers, current
 	}
-	return c.servers[c.current]
+
+	resolved := withFallbacks(resolveServers(ctx, c.opts.Lookup, c.opts.Servers), c.opts.Fallbacks)
+	if deadlinePassed(ctx) { // the lookups were cut short, so their errors say nothing about the names
+		resolved = servers
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.servers, c.current = resolved, 0
+	c.round++
+	return resolved, 0
 }
 
 // hasMultipleServers reports whether there are several servers.
@@ -115,35 +131,51 @@ func (c *Client) allServers() []endpoint {
 }
 
 // connection returns the connection in use, or connects to the next server. It also
-// returns the name of the server for messages.
-func (c *Client) connection(ctx context.Context) (*wire.Conn, string, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	if c.conn != nil {
-		return c.conn, c.servers[c.current].String(), nil
-	}
-
+// returns the name of the server for messages. A patient attempt gets the full dialTimeout.
+func (c *Client) connection(ctx context.Context, patient bool) (*wire.Conn, string, error) {
 	if err := c.checkServers(); err != nil {
 		return nil, "", err
 	}
-	to := c.currentLocked(ctx)
-	server := to.String()
-	within, cancel := context.WithTimeout(ctx, c.connectTimeout())
-	defer cancel()
-	conn, err := c.dial(within, to, wire.ProtocolRPC)
-	if err != nil {
-		c.current++
-		return nil, server, err
+	c.connecting <- struct{}{}
+	defer func() { <-c.connecting }()
+	if conn, server := c.connectionInUse(); conn != nil {
+		return conn, server, nil
 	}
 
+	servers, i := c.position(ctx)
+	server, timeout := servers[i].String(), c.connectTimeout()
+	if patient {
+		timeout = dialTimeout
+	}
+	conn, err := c.dial(ctx, servers[i], wire.ProtocolRPC, timeout)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		c.current = i + 1
+		return nil, server, err
+	}
+	c.current = i
+	if c.outcomes[server].hurried {
+		delete(c.outcomes, server) // it no longer counts as unreachable
+	}
 	c.opts.Log.Debug("connected", "server", server)
 	c.conn = wire.NewConn(conn, nil, logResponses(c.opts.Log, server))
 	return c.conn, server, nil
 }
 
+// connectionInUse returns the open connection and its server, or nil.
+func (c *Client) connectionInUse() (*wire.Conn, string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.conn == nil {
+		return nil, ""
+	}
+	return c.conn, c.servers[c.current].String()
+}
+
 // connectTimeout returns the timeout for one connection attempt. With several servers it starts short
-// and doubles in each round, so that slow links succeed eventually.
+// and doubles in each round, so that slow links succeed eventually. The caller holds connecting.
 func (c *Client) connectTimeout() time.Duration {
 	if len(c.servers) == 1 {
 		return dialTimeout
@@ -177,10 +209,10 @@ func (c *Client) dropConn(conn *wire.Conn) {
 
 // serversInOrder returns the servers, beginning with the current one.
 func (c *Client) serversInOrder(ctx context.Context) []endpoint {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.currentLocked(ctx)
-	return slices.Concat(c.servers[c.current:], c.servers[:c.current])
+	c.connecting <- struct{}{}
+	defer func() { <-c.connecting }()
+	servers, i := c.position(ctx)
+	return slices.Concat(servers[i:], servers[:i])
 }
 
 // switchServer moves on to the next server, if there are several. Calls in progress on the current

@@ -217,7 +217,7 @@ func TestForwardingStopsWhenTheLeaderChanges(t *testing.T) {
 			return here, nil
 		}
 		c, _ := serveFake(t, f)
-		conn, _, err := c.connection(soon(t))
+		conn, _, err := c.connection(soon(t), false)
 		if err != nil {
 			t.Fatal(err)
 		}

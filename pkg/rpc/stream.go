@@ -17,6 +17,7 @@ type stream struct {
 	*attempts
 	activity string // completes the message "timed out"
 
+	server    string    // of the latest attempt that connected
 	lastBegan time.Time // of the latest attempt
 	response  error     // the last error other than a lost connection
 	failure   error     // what to report if no attempt follows
@@ -32,6 +33,7 @@ func (s *stream) attempt(ctx context.Context, req wire.StreamRequest, transfer f
 		return nil, err
 	}
 	defer conn.Close()
+	s.server = server
 	reply, err := runStream(ctx, conn, req, transfer)
 	if err == nil && reply.Gone == wire.GoneUnsound {
 		c.switchServer() // so that later calls do not begin with this server either
@@ -71,6 +73,10 @@ func (s *stream) retry(ctx context.Context, err error) bool {
 		s.failure = s.tooSlow()
 	case !interrupted && !broken:
 		s.response = err
+	}
+
+	if !deadlinePassed(ctx) {
+		s.client.reportWait(s.began, s.server, err, true)
 	}
 
 	// An attempt that times out would turn a known outcome into an unknown one.
@@ -166,7 +172,7 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 		return nil, "", err
 	}
 
-	began, pause := time.Now(), firstPause
+	pause := firstPause
 	clear(s.failures)
 	for {
 		for _, to := range c.serversInOrder(ctx) {
@@ -175,7 +181,7 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 				continue
 			}
 
-			conn, err := c.dial(ctx, to, wire.ProtocolStream)
+			conn, err := c.dial(ctx, to, wire.ProtocolStream, dialTimeout)
 			if err == nil {
 				return &wire.RawConn{Conn: conn}, server, nil
 			}
@@ -186,7 +192,7 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 			c.recordAttempt(server, nil, err)
 			s.failures.record(ctx, server, err)
 			if !deadlinePassed(ctx) {
-				c.reportWait(began, server, err, false)
+				c.reportWait(s.began, server, err, false)
 			}
 		}
 
@@ -194,7 +200,7 @@ func (s *stream) dial(ctx context.Context) (*wire.RawConn, string, error) {
 			return nil, "", refusal
 		}
 		if !waitRetry(ctx, &pause, 0) {
-			return nil, "", c.timedOut(s.failures, time.Since(began))
+			return nil, "", s.timedOut(ctx)
 		}
 	}
 }
@@ -208,7 +214,7 @@ func (s *stream) findLiveServer(ctx context.Context) error {
 	for {
 		clear(s.failures)
 		for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
-			conn, server, err := c.connection(ctx)
+			conn, server, err := c.connection(ctx, false)
 			if err == nil {
 				_, err = wire.Do[struct{}, struct{}](ctx, conn, "Cluster."+wire.PingMethod, nil, struct{}{})
 				if goodbye := new(wire.Goodbye); errors.As(err, &goodbye) {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -27,13 +27,11 @@ import (
 	"github.com/cpctl/cpctl/test/support/files"
 )
 
-var dialTCP = new(net.Dialer).DialContext
-
 // mirror returns a new mirror token and a certificate for it.
 func (c *target) mirror(t *testing.T, flags ...string) (pki.Token, pki.Credentials) {
 	t.Helper()
 	token := c.token(t, access.Mirror, "login", flags...)
-	credentials, err := protocol.Admit(t.Context(), dialTCP, c.at(len(c.Nodes)-1), token, nil)
+	credentials, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(len(c.Nodes)-1), token, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,14 +121,14 @@ func TestMirrorAndLoginTokensAreNotInterchangeable(t *testing.T) {
 	wrongSecret := token
 	wrongSecret.Secret[0] ^= 1
 	for name, other := range map[string]pki.Token{"wrong secret": wrongSecret, "login token": c.token(t, access.Admin, "ana"), "join token": c.token(t, access.Node, "n2")} {
-		if _, err := protocol.Admit(t.Context(), dialTCP, c.at(0), other, nil); reasonOf(err) != protocol.UnknownToken {
+		if _, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(0), other, nil); reasonOf(err) != protocol.UnknownToken {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
 	otherCA := token
 	otherCA.CA[0] ^= 1
-	if _, err := protocol.Admit(t.Context(), dialTCP, c.at(0), otherCA, nil); !errors.Is(err, store.ErrDenied) {
+	if _, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(0), otherCA, nil); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("a token that pins another CA: %v", err)
 	}
 }
@@ -207,7 +205,7 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 
 	// No member accepts the certificate of a revoked token.
 	for n := range c.Nodes {
-		if _, err := protocol.Dial(t.Context(), dialTCP, c.at(n), credentials, protocol.Hello{Instance: "i"}); reasonOf(err) != protocol.Revoked {
+		if _, err := protocol.Dial(t.Context(), network.Dialer{}, c.at(n), credentials, protocol.Hello{Instance: "i"}); reasonOf(err) != protocol.Revoked {
 			t.Errorf("node %d: %v", n+1, err)
 		}
 	}
@@ -227,11 +225,11 @@ func TestMirrorsThatAllConnectAtOnceCauseNoElection(t *testing.T) {
 	credentials := make([]pki.Credentials, mirrors)
 	connect := func(i int) (err error) {
 		if credentials[i].CertPEM == nil {
-			if credentials[i], err = protocol.Admit(t.Context(), dialTCP, leader, token, nil); err != nil {
+			if credentials[i], err = protocol.Admit(t.Context(), network.Dialer{}, leader, token, nil); err != nil {
 				return err
 			}
 		}
-		stream, err := protocol.Dial(t.Context(), dialTCP, leader, credentials[i], protocol.Hello{Instance: fmt.Sprint(i), SigningKeys: true})
+		stream, err := protocol.Dial(t.Context(), network.Dialer{}, leader, credentials[i], protocol.Hello{Instance: fmt.Sprint(i), SigningKeys: true})
 		if err != nil {
 			return err
 		}

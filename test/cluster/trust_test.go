@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -315,11 +315,11 @@ func (w *trustWorld) testExpiry() {
 
 func (w *trustWorld) testMirror() {
 	w.create("pods", "--role mirror -t acme --signing-keys")
-	address, dial := w.addresses[w.Followers()[0]], new(net.Dialer).DialContext
+	address := w.addresses[w.Followers()[0]]
 	login := protocol.TrustLogin{Trust: "pods", JWT: w.jwt(), Fingerprints: [][32]byte{w.ca}}
-	credentials, err := protocol.AdmitWithTrust(w.context(), dial, address, login, nil)
+	credentials, err := protocol.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
 	w.check(err)
-	stream, err := protocol.Dial(w.context(), dial, address, credentials, protocol.Hello{Instance: "i1", Host: "pod", SigningKeys: true})
+	stream, err := protocol.Dial(w.context(), network.Dialer{}, address, credentials, protocol.Hello{Instance: "i1", Host: "pod", SigningKeys: true})
 	w.check(err)
 	defer stream.Close()
 	if got := stream.Welcome; !slices.Equal(got.Tenants, []string{"acme"}) || !got.SigningKeys {
@@ -337,7 +337,7 @@ func (w *trustWorld) testMirror() {
 	if goodbye, ok := errors.AsType[*protocol.Goodbye](err); !ok || goodbye.Reason != protocol.Revoked {
 		w.t.Errorf("the stream ended with %v", err)
 	}
-	_, err = protocol.AdmitWithTrust(w.context(), dial, address, login, nil)
+	_, err = protocol.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
 	w.wantCode("a login", err, store.CodeNotFound)
 }
 

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -673,12 +673,12 @@ func TestGatesNeedEveryNodeButNoCommandUpgraded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dial, address := new(net.Dialer).DialContext, p.Address(p.Nodes[0])
-	credentials, err := protocol.Admit(t.Context(), dial, address, token, nil)
+	address := p.Address(p.Nodes[0])
+	credentials, err := protocol.Admit(t.Context(), network.Dialer{}, address, token, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	silent, err := protocol.Dial(t.Context(), dial, address, credentials, protocol.Hello{Instance: "i", Host: "api"})
+	silent, err := protocol.Dial(t.Context(), network.Dialer{}, address, credentials, protocol.Hello{Instance: "i", Host: "api"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,11 +6,11 @@ import (
 	"bytes"
 	"crypto/tls"
 	"io"
-	"net"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/live"
@@ -159,14 +159,14 @@ func TestCARotation(t *testing.T) {
 func TestRejectedConnectionsAreAuditedOncePerToken(t *testing.T) {
 	t.Parallel()
 	w, n := newWorld(t)
-	address, dial := w.Address(n), new(net.Dialer).DialContext
+	address := w.Address(n)
 	var last pki.Token
 	for name, attempts := range map[string]int{"first": 5, "second": 1} {
 		var err error
 		last, err = pki.ParseToken(bytes.TrimSpace(read(t, w.MirrorToken(name, "-t", "acme"))))
 		check(t, err)
 		for range attempts {
-			credentials, err := protocol.Admit(t.Context(), dial, address, last, nil)
+			credentials, err := protocol.Admit(t.Context(), network.Dialer{}, address, last, nil)
 			check(t, err)
 			id, err := credentials.Identity()
 			check(t, err)

@@ -4,9 +4,9 @@ package sequence
 
 import (
 	"errors"
-	"net"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -50,7 +50,7 @@ func (w *world) createMirrorToken() *mirrorToken {
 	var err error
 	t.token, err = pki.ParseToken([]byte(w.readFile(t.file)))
 	w.must(err)
-	t.credentials, err = protocol.Admit(w.t.Context(), new(net.Dialer).DialContext, w.addresses[w.node], t.token, nil)
+	t.credentials, err = protocol.Admit(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.token, nil)
 	w.must(err)
 	w.mirrorTokens = append(w.mirrorTokens, t)
 	return t
@@ -63,7 +63,7 @@ func (w *world) checkMirrorTokens() {
 	const newest = 4
 	for _, t := range w.mirrorTokens[max(len(w.mirrorTokens)-newest, 0):] {
 		var tenants []string
-		stream, err := protocol.Dial(w.t.Context(), new(net.Dialer).DialContext, w.addresses[w.node], t.credentials, protocol.Hello{Instance: "test"})
+		stream, err := protocol.Dial(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.credentials, protocol.Hello{Instance: "test"})
 		if err == nil {
 			tenants = stream.Welcome.Tenants
 			stream.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -182,12 +183,12 @@ func clusterAt(ctx context.Context, server, address string) (string, error) {
 	// The enrollment protocol needs no client certificate. Nothing is sent after the handshake.
 	host, _, _ := net.SplitHostPort(server) // for proxies that route by SNI
 	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, NextProtos: []string{node.ProtocolEnrol}, InsecureSkipVerify: true}
-	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	conn, err := network.Dialer{Timeout: otherClusterTimeout}.DialTLS(ctx, address, config)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
-	id, err := pki.IdentityOf(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+	id, err := pki.IdentityOf(conn.ConnectionState().PeerCertificates[0])
 	return id.ClusterID, err
 }
 

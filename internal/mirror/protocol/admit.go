@@ -11,6 +11,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -23,12 +24,9 @@ const (
 
 	maxAdmission = 64 << 10
 
-	// setupTimeout limits an admission, and the time from dialing a stream until its welcome.
+	// setupTimeout limits the time from the TLS handshake until the admission or the stream's welcome.
 	setupTimeout = 10 * time.Second
 )
-
-// DialFunc opens a TCP connection, like [net.Dialer.DialContext].
-type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Admission is a node's response to a mirror's enrollment request. Exactly one field is set.
 type Admission struct {
@@ -56,9 +54,9 @@ func (e *AdmitError) Unwrap() error { return e.Err }
 // The token is sent only to a node whose certificate chains to a CA in bundle, or to the CA that the
 // token pins if bundle is empty. Callers should pass the latest [Cluster.CA] that they received with
 // this same token, so that they follow CA rotations and stop trusting a retired CA.
-func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, bundle []byte) (pki.Credentials, error) {
+func Admit(ctx context.Context, dialer network.Dialer, address string, token pki.Token, bundle []byte) (pki.Credentials, error) {
 	var trusted [32]byte
-	return admit(ctx, dial, address, admissionTLS(token, bundle, &trusted), &trusted, token.ID, func(csr []byte) map[string]any {
+	return admit(ctx, dialer, address, admissionTLS(token, bundle, &trusted), &trusted, token.ID, func(csr []byte) map[string]any {
 		return map[string]any{"args": cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]}}
 	})
 }
@@ -74,24 +72,21 @@ type TrustLogin struct {
 // AdmitWithTrust is like [Admit], but exchanges a JWT, and needs a leader. The error wraps a
 // [*store.Error] with CodeNotFound if the leader has confirmed that the trust does not exist or
 // that login.ServedTrust was deleted, and with CodeDenied if the trust does not accept the JWT.
-func AdmitWithTrust(ctx context.Context, dial DialFunc, address string, login TrustLogin, bundle []byte) (pki.Credentials, error) {
+func AdmitWithTrust(ctx context.Context, dialer network.Dialer, address string, login TrustLogin, bundle []byte) (pki.Credentials, error) {
 	if len(login.JWT) > cluster.MaxJWT {
 		return pki.Credentials{}, store.Errorf(store.CodeInvalid, "the JWT has %d bytes; the limit is %d", len(login.JWT), cluster.MaxJWT)
 	}
 	var trusted [32]byte
 	config := pki.FingerprintTLS(Fingerprints(bundle, login.Fingerprints...), enrolALPN, &trusted)
-	return admit(ctx, dial, address, config, &trusted, login.Trust, func(csr []byte) map[string]any {
+	return admit(ctx, dialer, address, config, &trusted, login.Trust, func(csr []byte) map[string]any {
 		return map[string]any{"login": cluster.LoginRequest{Mirror: true, CSR: csr, Trust: login.Trust, JWT: login.JWT, ServedTrust: login.ServedTrust}}
 	})
 }
 
 // admit sends the request that newRequest builds for a new key. The handshake with config must store
 // the fingerprint of the node's CA in trusted. name is the token's ID or the trust's name.
-func admit(ctx context.Context, dial DialFunc, address string, config *tls.Config, trusted *[32]byte, name string,
+func admit(ctx context.Context, dialer network.Dialer, address string, config *tls.Config, trusted *[32]byte, name string,
 	newRequest func(csr []byte) map[string]any) (pki.Credentials, error) {
-	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
-	defer cancel()
-
 	csr, key, err := pki.NewCSR(name)
 	if err != nil {
 		return pki.Credentials{}, err
@@ -101,11 +96,13 @@ func admit(ctx context.Context, dial DialFunc, address string, config *tls.Confi
 		return pki.Credentials{}, err
 	}
 
-	conn, err := dialTLS(ctx, dial, address, config)
+	conn, err := dialTLS(ctx, dialer, address, config)
 	if err != nil {
 		return pki.Credentials{}, err
 	}
 	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
 
 	node, err := pki.IdentityOf(conn.ConnectionState().PeerCertificates[0])
@@ -188,19 +185,8 @@ func requestAdmission(conn net.Conn, fields map[string]any) (*cluster.Enrolment,
 	return a.Enrolment, nil
 }
 
-func dialTLS(ctx context.Context, dial DialFunc, address string, config *tls.Config) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
-	defer cancel()
-	raw, err := dial(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-
+func dialTLS(ctx context.Context, dialer network.Dialer, address string, config *tls.Config) (*tls.Conn, error) {
+	dialer.Timeout = NodeTimeout
 	config.ServerName, _, _ = net.SplitHostPort(address) // for proxies that route by SNI
-	conn := tls.Client(raw, config)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		raw.Close()
-		return nil, err
-	}
-	return conn, nil
+	return dialer.DialTLS(ctx, address, config)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -45,7 +46,7 @@ type Stream struct {
 
 // Dial opens a stream to one member with credentials from [Admit]. The error is a [*Goodbye] if an
 // authenticated member rejects the mirror. ctx applies only to the call itself.
-func Dial(ctx context.Context, dial DialFunc, address string, credentials pki.Credentials, hello Hello) (*Stream, error) {
+func Dial(ctx context.Context, dialer network.Dialer, address string, credentials pki.Credentials, hello Hello) (*Stream, error) {
 	id, err := credentials.Identity()
 	if err != nil {
 		return nil, err
@@ -63,12 +64,12 @@ func Dial(ctx context.Context, dial DialFunc, address string, credentials pki.Cr
 		return verify(state)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
-	defer cancel()
-	conn, err := dialTLS(ctx, dial, address, config)
+	conn, err := dialTLS(ctx, dialer, address, config)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
 
 	s := &Stream{conn: conn, timeout: setupTimeout, origin: origin, lastBeat: origin, lastWall: origin.Round(0)}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/bench/nodes"
@@ -91,13 +91,12 @@ func (f *fleet) connect(ctx context.Context, addresses []string, concurrency int
 
 // open connects one mirror and adds it to r.
 func (f *fleet) open(ctx context.Context, m *simulatedMirror, address string, r *receivers) (err error) {
-	dial := new(net.Dialer).DialContext
 	if len(m.credentials.CertPEM) == 0 {
-		if m.credentials, err = protocol.Admit(ctx, dial, address, f.token, nil); err != nil {
+		if m.credentials, err = protocol.Admit(ctx, network.Dialer{}, address, f.token, nil); err != nil {
 			return err
 		}
 	}
-	stream, err := protocol.Dial(ctx, dial, address, m.credentials, m.hello)
+	stream, err := protocol.Dial(ctx, network.Dialer{}, address, m.credentials, m.hello)
 	if err != nil {
 		return err
 	}

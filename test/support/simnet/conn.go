@@ -26,9 +26,6 @@ type conn struct {
 	readable *sync.Cond
 	timer    *time.Timer
 
-	// established is when the TCP handshake ends. Nothing is sent before then.
-	established time.Time
-
 	readDeadline  time.Time
 	writeDeadline time.Time
 	closed        bool
@@ -141,7 +138,7 @@ func (c *conn) flush() {
 
 	if !c.peer.closed {
 		for _, s := range c.unsent {
-			s.arrival = n.arrival(c.route, len(s.data)).Add(max(0, time.Until(c.established)))
+			s.arrival = n.arrival(c.route, len(s.data))
 			c.peer.inbox = append(c.peer.inbox, s)
 		}
 		c.peer.scheduleWakeup()

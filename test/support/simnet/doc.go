@@ -4,6 +4,7 @@
 // of the test is blocked, so an election timeout costs no real time, and a busy machine
 // cannot cause an election. Nodes whose data directories are below t.TempDir use the
 // in-memory network automatically. Everything else is real: raft, TLS, bbolt and files.
+// An RPC client or a command reaches their TLS ports with a context from [Context].
 //
 // A host is named after the last element of its data directory, such as "n1". The link
 // from one host to another can be cut or slowed down, separately for each direction.

@@ -1,14 +1,18 @@
 package simnet
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/network"
 )
 
@@ -30,6 +34,9 @@ type Network struct {
 	latency   time.Duration
 	lastPort  int
 	closed    bool
+
+	names       map[string][]string // IP addresses by host name
+	lookupDelay time.Duration
 }
 
 // route is one direction between two hosts. The client of a Unix socket has the host "".
@@ -57,6 +64,7 @@ func Run(t *testing.T, test func(t *testing.T)) {
 			killed:    map[string]bool{},
 			latency:   DefaultLatency,
 			lastPort:  30000,
+			names:     map[string][]string{},
 		}
 		n.changed = sync.NewCond(&n.mu)
 
@@ -89,6 +97,43 @@ func Of(t testing.TB) *Network {
 		t.Fatal("the test was not started by simnet.Run")
 	}
 	return p.net
+}
+
+// Client is the host from which the connections of [Context] come.
+const Client = "client"
+
+// Context returns a context with which RPC clients and commands use the test's network. Outside of [Run], that
+// is the real one. Unlike t.Context, it remains usable in cleanup functions.
+func Context(t testing.TB) context.Context {
+	return network.NewContext(context.Background(), network.For(filepath.Join(t.TempDir(), Client)))
+}
+
+// SetName makes a host name resolve to IP addresses.
+func (n *Network) SetName(name string, ips ...string) {
+	n.update(func() { n.names[name] = ips })
+}
+
+// SetLookupDelay sets how long each lookup takes.
+func (n *Network) SetLookupDelay(delay time.Duration) {
+	n.update(func() { n.lookupDelay = delay })
+}
+
+// LookupHost resolves localhost and the names passed to [Network.SetName].
+func (n *Network) LookupHost(ctx context.Context, name string) ([]string, error) {
+	if name == "localhost" {
+		return []string{"127.0.0.1"}, nil
+	}
+	n.mu.Lock()
+	ips, delay := slices.Clone(n.names[name]), n.lookupDelay
+	n.mu.Unlock()
+
+	if !loop.Sleep(ctx, delay) {
+		return nil, &net.DNSError{UnwrapErr: ctx.Err(), Err: "i/o timeout", Name: name, IsTimeout: true}
+	}
+	if len(ips) == 0 {
+		return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
+	}
+	return ips, nil
 }
 
 // SetLatency sets the one-way delay of all links.

@@ -78,10 +78,15 @@ func createSocketFile(path string) error {
 	return socket.Close()
 }
 
-// DialContext connects to a listener. It waits while either direction is cut.
+func (p process) LookupHost(ctx context.Context, name string) ([]string, error) {
+	return p.net.LookupHost(ctx, name)
+}
+
+// DialContext connects to a listener. It waits while either direction is cut, and then for the delays of both.
 func (p process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	n := p.net
-	defer context.AfterFunc(ctx, func() { n.update(func() {}) })()
+	wake := func() { n.update(func() {}) }
+	defer context.AfterFunc(ctx, wake)()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -94,6 +99,7 @@ func (p process) DialContext(ctx context.Context, network, address string) (net.
 		from = ""
 	}
 
+	var established time.Time // when the TCP handshake ends
 	for {
 		l := n.listeners[addr.String()]
 		switch {
@@ -106,8 +112,14 @@ func (p process) DialContext(ctx context.Context, network, address string) (net.
 		}
 
 		to := l.owner.host()
-		if !n.link(route{from, to}).cut && !n.link(route{to, from}).cut {
-			return l.connect(p, route{from, to}), nil
+		if out, back := n.link(route{from, to}), n.link(route{to, from}); !out.cut && !back.cut {
+			if roundTrip := out.delay + back.delay; roundTrip > 0 && established.IsZero() {
+				established = time.Now().Add(roundTrip)
+				time.AfterFunc(roundTrip, wake)
+			}
+			if !time.Now().Before(established) {
+				return l.connect(p, route{from, to}), nil
+			}
 		}
 		n.changed.Wait()
 	}
@@ -154,7 +166,6 @@ func (l *listener) connect(dialer process, r route) *conn {
 
 	client := newConn(dialer, r, clientAddr)
 	server := newConn(l.owner, route{r.to, r.from}, l.addr)
-	client.established = time.Now().Add(dialer.net.link(client.route).delay + dialer.net.link(server.route).delay)
 	client.peer, server.peer = server, client
 	l.backlog = append(l.backlog, server)
 	l.ready.Signal()

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -21,11 +22,15 @@ type Conns struct {
 	// Check, if not nil, returns an error if a peer's certificate is no longer valid.
 	Check func(*Conn) error
 
-	// Met, if not nil, is called by Dial with the peer's identity and any handshake error.
+	// Met, if not nil, is called by Dial with the peer's identity and any error. The identity is zero if the
+	// peer presented no certificate.
 	Met func(pki.Identity, error)
 
 	// Dialer opens the connection underneath TLS. If nil, [DialTCP] is used.
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
+
+	// Lookup resolves a host name. If nil, the system resolver is used.
+	Lookup func(ctx context.Context, host string) ([]string, error)
 
 	// Now returns the time by which certificates expire. If nil, [time.Now] is used.
 	Now func() time.Time
@@ -134,23 +139,26 @@ func (c *Conns) CloseIf(bad func(*Conn) bool) (closed []pki.Identity) {
 	return closed
 }
 
-// Dial connects to an address with TLS.
+// Dial connects to an address with TLS. Only ctx limits the lookup of a host name.
 func (c *Conns) Dial(ctx context.Context, config *tls.Config, address string) (net.Conn, error) {
 	dial := c.Dialer
 	if dial == nil {
 		dial = DialTCP
 	}
-	raw, err := dial(ctx, address)
+	connect := func(ctx context.Context, _, address string) (net.Conn, error) {
+		raw, err := dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return c.track(raw), nil
+	}
+	conn, err := network.Dialer{Timeout: HandshakeTimeout, Lookup: c.Lookup, Connect: connect}.DialTLS(ctx, address, config)
 	if err != nil {
+		c.met(refusedPeer(err), err)
 		return nil, err
 	}
 
-	tracked := c.track(raw)
-	conn := tls.Client(tracked, config)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		c.met(refusedPeer(err), err)
-		return nil, errors.Join(err, ignoreClosed(tracked.Close()))
-	}
+	tracked := conn.NetConn().(*Conn)
 	if err := c.add(tracked, conn.ConnectionState()); err != nil {
 		tracked.Close()
 		return nil, err

@@ -81,10 +81,10 @@ func (s *streamLayer) hangUp(nodeID string) {
 	})
 }
 
-// Dial connects to the node named in address and verifies its identity. The timeout is capped at
-// the handshake timeout, because when a node comes back, dialing again is faster than waiting for a
-// pending attempt.
-func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial connects to the node named in address and verifies its identity. It ignores Raft's timeout
+// in favor of the shorter ones of [port.Conns.Dial], because when a node comes back, dialing again is
+// faster than waiting for a pending attempt.
+func (s *streamLayer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	nodeID, hostport, err := records.SplitAddress(address)
 	if err != nil {
 		return nil, err
@@ -95,13 +95,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 		return nil, fmt.Errorf("dial node %s: %w", nodeID, err)
 	}
 
-	if timeout <= 0 || timeout > port.HandshakeTimeout {
-		timeout = port.HandshakeTimeout
-	}
-	ctx, cancel := context.WithTimeout(s.alive, timeout)
-	defer cancel()
-
-	dial := func(address string) (net.Conn, error) { return s.config.Conns.Dial(ctx, config, address) }
+	dial := func(address string) (net.Conn, error) { return s.config.Conns.Dial(s.alive, config, address) }
 	var conn net.Conn
 	if s.config.Find != nil {
 		conn, err = s.config.Find(nodeID, hostport, dial)

@@ -91,7 +91,7 @@ type Write struct{ Old, New *store.Doc }
 // Note records writes by hand, which tx has already stored at the given revision. It cannot fail, because
 // nothing may prevent a lockout.
 func Note(tx *store.Tx, writes []Write, revision uint64) {
-	n := recorder{tx: tx, revision: revision, counts: map[string]int{}}
+	n := recorder{tx: tx, revision: revision, counts: map[string]int{}, deleted: map[tenantOwner]bool{}}
 	for _, w := range writes {
 		path := cmp.Or(w.Old, w.New).Path
 		if slug := TenantOf(path); tx.Get(store.TenantPath(slug)) != nil {
@@ -107,7 +107,12 @@ type recorder struct {
 	tx       *store.Tx
 	revision uint64
 	counts   map[string]int // caches the number of object records, by tenant
+
+	// deleted has the owners for which the deletion of a tenant is already recorded.
+	deleted map[tenantOwner]bool
 }
+
+type tenantOwner struct{ slug, owner string }
 
 func (n *recorder) noteObject(slug, path string, w Write) {
 	var r Record
@@ -148,7 +153,7 @@ func (n *recorder) noteObject(slug, path string, w Write) {
 // records of the tenant's objects.
 func (n *recorder) noteDeletedTenant(slug string, doc *store.Doc) {
 	if owner := Owner(doc); owner != "" {
-		n.putBlanket(slug, owner, true)
+		n.putDeleted(slug, owner)
 	}
 	if doc.Path != store.TenantPath(slug) {
 		return
@@ -157,8 +162,17 @@ func (n *recorder) noteDeletedTenant(slug string, doc *store.Doc) {
 		var r Record
 		if !strings.HasPrefix(stored.Path, BlanketPrefix(slug)) && n.tx.System(stored.Path, &r) {
 			n.tx.DeleteSystem(stored.Path)
-			n.putBlanket(slug, r.Owner, true)
+			n.putDeleted(slug, r.Owner)
 		}
+	}
+}
+
+// putDeleted writes an owner's record of a deleted tenant. It does so once, because all of the owner's objects
+// yield the same record.
+func (n *recorder) putDeleted(slug, owner string) {
+	if key := (tenantOwner{slug, owner}); !n.deleted[key] {
+		n.deleted[key] = true
+		n.putBlanket(slug, owner, true)
 	}
 }
 

@@ -58,16 +58,17 @@ func Remove(fs FS, path string) error {
 }
 
 // RemoveAll removes name in dir and everything under it, without following symbolic links. It
-// decrements *budget for each entry and stops when the budget is used up. done reports whether
+// decrements *budget for each entry that it removes, and stops when the budget is used up. Entering a
+// directory is free, so that a small budget makes progress in a deep tree. done reports whether
 // everything was removed.
 func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) {
-	*budget--
-	if *budget < 0 {
+	if *budget <= 0 {
 		return false, nil
 	}
 
 	switch err := fs.Unlink(dir, name); err {
 	case nil, unix.ENOENT:
+		*budget--
 		return true, nil
 	case unix.EISDIR, unix.EPERM: // POSIX specifies EPERM for unlinking a directory
 	default:
@@ -89,7 +90,10 @@ func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) 
 	defer f.Close()
 	batches := 0
 	for ; ; batches++ {
-		names, err := f.Readdirnames(1024)
+		if *budget <= 0 {
+			return false, nil
+		}
+		names, err := f.Readdirnames(min(*budget, 1024))
 		if err != nil && err != io.EOF {
 			return false, err
 		}
@@ -110,5 +114,6 @@ func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) 
 	if err != nil && err != unix.ENOENT {
 		return false, err
 	}
+	*budget--
 	return true, nil
 }

@@ -46,7 +46,7 @@ type edition struct {
 func delivered(e *raft.Log) bool { return e.Type == raft.LogCommand || e.Type == raft.LogConfiguration }
 
 // bulk is the number of clients created at once. It is large enough that the
-// publisher replaces the whole directory instead of single files.
+// publisher replaces a whole directory instead of single files.
 const bulk = 1100
 
 // writeScript runs a real node in a bootstrapped directory and makes every kind of

@@ -311,12 +311,12 @@ func (t *tree) read(name string) ([]byte, error) {
 	return b[:n], err
 }
 
-// exchangeMinFiles is the minimum number of changed files for which data/ is replaced as a whole with
-// a newly written copy, so that readers see the change atomically. The change must also affect at
+// exchangeMinFiles is the minimum number of changed files for which data/ or a tenant's directory is replaced
+// with a newly written copy, so that readers see the change atomically. The change must also affect at
 // least an eighth of all files. For smaller changes, writing a new copy would be too expensive.
 const exchangeMinFiles = 1024
 
-// isLarge reports whether a change to n files justifies replacing data/ as a whole.
+// isLarge reports whether a change to n files justifies replacing a whole directory.
 func isLarge(n int, img *store.Image) bool {
 	c := img.Counts()
 	return n >= exchangeMinFiles && 8*n >= 3*c.Tenants+c.Clients+c.Scopes

@@ -24,6 +24,10 @@
 //     restore.tmp/ as a complete tree, verified against the image, and atomically exchanged with
 //     data/. A reader that has the old data/ open can still read all of it for ten seconds. The old
 //     tree is then deleted, starting with .applied, which signals a slow reader to reopen data/.
+//   - If all paths of such a change are in one tenants/SLUG/, only that directory is written, verified
+//     and exchanged, and .applied is in the state "intent" only during the exchange. A batch that only
+//     deletes one tenant takes two renames, whatever its size; see tenant.go.
+//   - Changes are published in order, so a small change waits for a large one that precedes it.
 //   - On file systems that cannot move directories, files are renamed and deleted individually; see
 //     inplace.go.
 //   - If a file cannot be written, the rest of the batch still is, including its deletions. The

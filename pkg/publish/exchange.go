@@ -32,7 +32,14 @@ func (p *Publisher) exchange(img *store.Image, done Applied, changed []string) e
 		p.ringStart = p.changes - p.skipped
 	}
 	name := p.work.newName()
-	t, mark, err := p.stage(name, img, next)
+	var mark *slots.File
+	t, err := p.stage(name, img, topDirs)
+	if err == nil {
+		mark, err = createApplied(t)
+	}
+	if err == nil {
+		err = mark.Write(next)
+	}
 	if err == nil && p.marker != nil && p.mayHaveReaders() {
 		err = p.retireMarker()
 	}
@@ -62,18 +69,20 @@ func (p *Publisher) exchange(img *store.Image, done Applied, changed []string) e
 	return nil
 }
 
-// stage writes all files of img to the named subdirectory of restore.tmp/, and verifies them.
-func (p *Publisher) stage(name string, img *store.Image, done record) (*tree, *slots.File, error) {
+// stage writes the files of img that have one of the prefixes to the named subdirectory of restore.tmp/,
+// and verifies them.
+func (p *Publisher) stage(name string, img *store.Image, prefixes []string) (*tree, error) {
 	maker := newTree(p.sys, p.perm, p.work.fd, p.work)
 	fd, err := maker.mkdir(p.work.fd, name)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	t := newTree(p.sys, p.perm, fd, p.work)
-	defer t.closeDirs()
+	t.prefixes = prefixes
 	if err := t.writeAll(img); err != nil {
-		return t, nil, err
+		t.close()
+		return nil, err
 	}
 
 	t.closeDirs()
@@ -82,14 +91,10 @@ func (p *Publisher) stage(name string, img *store.Image, done record) (*tree, *s
 		err = fmt.Errorf("%s failed verification after being written (%s): %w", faults[0].Path, faults[0].Problem, unix.EIO)
 	}
 	if err != nil {
-		return t, nil, err
+		t.close()
+		return nil, err
 	}
-
-	mark, err := createApplied(t)
-	if err == nil {
-		err = mark.Write(done)
-	}
-	return t, mark, err
+	return t, nil
 }
 
 // swap replaces data/ with the named subdirectory of restore.tmp/. The old data/ is deleted later.

@@ -16,7 +16,7 @@ type batch struct {
 	idle  uint64       // highest index passed to Idle
 	paths map[string]struct{}
 	whole bool // replace all of data/ instead of individual files
-	large bool // like whole, but only because of the number of paths, so readers can be told which tenants differ
+	large bool // a change in the batch has so many paths that it is worth replacing a directory; see isLarge
 }
 
 func (b *batch) empty() bool { return b.img == nil && b.idle == 0 }

@@ -16,14 +16,14 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// reader polls files and remembers the newest revision that it saw in each.
-type reader struct {
+// fileReader polls files and remembers the newest revision that it saw in each.
+type fileReader struct {
 	t    *testing.T
 	dir  string
 	seen map[string]uint64
 }
 
-func (r *reader) check(name string) {
+func (r *fileReader) check(name string) {
 	b, err := os.ReadFile(filepath.Join(r.dir, dataName, name))
 	if errors.Is(err, fs.ErrNotExist) { // the path may have resolved into a tree that was just swapped out, so retry
 		b, err = os.ReadFile(filepath.Join(r.dir, dataName, name))
@@ -55,7 +55,7 @@ func TestReadersNeverSeeTornOrOlderDocuments(t *testing.T) {
 	for _, c := range []string{"web", "cli"} {
 		paths = append(paths, store.ClientPath("acme", c))
 	}
-	between := &reader{t: t, dir: dir, seen: map[string]uint64{}}
+	between := &fileReader{t: t, dir: dir, seen: map[string]uint64{}}
 	f := new(faulty)
 	f.set(func(string, string) error { // one reader checks before each system call, and the others run freely
 		for _, path := range paths {
@@ -68,7 +68,7 @@ func TestReadersNeverSeeTornOrOlderDocuments(t *testing.T) {
 	var readers sync.WaitGroup
 	for range 2 {
 		readers.Go(func() {
-			r := &reader{t: t, dir: dir, seen: map[string]uint64{}}
+			r := &fileReader{t: t, dir: dir, seen: map[string]uint64{}}
 			for {
 				select {
 				case <-stop:
@@ -254,8 +254,8 @@ func TestNoMoreThanTwoOldTreesAreKept(t *testing.T) {
 	poll.Until(t, patience, "two are left", func() bool { return len(names(t, filepath.Join(dir, workDirName))) == 2 })
 }
 
-// A large change, such as a restore or an initial import, becomes visible all
-// at once.
+// A large change to several tenants, such as a restore or an initial import, becomes
+// visible all at once.
 func TestLargeChangeIsPublishedAtomically(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -273,6 +273,7 @@ func TestLargeChangeIsPublishedAtomically(t *testing.T) {
 		}
 		return nil
 	})
+	w.tenant("globex", 1)
 	for i := range exchangeMinFiles {
 		w.set(store.ClientPath("acme", fmt.Sprint("c", i)), 1)
 	}

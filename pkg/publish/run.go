@@ -6,9 +6,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// compareStep is how many paths the publisher compares or deletes before it checks for newly queued
-// changes.
+// compareStep is how many paths the publisher compares before it checks for newly queued changes.
 const compareStep = 256
+
+// deleteStep is how many old files the publisher deletes before it checks for newly queued changes. It is
+// small, because each deletion may have to wait for the disk.
+const deleteStep = 32
 
 // maxBackoff is the maximum delay between attempts to write the files.
 const maxBackoff = 5 * time.Second
@@ -69,7 +72,7 @@ func (p *Publisher) doNext() (more bool) {
 	if p.failures == 0 && p.continueComparison() {
 		more = true
 	}
-	return p.deleteExpired(compareStep) || more
+	return p.deleteExpired(deleteStep) || more
 }
 
 // idleTime returns the time until the next scheduled retry or deletion.

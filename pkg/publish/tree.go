@@ -41,12 +41,14 @@ type tree struct {
 	work *workDir       // for temporary and removed files
 	dirs map[string]int // cached descriptors of subdirectories, by path
 
+	prefixes []string // select the documents that belong in the tree: topDirs, or one tenant's directory
+
 	maxDirs   int       // size at which the cache in dirs is cleared
 	dirsSince time.Time // when the cache in dirs was last empty
 }
 
 func newTree(s disk.FS, perm permissions, fd int, work *workDir) *tree {
-	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}, maxDirs: maxHandles}
+	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}, prefixes: topDirs, maxDirs: maxHandles}
 }
 
 // closeDirs closes the cached directory descriptors, because those directories may be removed before
@@ -213,7 +215,7 @@ func (t *tree) writeDocument(name string, b []byte, replaces bool) error {
 // fork returns a tree of the same directory for another goroutine, which must call closeDirs.
 func (t *tree) fork() *tree {
 	own := newTree(t.sys, t.perm, t.fd, t.work)
-	own.maxDirs = maxForkHandles
+	own.prefixes, own.maxDirs = t.prefixes, maxForkHandles
 	return own
 }
 
@@ -223,8 +225,8 @@ func batchesPerFork(batches int) int { return max(1, (batches+maxForks-1)/maxFor
 // writeAll creates the files of img in an empty tree that has no readers yet. It uses several CPUs.
 func (t *tree) writeAll(img *store.Image) error {
 	var docs []*store.Doc
-	for _, top := range topDirs {
-		docs = slices.AppendSeq(docs, img.Scan(top))
+	for _, prefix := range t.prefixes {
+		docs = slices.AppendSeq(docs, img.Scan(prefix))
 	}
 
 	size := filesPerBatch

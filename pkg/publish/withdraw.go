@@ -70,7 +70,7 @@ func (p *Publisher) handleWithdrawal() (held, more bool) {
 	p.comparisonFor = nil
 	p.rejectChecks()
 	if p.markedWithdrawn || time.Now().Before(p.retryAt) {
-		return true, p.deleteExpired(compareStep)
+		return true, p.deleteExpired(deleteStep)
 	}
 
 	p.markWithdrawn(*withdrawn)

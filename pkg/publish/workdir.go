@@ -45,7 +45,7 @@ type workDir struct {
 type pendingDelete struct {
 	name  string
 	after time.Time
-	tree  bool // the directory used to be data/ and was replaced
+	tree  bool // the directory is a replaced copy of data/ or of a tenant's directory
 }
 
 // open creates and opens the directory if necessary.
@@ -120,7 +120,7 @@ func (w *workDir) deleteLater(name string) {
 	w.pendingDeletes = append(w.pendingDeletes, pendingDelete{name: name, after: time.Now().Add(w.grace)})
 }
 
-// deleteTreeLater is like deleteLater, but for a directory that used to be data/. At most two such
+// deleteTreeLater is like deleteLater, but for a directory that a new copy has replaced. At most two such
 // directories are kept, because disk space matters more than a very slow reader.
 func (w *workDir) deleteTreeLater(name string) {
 	trees := 0
@@ -178,10 +178,15 @@ func (w *workDir) deleteExpired(now time.Time, budget int) (more bool, err error
 // delete deletes a directory. It deletes a tree's marker file first, so that a reader that still has
 // the tree open can tell that the files are no longer valid.
 func (w *workDir) delete(name string, budget *int) (done bool, err error) {
+	if *budget <= 0 {
+		return false, nil
+	}
 	if fd, err := disk.OpenDir(w.fd, name); err == nil {
 		err := w.sys.Unlink(fd, appliedName)
 		unix.Close(fd)
-		if err != nil && err != unix.ENOENT {
+		if err == nil {
+			*budget--
+		} else if err != unix.ENOENT {
 			return false, err
 		}
 	}

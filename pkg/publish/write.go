@@ -7,10 +7,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// write makes the files match img, in one of two ways. It either replaces data/ as a whole, including
-// .applied, or it updates individual files. In the second case it sets .applied to "intent" before
-// the updates and to "done" after them.
+// write makes the files match img, in one of three ways. It removes or replaces the directories of one
+// tenant, or it replaces data/ as a whole, including .applied, or it updates individual files. Unless it
+// replaces .applied, it sets that file to "intent" before the change and to "done" after it.
 func (p *Publisher) write(img *store.Image, b *batch) error {
+	done := p.newApplied(StateDone, img, p.indexOf(b))
+	othersCurrent := p.verified && p.failures == 0 && !b.whole // only the batch's paths can be out of date
+	if b.large && othersCurrent {
+		if slug := b.deletedTenant(); slug != "" {
+			return p.removeTenant(img, done, slug)
+		}
+		if slug := b.changedTenant(); slug != "" && p.canExchange() {
+			b.whole = true // a failure is retried like a failed exchange of data/
+			return p.exchangeTenant(img, done, slug)
+		}
+	}
+
 	allListed := b.large && !b.whole
 	b.whole = b.whole || b.large
 	if p.mustCompare || (b.whole && !p.canExchange()) {
@@ -24,7 +36,6 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 		b.whole = b.whole || isLarge(len(faults), img)
 	}
 
-	done := p.newApplied(StateDone, img, p.indexOf(b))
 	paths := slices.Collect(maps.Keys(b.paths)) // unsorted; tree.update sorts them
 	if b.whole && !p.inPlace && p.canExchange() {
 		if !allListed {

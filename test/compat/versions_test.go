@@ -33,6 +33,7 @@ var levels = map[string]uint32{
 	"3bf8f764": 8,
 	"e0794eb0": 8,
 	"bbae260d": 8,
+	"b00be033": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

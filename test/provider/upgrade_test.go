@@ -259,6 +259,12 @@ func TestUpgradeFrom140InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "bbae260d", 8, true)
 }
 
+func TestUpgradeFrom150UnderLoad(t *testing.T) { testUpgradeWithGates(t, "b00be033", 8, false) }
+
+func TestUpgradeFrom150InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "b00be033", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

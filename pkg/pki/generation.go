@@ -100,18 +100,25 @@ func (e *OtherGeneration) refusal() *store.Error {
 
 	return denied("this cluster was recovered twice: %s belongs to generation %d%s, but %s belongs to a different recovery%s",
 		peer, peer.Generation, recoveredOn(peer.Recovery), own, recoveredOn(own.Recovery)).
-		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, move the contents of its data directory aside, and join it to the cluster that you keep")
+		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, move the contents of its data directory aside, and join it to the cluster that you keep%s", returnHint(own))
 }
 
 // leftBehindHint returns the hint for a node that was not part of the cluster's latest disaster
 // recovery.
 func leftBehindHint(own, peer Identity) string {
 	if own.Role != access.Node {
-		return "that node was not part of the recovery: connect to another server, and shut that node down permanently\n" +
-			"if the recovery was only a rehearsal on a copy, keep that node, and get a new token from it instead\n" +
-			"to return a context: cpctl login HOST:PORT --token-file FILE --name CONTEXT --replace"
+		return "that node was not part of the recovery: connect to another server, and shut that node down permanently" + returnHint(own)
 	}
 	return rejoinHint(peer)
+}
+
+// returnHint returns further lines of a hint, for a login that has followed a recovered copy of its cluster.
+func returnHint(own Identity) string {
+	if own.Role == access.Node || own.Role.Mirrors() {
+		return ""
+	}
+	return fmt.Sprintf("\nbut if this login was renewed at a rehearsal, keep that node, and have an admin run there: cpctl cert revoke %s\n"+
+		"then log in with a new token: cpctl login HOST:PORT --token-file FILE --name CONTEXT --replace", store.ShellWord(own.Name))
 }
 
 // rejoinHint returns the hint about joining again. The data directory may hold backups, so no hint says to empty it.

@@ -42,21 +42,51 @@ func TestCertificateIsRenewedInTheLastThirdOfItsLifetime(t *testing.T) {
 // Credentials from before a disaster recovery still trust the nodes that it excluded. The
 // first command that notices the recovery therefore renews them.
 func TestCertificateIsRenewedAfterAClusterRecovery(t *testing.T) {
-	for generation, want := range map[uint64]int{0: 0, 1: 0, 2: 1} {
-		w, _ := clitest.DueWorld(t, 0)
-		r := w.With(func(e *cli.Env) {
-			dial := e.Dial
-			e.Dial = func(o rpc.Options) cli.Cluster {
-				if o.Met != nil { // the connection that renews the certificate has no Met callback
-					o.Met(pki.Identity{Generation: generation})
-				}
-				return dial(o)
+	const learned, unknown = "learned:7700", "copy:7700"
+	_, saved := clitest.DueWorld(t, 0)
+	for name, tt := range map[string]struct {
+		generation     uint64
+		flag, variable string
+		age            time.Duration
+		want           int
+	}{
+		"no generation":                   {},
+		"same generation":                 {generation: 1},
+		"newer generation":                {generation: 2, want: 1},
+		"flag names the context's server": {generation: 2, flag: saved.Servers[0], want: 1},
+		"flag names a learned member":     {generation: 2, flag: learned, want: 1},
+		"flag names an unknown server":    {generation: 2, flag: unknown},
+		"flag names both":                 {generation: 2, flag: learned + "," + unknown},
+		"variable names an unknown one":   {generation: 2, variable: unknown, want: 1},
+		"old at an unknown server":        {generation: 2, flag: unknown, age: clitest.Quarter - time.Hour, want: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := clitest.DueWorld(t, tt.age)
+			args := []string{"tenant", "list", "-o", "name", "-q"}
+			if tt.flag != "" {
+				args = append(args, "--server", tt.flag)
 			}
-		}, "tenant", "list", "-o", "name")
-		r.Want(t, 0, "tenant/acme\ntenant/globex\n", "")
-		if w.Renewals != want {
-			t.Errorf("met generation %d: renewed %d times, want %d", generation, w.Renewals, want)
-		}
+			if tt.variable != "" {
+				w.Env["CPCTL_SERVER"] = tt.variable
+			}
+			r := w.With(func(e *cli.Env) {
+				learn := func(c *config.Cached) { c.Members = []string{learned} }
+				if err := config.UpdateCached(t.Context(), e.ContextsPath(), saved.Name, learn); err != nil {
+					t.Fatal(err)
+				}
+				dial := e.Dial
+				e.Dial = func(o rpc.Options) cli.Cluster {
+					if o.Met != nil { // the connection that renews the certificate has no Met callback
+						o.Met(pki.Identity{Generation: tt.generation})
+					}
+					return dial(o)
+				}
+			}, args...)
+			r.Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+			if w.Renewals != tt.want {
+				t.Errorf("renewed %d times, want %d", w.Renewals, tt.want)
+			}
+		})
 	}
 }
 

@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -118,36 +116,15 @@ func (l guardedLog) DeleteRange(min, max uint64) error {
 	return l.haltingLog.DeleteRange(min, max)
 }
 
-// aheadMarker is the content of [home.AheadFile]. It is for people; only the file's presence counts.
-type aheadMarker struct {
-	Index      uint64     `json:"index"` // of an applied entry that the leader lacked
-	DetectedAt store.Time `json:"detected_at"`
-}
-
 // stopAhead stops the node, because the leader lacks the applied entry at index.
 func (n *Node) stopAhead(index uint64) error {
 	err := n.aheadError(fmt.Sprintf("the leader lacks log entry %d, which this node has applied", index))
 	if n.Stopping() { // the data directory may be unlocked already
 		return err
 	}
-	n.markedAhead.Do(func() {
-		if err := n.dir.SaveRecord(home.AheadFile, aheadMarker{index, store.TimeOf(n.cfg.Now())}); err != nil {
-			n.cfg.Log.Error("cannot record that this node is ahead of its leader; keep it from restarting", "error", err)
-		}
-	})
+	n.markedAhead.Do(func() { n.saveStopMarker(home.AheadFile, stopRecord{Index: index}) })
 	n.fail(err)
 	return err
-}
-
-// checkNotMarkedAhead returns an error if an earlier run has stopped because it was ahead of its leader.
-func (n *Node) checkNotMarkedAhead() error {
-	switch _, err := os.Lstat(n.dir.File(home.AheadFile)); {
-	case errors.Is(err, os.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	}
-	return n.aheadError("this node stays stopped, because its leader lacked log entries that it has applied")
 }
 
 func (n *Node) aheadError(finding string) error {

@@ -42,7 +42,8 @@ import (
 
 // Open starts the node in cfg.Dir. In an empty directory, it creates a single-node cluster, or joins
 // an existing one if cfg.Join is set. Otherwise it restarts the member that owns the directory. It
-// returns once the state is as recent as before the last stop, without waiting for peers.
+// returns once the state is as recent as before the last stop, without waiting for peers. It
+// returns [store.ErrRefused] for a copy of a running member's directory.
 //
 // A Node is only the Raft part of a member. It has no socket and no RPC server, so commands, mirrors
 // and new members cannot reach it, and it keeps no history or audit log. To run a complete member in
@@ -288,7 +289,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 		n.cfg.Log.Warn("finished an interrupted recovery", "cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
 	}
 
-	if err := n.checkNotMarkedAhead(); err != nil {
+	if err := n.checkStopMarkers(); err != nil {
 		return nil, err
 	}
 	if _, err := os.Lstat(n.dir.File(home.OfflineFile)); err == nil {

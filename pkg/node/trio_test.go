@@ -141,8 +141,7 @@ func (c *trio) found(names ...string) *trio {
 	return c
 }
 
-func (c *trio) open(name string, join bool) *Node {
-	c.t.Helper()
+func (c *trio) config(name string) Config {
 	cfg := Config{Dir: c.dirs[name], Name: name, Listen: c.listen(name), Log: slog.New(slog.DiscardHandler), SnapshotInterval: time.Hour, NonVoter: c.quiet[name], disk: c.disk, steady: time.Millisecond,
 		HeartbeatTimeout: c.timeout, ElectionTimeout: c.timeout,
 		Now: func() time.Time {
@@ -184,6 +183,12 @@ func (c *trio) open(name string, join bool) *Node {
 	if os.Getenv("CPCTL_TEST_LOG") != "" {
 		cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", name)
 	}
+	return cfg
+}
+
+func (c *trio) open(name string, join bool) *Node {
+	c.t.Helper()
+	cfg := c.config(name)
 	if join {
 		cfg.Join = c
 	}

@@ -15,7 +15,7 @@ import (
 // are allowed there, because in a container it may be the only writable volume.
 var nodeEntries = []string{
 	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json", "usage.jsonl", "mirrors.json",
-	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json", "ahead.json",
+	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json", "ahead.json", "copy.json",
 	"tls", "tls.new", "tls.next", "raft", "raft.new", "audit", "history", "before", "deleted",
 }
 

@@ -62,6 +62,10 @@ const OfflineFile = "offline.json"
 // node does not start until a recovery or an operator removes the file.
 const AheadFile = "ahead.json"
 
+// CopyFile exists if the node has found itself running elsewhere, so that this directory is a copy. It keeps
+// the node stopped as [AheadFile] does, but is no reason for a recovery to prefer the directory.
+const CopyFile = "copy.json"
+
 // IsSpare reports whether a directory that contains name still counts as empty. This applies to
 // the lock file, lost+found, the backups and a partially written [OfflineFile].
 func IsSpare(name string) bool {

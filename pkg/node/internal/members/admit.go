@@ -81,7 +81,7 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 const copyWait = time.Second
 
 // checkNoCopy rejects an address change if the member is still running at its old address. In that
-// case the requesting node was started from a copy of the member's data directory, and the member's
+// case one of the two was started from a copy of the other's data directory, and the member's
 // address would keep switching between the two nodes. A single node that is reachable at both
 // addresses passes the check, because it advertises only the new address.
 func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {

@@ -3,11 +3,13 @@ package members
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 const (
@@ -85,7 +87,10 @@ func (m *Membership) introduce(member cluster.Member) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), moveWait)
 	defer cancel()
-	if err := m.TellMoved(ctx, member, m.movedRequest()); err != nil {
+	switch err := m.TellMoved(ctx, member, m.movedRequest()); {
+	case errors.Is(err, store.ErrRefused): // keep running: the leader cannot tell a copy from its original
+		m.Log.Warn("the leader refuses this node's address", "advertise", m.Identity.Advertise, "error", err, "hint", firstHint(err))
+	case err != nil:
 		m.Log.Debug("sent this node's address to a member that has no leader yet", "name", member.Name, "error", err)
 	}
 }

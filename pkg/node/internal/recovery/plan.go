@@ -86,9 +86,12 @@ func (p *plan) finish(d *home.Dir) error {
 		return err
 	}
 
-	// 2. Replace the credentials and node.json. The node no longer has a leader that it could be ahead of.
-	if err := disk.Remove(d.Disk, d.File(home.AheadFile)); err != nil {
-		return err
+	// 2. Replace the credentials and node.json. The new generation has neither a leader that the node
+	// could be ahead of, nor an original.
+	for _, marker := range []string{home.AheadFile, home.CopyFile} {
+		if err := disk.Remove(d.Disk, d.File(marker)); err != nil {
+			return err
+		}
 	}
 	credentials := pki.Credentials{CertPEM: []byte(p.CertPEM), KeyPEM: keyPEM, CAPEM: []byte(p.CAPEM)}
 	if err := d.ReplaceTLS(credentials); err != nil {

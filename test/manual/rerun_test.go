@@ -59,6 +59,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 		{`secret rotate`, "cpctl client create batch -t acme --grant-type client_credentials --secret-out first.secret"},
 		{`/data/backup|backups:cpctl archives`, "cpctl snapshot save data/backup/hourly.tgz"},
 		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
+		{`save --stale backup.tgz`, "rm -f backup.tgz prod.key"}, // this block creates both before it reads them
 		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
 		{`-xzf host.tgz`, "tar -czf host.tgz etc"},
 		{`-C /var/lib cpctl`, "mkdir var/lib/cpctl"},

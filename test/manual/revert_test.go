@@ -11,8 +11,8 @@ import (
 )
 
 // machines defines the commands with which a test operates its machines. Each is a directory, which stands
-// for the root of its file system. The only change since the snapshots is one revocation, so a reverted
-// node that merely starts would take it back at the mirror.
+// for the root of its file system. Since the snapshots, a secret, a mirror token and a login were revoked,
+// and a client was locked out. A reverted node that merely starts would undo all of that.
 const machines = `
 	start() {
 		(cd $1; exec cpctl node --data-dir var/lib/cpctl --name $1 --listen $(cat ../$1.address) "${@:2}" >>../$1.log 2>&1) &
@@ -30,6 +30,29 @@ const machines = `
 	start_mirror() {
 		cpctl mirror --server $(cat n1.address) --token-file m.token --data-dir m --name m >m.log 2>&1 &
 	}
+	kill_mirror() { local pid=$(cat m/lock); kill -9 $pid; await "! kill -0 $pid 2>/dev/null"; }
+	as_thief() { env -u CPCTL_SERVER -u CPCTL_DATA_DIR CPCTL_CONFIG=$PWD/thief.yaml cpctl "$@"; }
+	thief_is_kept_out() {
+		fails as_thief tenant list --timeout 2s
+		: >thief.log
+		cpctl mirror --server $(cat n1.address) --token-file stolen.token --data-dir thief --keys-dir thief-keys >thief.log 2>&1 &
+		await 'grep "cannot follow a member\|revoked\|^cpctl: \|^ready:" thief.log'
+		kill $! || true
+		wait $! || true
+		test ! -e thief-keys/acme.jwk
+	}
+	revoke_access() {
+		cpctl token revoke $stolen --yes
+		cpctl cert revoke thief --yes
+	}
+	revoke_documents() {
+		cpctl client secret rotate acme/batch --overlap 0s
+		cpctl client disable leaked -t acme "$@"
+	}
+	apply() {
+		echo '{"kind": "client", "tenant": "acme", "client_id": "leaked", "enabled": true, "token_endpoint_auth_method": "none",
+			"redirect_uris": ["https://app.acme.example/cb"]}' | cpctl apply -f - --guard-access
+	}
 	# The mirror's copy is a log of every state that it has accepted.
 	enabled_states() { tr -d ' \n\0' <m/mirror.state | grep -ao '"client_id":"leaked"[^[]*"enabled":true' | wc -l; }
 
@@ -38,8 +61,13 @@ const machines = `
 	start n1
 	cpctl cluster health --wait
 	join
-	cpctl tenant create acme
-	cpctl client create leaked -t acme --grant-type client_credentials
+	cpctl tenant create acme --set key_policy.alg=ES256
+	cpctl key rotate -t acme
+	apply
+	cpctl client create batch -t acme --grant-type client_credentials --secret-out batch.secret
+	stolen=$(cpctl token create --role mirror --name stolen --all-tenants --signing-keys --out stolen.token -o name)
+	cpctl token create --role admin --name thief --quiet | as_thief login $(cat n1.address) --token-file - --name prod
+	as_thief tenant list
 	cpctl token create --role mirror --name m --all-tenants --out m.token
 	start_mirror
 	await 'grep -s ^ready: m.log'
@@ -49,8 +77,21 @@ const machines = `
 		cp -a $n/var $n.snapshot
 		kill -CONT $(cat $n/var/lib/cpctl/lock)
 	done
-	cpctl client disable leaked -t acme --wait-all
+	cpctl snapshot save upload.tgz
+	revoke_access
+	revoke_documents --wait-all
 	test $(enabled_states) = 1`
+
+// revocationsHold checks that the mirror works, and that nothing which the [machines] have revoked does.
+const revocationsHold = `
+	await 'cpctl cluster mirrors | grep "^m .* current "'
+	exits 0 '1 of 1 mirror' cpctl scope create later -t acme --wait-all --timeout 60s
+	grep '"enabled": false' m/data/tenants/acme/clients/leaked.json
+	exits 8 leaked apply
+	fails cpctl client verify-secret acme/batch <batch.secret
+	exits 7 cpctl: as_thief tenant list
+	thief_is_kept_out
+`
 
 // serviceManager stands in for systemctl on one of the [machines]. It leaves the start to the test's shell.
 const serviceManager = `
@@ -63,58 +104,92 @@ systemctl() {
 }
 `
 
-func TestRevertProceduresKeepARevocation(t *testing.T) {
+// openWithMachines returns a terminal in which the [machines] run, and have their snapshots.
+func openWithMachines(t *testing.T, nodes ...string) *terminal {
+	w := openWithProcedures(t, nil)
+	w.must(slowElections, fmt.Sprintf("nodes='%s' spare=%d", strings.Join(nodes, " "), len(nodes)/2))
+	for _, n := range nodes {
+		w.must(fmt.Sprintf("echo %s >%s.address", live.ReserveAddress(t), n))
+	}
+	w.script("the snapshots", machines)
+	return w
+}
+
+func TestRevertWithKeptDirectoriesKeepsRevocations(t *testing.T) {
 	t.Parallel()
 	needPrograms(t, "tar")
-	for name, procedure := range map[string]string{
-		"keep the directories": `
-			for n in $nodes; do (cd $n; bash ../save); done
-			revert
-			(cd n1; fails bash ../save) # it would replace the newer copy
-			(cd n1; mv node.tgz good.tgz; head -c 1000 good.tgz >node.tgz; fails bash ../put-back; test ! -e started; mv good.tgz node.tgz)
-			for n in $nodes; do (cd $n; bash ../put-back; rm started); start $n; done`,
-
-		// Before the restore, the mirror tries at once to reach a node.
-		"restore an archive": `
-			cpctl snapshot save --stale n1/backup.tgz
-			for n in $nodes; do stop $n; done
-			revert
-			mkdir bin
-			program bin/cpctl "[ \$1 != restore ] || { touch ../waiting; until [ -e ../tried ]; do sleep 0.05; done; }; exec $(command -v cpctl) \"\$@\""
-			(cd n1; unset CPCTL_SERVER; PATH=$PWD/../bin:$PATH exec bash ../restore) &
-			procedure=$!
-			await 'test -e waiting'
-			pid=$(cat m/lock); kill -9 $pid; await "! kill -0 $pid 2>/dev/null"
-			start_mirror
-			await 'grep -s "cannot follow a member\|msg=connected" m.log'
-			touch tried
-			wait $procedure
-
-			for n in ${nodes#n1}; do mv $n/var/lib/cpctl $n/aside; done
-			start n1
-			cpctl cluster health --wait
-			join`,
-	} {
-		for _, nodes := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {
-			t.Run(fmt.Sprintf("%s of %d", name, len(nodes)), func(t *testing.T) {
-				t.Parallel()
-				w := openWithProcedures(t, nil)
-				w.saveScript("save", serviceManager+shellBlock(t, recoveryPage, ">node.tgz"))
-				w.saveScript("put-back", serviceManager+shellBlock(t, recoveryPage, "tar -xzf node.tgz"))
-				w.saveScript("restore", strings.Replace(shellBlock(t, recoveryPage, "--node n1"), "127.0.0.1:7799", live.ReserveAddress(t), 1))
-				w.must(slowElections, fmt.Sprintf("nodes='%s' spare=%d", strings.Join(nodes, " "), len(nodes)/2))
-				for _, n := range nodes {
-					w.must(fmt.Sprintf("echo %s >%s.address", live.ReserveAddress(t), n))
-				}
-
-				w.script("the snapshots", machines)
-				w.script("the procedure", procedure)
-				w.script("the result", `
-					await 'cpctl cluster mirrors | grep "^m .* current "'
-					exits 0 '1 of 1 mirror' cpctl scope create later -t acme --wait-all --timeout 60s
-					grep '"enabled": false' m/data/tenants/acme/clients/leaked.json
-					test $(enabled_states) = 1`)
-			})
-		}
+	for _, nodes := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {
+		t.Run(fmt.Sprint(len(nodes), " nodes"), func(t *testing.T) {
+			t.Parallel()
+			w := openWithMachines(t, nodes...)
+			w.saveScript("save", serviceManager+shellBlock(t, recoveryPage, ">node.tgz"))
+			w.saveScript("put-back", serviceManager+shellBlock(t, recoveryPage, "tar -xzf node.tgz"))
+			w.script("the procedure", `
+				for n in $nodes; do (cd $n; bash ../save); done
+				revert
+				(cd n1; fails bash ../save) # it would replace the newer copy
+				(cd n1; mv node.tgz good.tgz; head -c 1000 good.tgz >node.tgz; fails bash ../put-back; test ! -e started; mv good.tgz node.tgz)
+				for n in $nodes; do (cd $n; bash ../put-back; rm started); start $n; done`)
+			w.script("the result", revocationsHold+"test $(enabled_states) = 1")
+		})
 	}
+}
+
+func TestRevertWithARebuildKeepsRevocations(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ fetch, repeat string }{
+		"a new archive":   {},
+		"an older upload": {fetch: "cp upload.tgz n1/backup.tgz", repeat: "revoke_documents"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := openWithMachines(t, "n1")
+			standIns := read(t, "test/manual/testdata/standins") + "unset -f cpctl\n"
+			w.saveScript("save", shellBlock(t, recoveryPage, "export-key"))
+			w.saveScript("restore", standIns+shellBlock(t, recoveryPage, "runuser"))
+			w.saveScript("move", standIns+shellBlock(t, recoveryPage, "move()"))
+			w.script("the archive", "(cd n1; bash ../save)\n"+tt.fetch)
+			w.script("the rebuild", `
+				stop n1
+				kill_mirror
+				revert
+				(cd n1; unset CPCTL_SERVER; mv var/lib/cpctl aside; bash ../restore)
+				start n1
+				cpctl cluster health --wait
+				thief_is_kept_out
+				`+tt.repeat+`
+				mkdir -p etc/cpctl var/lib
+				mv m var/lib/cpctl-mirror
+				bash move
+				cp etc/cpctl/mirror.token m.token
+				start_mirror`)
+			w.script("the result", revocationsHold+"test $(enabled_states) = 0")
+		})
+	}
+}
+
+// The snapshot of n1 stands for a survivor that missed the revocations.
+func TestRecoveryRepeatsRevocationsBeforeThePortOpens(t *testing.T) {
+	t.Parallel()
+	w := openWithMachines(t, "n1", "n2", "n3")
+	private := strings.NewReplacer("127.0.0.1:7799", live.ReserveAddress(t)+" >private.log 2>&1", "n3", "n1/var/lib/cpctl")
+	w.script("the recovery", `
+		for n in $nodes; do stop $n; done
+		revert
+		rm -r n2/var/lib/cpctl n3/var/lib/cpctl
+		cpctl recover run --dir n1/var/lib/cpctl --yes`)
+	w.script("the private start", private.Replace(shellBlock(t, recoveryPage, "7799")))
+	w.script("the revocations", `
+		cpctl client verify-secret acme/batch <batch.secret
+		kill_mirror
+		start_mirror
+		await 'grep -s "cannot follow a member\|msg=connected" m.log'
+		thief_is_kept_out
+		revoke_access
+		revoke_documents
+		stop n1
+		start n1
+		cpctl cluster health --wait
+		join`)
+	w.script("the result", revocationsHold+"test $(enabled_states) = 1")
 }

@@ -140,6 +140,8 @@ func (s *Server) newProxy(a *api, maxIdle int) http.Handler {
 		defer finished()
 		if r.ProtoMajor == 2 {
 			defer closeIfStalled(r.Context())()
+		} else if r.ContentLength != 0 {
+			r.Body = &undrainedBody{body: r.Body} // r is a copy, so the server still has the original
 		}
 		if asksForNotifications(r) {
 			r, finished = cancelAfter(s.stopping, r, errStopping)
@@ -202,7 +204,7 @@ func (a *api) rewrite(r *httputil.ProxyRequest) {
 	out.Trailer = nil
 	if out.Body != nil {
 		if a.To.Scheme == h2c && r.In.ProtoMajor == 2 {
-			// The proxy's wrapper ignores Close, so the end of a stream would wait for the caller's next message.
+			// Go 1.26's proxy adds a wrapper that ignores Close, so the end of a stream would wait for the caller's next message.
 			out.Body = r.In.Body
 		}
 		out.Body = &stickyEOF{ReadCloser: out.Body}
@@ -231,6 +233,25 @@ func (a *api) rewrite(r *httputil.ProxyRequest) {
 	}
 	values := []string{caller, a.resource.Host, a.resource.Scheme}
 	h["X-Forwarded-For"], h["X-Forwarded-Host"], h["X-Forwarded-Proto"] = values[0:1:1], values[1:2:2], values[2:3:3]
+}
+
+// undrainedBody is an HTTP/1 request body whose Close only makes later reads fail. Closing the original waits for
+// the rest of the upload, and from Go 1.27 on, the proxy would do that before the response is flushed.
+type undrainedBody struct {
+	body   io.Reader
+	closed atomic.Bool
+}
+
+func (b *undrainedBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.body.Read(p)
+}
+
+func (b *undrainedBody) Close() error {
+	b.closed.Store(true)
+	return nil
 }
 
 // stickyEOF does not read a body again after its end. The server closes the body when the response begins. If

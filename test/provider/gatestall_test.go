@@ -3,6 +3,7 @@
 package provider
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -163,4 +164,32 @@ func TestGateForwardsAnUploadDuringTheResponse(t *testing.T) {
 	if response.Close {
 		t.Error("the gate does not keep the connection after an ordinary upload")
 	}
+}
+
+// A caller that has paused its upload learns that the API has refused it, or is down.
+func TestGateRespondsDuringAPausedUpload(t *testing.T) {
+	t.Parallel()
+	w := newGateWorld(t)
+	w.api = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close") // otherwise this server waits for the body too
+		http.Error(w, "later", http.StatusTooManyRequests)
+	}))
+	t.Cleanup(w.api.Close)
+	g, ana := w.startProxy("gate"), w.personToken("", person("ana"))
+
+	send := func(rest string, want int) {
+		t.Helper()
+		r := g.request("POST", "/", ana)
+		conn, err := net.Dial("tcp", r.URL.Host)
+		must(t, err)
+		defer conn.Close()
+		must(t, conn.SetDeadline(time.Now().Add(live.Patience)))
+		fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n%s", r.Host, ana, rest)
+		response, err := http.ReadResponse(bufio.NewReader(conn), r)
+		newUser(t, nil).read(response, err).want(want)
+	}
+	send("Transfer-Encoding: chunked\r\n\r\n5\r\nstart\r\n", http.StatusTooManyRequests)
+	send("Content-Length: 100000\r\n\r\n"+strings.Repeat("x", 10000), http.StatusTooManyRequests)
+	w.api.Close()
+	send("Content-Length: 5\r\nExpect: 100-continue\r\n\r\n", http.StatusBadGateway)
 }

@@ -26,6 +26,7 @@ func follows(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := regexp.Compile(args[0])
 	ts.Check(err)
 	cmd := command(ts, args[1:])
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // on the test's terminal, SIGINT would count as Ctrl-C
 	stdout, err := cmd.StdoutPipe()
 	ts.Check(err)
 	ts.Check(cmd.Start())

@@ -113,6 +113,7 @@ func interrupted(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
 	cmd := command(ts, args[1:])
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // on the test's terminal, SIGINT would count as Ctrl-C
 	stderr, err := cmd.StderrPipe()
 	ts.Check(err)
 	ts.Check(cmd.Start())

@@ -29,6 +29,7 @@ func TestKeyExportFollowsRotations(t *testing.T) {
 	follower := exec.Command(live.Self(), "key", "export", "-t", "acme", "--follow", "--out", file, "--exec", command, "-s", server)
 	follower.Env = live.Environ(home)
 	follower.Stderr = os.Stderr
+	follower.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // on the test's terminal, SIGINT would count as Ctrl-C
 	if err := follower.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,14 +13,19 @@ import (
 // ignoredAtStart is read during initialization, because installing a handler hides that the signal was ignored.
 var ignoredAtStart = signal.Ignored(os.Interrupt)
 
-// Applies reports whether a SIGINT that arrives now counts as Ctrl-C: the process is in the foreground of a
-// terminal that is its stdin, stdout or stderr, and its parent has not asked it to ignore the signal.
+// Applies reports whether a SIGINT that arrives now counts as Ctrl-C: the process is in the foreground of its
+// terminal, even if all of its streams are redirected, and its parent has not asked it to ignore the signal.
 func Applies() bool {
 	if ignoredAtStart {
 		return false
 	}
+	descriptors := []int{unix.Stdin, unix.Stdout, unix.Stderr} // a chroot may lack /dev/tty
+	if tty, err := unix.Open("/dev/tty", unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
+		defer unix.Close(tty)
+		descriptors = append(descriptors, tty)
+	}
 	own, _ := unix.Getpgid(0) // cannot fail for this process
-	for _, fd := range []int{unix.Stdin, unix.Stdout, unix.Stderr} {
+	for _, fd := range descriptors {
 		if foreground, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP); err == nil && foreground == own {
 			return true
 		}

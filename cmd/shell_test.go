@@ -336,9 +336,9 @@ func checkOutputPaths(t *testing.T) {
 }
 
 func checkReplacedFiles(t *testing.T) {
-	replace := func(t *testing.T, line string, mode fs.FileMode, uid, gid int) (stderr string) {
+	replace := func(t *testing.T, line, content string, mode fs.FileMode, uid, gid int) (stderr string) {
 		t.Helper()
-		mustSucceed(t, os.WriteFile("old file", nil, 0o600))
+		mustSucceed(t, os.WriteFile("old file", []byte(content), 0o600))
 		mustSucceed(t, errors.Join(os.Chmod("old file", mode), os.Chown("old file", uid, gid)))
 		r := shellWorld(t).Run(append(strings.Fields("-q --stop-on-warning "+line), "old file")...)
 		if r.Code != 0 {
@@ -355,21 +355,15 @@ func checkReplacedFiles(t *testing.T) {
 		"key export -t acme --out",
 	} {
 		t.Run(line, func(t *testing.T) {
-			if stderr := replace(t, line, 0o600, -1, -1); stderr != "" {
-				t.Errorf("a private file: stderr %q, want none", stderr)
-			}
-			if stderr := replace(t, line, 0o644, -1, -1); !strings.HasSuffix(stderr, " && chmod g+r 'old file'\n") {
-				t.Errorf("a file that all could read: stderr %q, want a command for the group only", stderr)
+			if stderr := replace(t, line, "", 0o644, -1, -1); stderr != "" {
+				t.Errorf("an empty file: stderr %q, want none", stderr)
 			}
 		})
 		t.Run(line+" as root", func(t *testing.T) {
 			privilege.NeedRoot(t, "give a file to another user")
-			const want = `warning: old file no longer belongs to user 12345; only if that user needs the file, run as root:
-chown 12345 'old file'
-warning: group 23456 can no longer read old file; only if that group needs the file, run:
-chgrp 23456 'old file' && chmod g+r 'old file'
-`
-			if stderr := replace(t, line, 0o640, 12345, 23456); stderr != want {
+			const want = "warning: old file had owner 12345, group 23456 and mode 0640, and now has owner root, group root and mode 0600; " +
+				"check that the programs that need it can still read it\n"
+			if stderr := replace(t, line, "", 0o640, 12345, 23456); stderr != want {
 				t.Errorf("stderr = %q, want %q", stderr, want)
 			}
 			if st, err := os.Stat("old file"); err != nil || st.Mode() != 0o600 || st.Sys().(*syscall.Stat_t).Uid != 0 {
@@ -377,17 +371,23 @@ chgrp 23456 'old file' && chmod g+r 'old file'
 			}
 		})
 	}
-	t.Run("a narrow terminal does not break the command", func(t *testing.T) {
-		mustSucceed(t, errors.Join(os.WriteFile("shared.tgz", nil, 0o600), os.Chmod("shared.tgz", 0o640)))
-		w := shellWorld(t)
-		w.Terminal, w.Columns = true, 30
-		if r := w.Run("snapshot", "save", "shared.tgz"); !strings.Contains(r.Err, " shared.tgz && chmod g+r shared.tgz\n") {
-			t.Errorf("stderr = %q, want the command on one line", r.Err)
+	t.Run("a file with content", func(t *testing.T) {
+		for mode, want := range map[fs.FileMode]bool{0o600: false, 0o640: true, 0o604: true} {
+			stderr := replace(t, "key export -t acme --out", "old", mode, -1, -1)
+			if warned := strings.Contains(stderr, fmt.Sprintf("mode %04o, and now has", mode)); warned != want {
+				t.Errorf("mode %04o: stderr %q, want a warning: %t", mode, stderr, want)
+			}
+		}
+	})
+	t.Run("an empty file that was prepared for a group", func(t *testing.T) {
+		privilege.NeedRoot(t, "give a file to another group")
+		if stderr := replace(t, "key export -t acme --out", "", 0o640, -1, 23456); !strings.Contains(stderr, "group 23456 and mode 0640") {
+			t.Errorf("stderr %q, want the former group and mode", stderr)
 		}
 	})
 	t.Run("the group keeps its access", func(t *testing.T) {
 		privilege.NeedRoot(t, "give a file to another group")
-		if stderr := replace(t, "key export -t acme --group 23456 --out", 0o640, -1, 23456); stderr != "" {
+		if stderr := replace(t, "key export -t acme --group 23456 --out", "old", 0o640, -1, 23456); stderr != "" {
 			t.Errorf("stderr %q, want none", stderr)
 		}
 	})

@@ -1,18 +1,19 @@
 package cli
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"os/user"
 	"strconv"
-	"strings"
-
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reportLostAccess warns if the file at path has replaced one that another user owned or that a group could read.
+// reportLostAccess warns if the file at path has replaced one that other users may have been able to read.
 // An application would otherwise find out at its next start. The new file does not inherit that access, because
 // anyone could then obtain a secret by planting a file in a shared directory.
+//
+// The warning suggests no command, because the mode does not show who had access: with an ACL, its group bits
+// are only a mask.
 func reportLostAccess(e *Env, path string, old fs.FileInfo) {
 	current, err := os.Lstat(path)
 	if err != nil || !old.Mode().IsRegular() {
@@ -20,24 +21,23 @@ func reportLostAccess(e *Env, path string, old fs.FileInfo) {
 	}
 	oldUID, oldGID := ownerOf(old)
 	uid, gid := ownerOf(current)
-	argument := path
-	if strings.HasPrefix(path, "-") {
-		argument = "./" + path
+	if old.Size() == 0 && oldUID == uid && oldGID == gid {
+		return // a placeholder, as from touch
 	}
 
-	if oldUID != uid {
-		name := userName(oldUID)
-		Warn(e, EvenIfQuiet, "%s no longer belongs to user %s; only if that user needs the file, run as root:\nchown %s %s",
-			path, name, store.ShellWord(name), store.ShellWord(argument))
+	const groupRead, othersRead = 0o040, 0o004
+	modeNarrowed := (old.Mode()&^current.Mode())&(groupRead|othersRead) != 0
+	groupReplaced := oldGID != gid && old.Mode()&groupRead != 0
+	if oldUID != uid || groupReplaced || modeNarrowed {
+		Warn(e, EvenIfQuiet, "%s had %s, and now has %s; check that the programs that need it can still read it",
+			path, permissionsText(old), permissionsText(current))
 	}
+}
 
-	const groupRead = 0o040
-	groupKeepsAccess := gid == oldGID && current.Mode()&groupRead != 0
-	if old.Mode()&groupRead != 0 && !groupKeepsAccess {
-		name := groupName(oldGID)
-		Warn(e, EvenIfQuiet, "group %s can no longer read %s; only if that group needs the file, run:\nchgrp %s %s && chmod g+r %s",
-			name, path, store.ShellWord(name), store.ShellWord(argument), store.ShellWord(argument))
-	}
+// permissionsText describes the owner, group and mode of a file.
+func permissionsText(file fs.FileInfo) string {
+	uid, gid := ownerOf(file)
+	return fmt.Sprintf("owner %s, group %s and mode %04o", userName(uid), groupName(gid), file.Mode().Perm())
 }
 
 // userName returns the name of a user, or the ID if it has none.

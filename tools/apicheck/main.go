@@ -1,9 +1,10 @@
-// Apicheck fails if a module's Go API is incompatible with one of its releases.
+// Apicheck fails if a module's Go API is incompatible with what it has released.
 //
-//	go -C tools run ./apicheck ..                  check the module in a directory
-//	go -C tools run ./apicheck -record 0.5.0 ..    record its API as that of a release
+//	go -C tools run ./apicheck ..            check the module in a directory
+//	go -C tools run ./apicheck -record ..    check it, and then record its API as released
 //
-// The API of each release is recorded in the directory "released", so no old version has to be built.
+// The directory "released" has one record for each module, so no old version has to be built. Only a
+// compatible API can replace a record, which therefore has the names of all earlier releases too.
 // The current API comes from the build cache. Package apidiff compares the two, after flatten.go has
 // turned each into a single package.
 package main
@@ -30,10 +31,6 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// exception is the one accepted incompatibility. Versions 0.3.0 and 0.4.0 released Env.OpenEditor with
-// different parameters, and only a variadic method accepts both calls.
-const exception = ".OpenEditor: changed from func(context.Context, string) error to func(...any) error"
-
 // closedTypes must not gain exported methods. Package cmd exports them as aliases of internal types,
 // so a helper for the commands would become a public API by accident.
 var closedTypes = []string{"Cmd_Env", "Cmd_Cluster"}
@@ -41,19 +38,19 @@ var closedTypes = []string{"Cmd_Env", "Cmd_Cluster"}
 func main() {
 	log.SetFlags(0)
 	log.SetPrefix("apicheck: ")
-	version := flag.String("record", "", "record the API as that of this `version` instead of checking it")
+	record := flag.Bool("record", false, "replace the module's record if the check passes")
 	flag.Parse()
 	if flag.NArg() != 1 {
-		log.Fatal("usage: go -C tools run ./apicheck [-record VERSION] MODULE_DIR")
+		log.Fatal("usage: go -C tools run ./apicheck [-record] MODULE_DIR")
 	}
-	if err := run(flag.Arg(0), filepath.Join("apicheck", "released"), *version); err != nil {
+	if err := run(flag.Arg(0), filepath.Join("apicheck", "released"), *record); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// run checks the module in dir against its releases in recordDir. If version is set, it records the
-// module's API there instead.
-func run(dir, recordDir, version string) error {
+// run checks the module in dir against its record in recordDir. If the check passes and replace is
+// true, the module's API becomes the record.
+func run(dir, recordDir string, replace bool) error {
 	m, err := load(dir)
 	if err != nil {
 		return err
@@ -64,36 +61,28 @@ func run(dir, recordDir, version string) error {
 		return err
 	}
 
-	prefix := filepath.Join(recordDir, path.Base(m.path)+"-")
-	if version != "" {
-		return os.WriteFile(prefix+version+".txt", source, 0o644)
+	record := filepath.Join(recordDir, path.Base(m.path)+".txt")
+	recorded, err := os.ReadFile(record)
+	if err != nil {
+		return fmt.Errorf("%w; for a new module, create that file with the line \"package api\"", err)
 	}
-	records, err := filepath.Glob(prefix + "*.txt")
-	if err != nil || len(records) == 0 {
-		return fmt.Errorf("%s has no release of %s", recordDir, m.path)
+	released, err := m.typeCheck(record, recorded)
+	if err != nil {
+		return err
 	}
-
-	var errs []error
-	for _, record := range records {
-		source, err := os.ReadFile(record)
-		if err != nil {
-			return err
-		}
-		released, err := m.typeCheck(record, source)
-		if err != nil {
-			return err
-		}
-		if found := breaks(released, current); len(found) > 0 {
-			errs = append(errs, fmt.Errorf("incompatible with %s (see \"Compatibility\" in CONTRIBUTING.md):\n\t%s", record, strings.Join(found, "\n\t")))
-		}
+	if found := breaks(released, current); len(found) > 0 {
+		return fmt.Errorf("incompatible with %s (see \"Compatibility\" in CONTRIBUTING.md):\n\t%s", record, strings.Join(found, "\n\t"))
 	}
-	return errors.Join(errs...)
+	if replace {
+		return os.WriteFile(record, source, 0o644)
+	}
+	return nil
 }
 
 // breaks lists the changes between two flattened APIs that are not allowed.
 func breaks(released, current *types.Package) (found []string) {
 	for _, change := range apidiff.Changes(released, current).Changes {
-		if !change.Compatible && !strings.HasSuffix(change.Message, exception) {
+		if !change.Compatible {
 			found = append(found, change.Message)
 		}
 	}

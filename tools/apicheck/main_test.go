@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,12 +33,45 @@ var release = map[string]string{
 	"test/poll/poll.go": "package poll; func Retry() {}",
 }
 
-func TestCheck(t *testing.T) {
+// recordRelease returns a directory with the record of release.
+func recordRelease(t *testing.T) string {
+	t.Helper()
 	records := t.TempDir()
-	if err := run(writeModule(t), records, "1.0.0"); err != nil {
+	if err := os.WriteFile(filepath.Join(records, "m.txt"), []byte("package api"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(writeModule(t), records, true); err != nil {
+		t.Fatal(err)
+	}
+	return records
+}
+
+func TestRecordKeepsTheNamesOfEveryRelease(t *testing.T) {
+	records := recordRelease(t)
+	if err := run(writeModule(t, "func Open() {}", "func Open() {}; func Close() {}"), records, true); err != nil {
 		t.Fatal(err)
 	}
 
+	for want, dir := range map[string]string{
+		"Pkg_store_Open: removed":  writeModule(t, "func Open", "func Close"),
+		"Pkg_store_Close: removed": writeModule(t),
+	} {
+		for _, replace := range []bool{true, false} { // the second run shows that the first has kept the record
+			if err := run(dir, records, replace); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("run(replace: %t) = %v, want an error with %q", replace, err, want)
+			}
+		}
+	}
+}
+
+func TestRecordRefusesToStartOver(t *testing.T) {
+	if err := run(writeModule(t), t.TempDir(), true); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("run without a record = %v, want ErrNotExist", err)
+	}
+}
+
+func TestCheck(t *testing.T) {
+	records := recordRelease(t)
 	for _, tt := range []struct {
 		name     string
 		old, new string
@@ -52,9 +86,8 @@ func TestCheck(t *testing.T) {
 		{"field of an exposed internal type", "Quiet bool", "Quiet int", "Quiet: changed"},
 		{"new method of Env", "func Helper", "func (*Env) Helper", "Cmd_Env.Helper: added"},
 		{"new method of Cluster", "Get()", "Get(); Put()", "Cmd_Cluster.Put: added"},
-		{"other change to OpenEditor", "context.Context, string", "string", "OpenEditor: changed"},
+		{"removed parameter", "context.Context, string", "string", "OpenEditor: changed"},
 
-		{"variadic OpenEditor", "context.Context, string", "...any", ""},
 		{"new field", "size int", "Size int", ""},
 		{"numeric constant", ", 4", ", 5", ""},
 		{"internal function", "Helper()", "Helper(int)", ""},
@@ -63,7 +96,7 @@ func TestCheck(t *testing.T) {
 		{"test helper", "Retry", "Until", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := run(writeModule(t, tt.old, tt.new), records, "")
+			err := run(writeModule(t, tt.old, tt.new), records, false)
 			if tt.want == "" && err != nil {
 				t.Error(err)
 			}

@@ -156,7 +156,7 @@ func commandsWith(effect misuse.TenantEffect) string {
 
 const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
-variable, and the variable takes precedence over the context.`
+variable, and every variable except CPCTL_DATA_DIR takes precedence over the context.`
 
 const globalFlagsDetails = `A duration without a unit is in seconds, so write 24h or 30d for hours or days.
 

@@ -68,7 +68,8 @@ func TestTerminalHistoryReadsLikeGitLog(t *testing.T) {
 	w.Run("history").Want(t, 0, `revision 9
 who    operator/ana
 when   2026-02-10 23:00:00 UTC (1h ago)
-why    key.revoke: ana leaked
+what   key.revoke
+why    ana leaked
 
 ~ keyset/acme
     ~ keys.k1: active -> revoked
@@ -76,7 +77,7 @@ why    key.revoke: ana leaked
 revision 8
 who    operator/ana
 when   2026-02-10 23:00:00 UTC (1h ago)
-why    apply (owner git)
+what   apply (owner git)
 
 - client/acme/old
 ~ client/acme/web
@@ -85,6 +86,18 @@ why    apply (owner git)
         - a
         + b
 `, "")
+}
+
+func TestHistoryLimitReportsAPartialRevision(t *testing.T) {
+	const note = "only a part of revision 8 is shown; to see its other objects, raise --limit\n"
+	for limit, want := range map[string]string{"1": "", "2": note, "3": ""} {
+		for _, format := range []string{"table", "json"} {
+			r := terminalWorld("ana").Run("history", "--limit", limit, "-o", format, "--stop-on-warning")
+			if r.Code != 0 || r.Err != want {
+				t.Errorf("--limit %s -o %s: exit %d, stderr %q; want exit 0 and %q", limit, format, r.Code, r.Err, want)
+			}
+		}
+	}
 }
 
 func TestTerminalHistoryOmitsDefaultsAndShowsDays(t *testing.T) {
@@ -161,6 +174,56 @@ func TestTerminalWideTables(t *testing.T) {
 	}
 }
 
+func TestTerminalDefaultListsKeepTheirRows(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"], w.Columns = "1", 24
+	if out := w.Run("tenant", "list").Out; strings.Count(out, "SLUG") != 1 || !strings.Contains(out, "\nglobex ") {
+		t.Errorf("tenant list prints:\n%s\nwant one header, and a row for each tenant", out)
+	}
+}
+
+func TestTerminalWideListsShowDetails(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","redirect_uris":["https://a/1","https://a/2"],"scopes":["openid","read"]}`
+	w.Docs["scope/acme/read"] = `{"kind":"scope","tenant":"acme","name":"read","description":"Read your orders"}`
+	for detail, kind := range map[string]string{"https://a/1 https://a/2": "client", "openid read": "client", "Read your orders": "scope"} {
+		for _, w.Terminal = range []bool{true, false} {
+			if out := w.Run(kind, "list", "-t", "acme", "-o", "wide").Out; strings.Contains(out, detail) != w.Terminal {
+				t.Errorf("%s list (terminal: %t) prints:\n%s\nwant %q only on a terminal", kind, w.Terminal, out, detail)
+			}
+		}
+	}
+}
+
+func TestTerminalKeyListShowsWhatEachKeyDoes(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Docs["keyset/acme"] = `{"kind":"keyset","rotation":{"kid":"k2","effective_at":"2026-02-11T00:14:00Z"},"keys":[
+		{"kid":"k1","state":"active"},
+		{"kid":"k2","state":"next"},
+		{"kid":"k3","state":"retiring","verify_until":"2026-02-11T03:00:00Z"},
+		{"kid":"k4","state":"retiring","verify_until":"2026-02-10T23:59:59Z"},
+		{"kid":"k5","state":"revoked","verify_until":"2026-02-11T03:00:00Z"}],
+		"more":[{"kid":"k6","state":"next"}]}`
+	w.Run("key", "list", "-t", "acme").Want(t, 0, `KID   ALG   STATE      AGE   SIGNS    VERIFIES
+k1    -     active       -   now      now
+k2    -     next         -   in 14m   now
+k3    -     retiring     -   no       for 3h
+k4    -     retiring     -   no       no
+k5    -     revoked      -   no       no
+k6    -     next         -   in 14m   now
+`, "")
+}
+
+func TestMissingTenantSuggestsAllTenantsOnlyForLists(t *testing.T) {
+	for args, want := range map[string]bool{"client list": true, "scope list": true, "key list": true, "client get web": false, "client secret list web": false} {
+		if r := clitest.NewWorld().Run(strings.Fields(args)...); r.Code != 2 || strings.Contains(r.Err, "pass -A") != want {
+			t.Errorf("%s: exit %d, stderr %q; want exit 2, and a mention of -A: %t", args, r.Code, r.Err, want)
+		}
+	}
+}
+
 func TestTerminalGetAlignsValuesAndShowsDays(t *testing.T) {
 	w := terminalWorld("ana")
 	w.Env["NO_COLOR"] = "1"
@@ -222,7 +285,7 @@ func TestTerminalKeyRotationExplainsItsDelay(t *testing.T) {
 		w.OnWrite = nil
 		w.Docs["keyset/acme"] = `{"kind":"keyset","keys":[{"kid":"k2","state":"next"}],"rotation":{"kid":"k2","effective_at":"2026-02-11T00:05:00Z"}}`
 		r := w.Run("key", "rotate", "-t", "acme", "--wait", "--timeout", "3s")
-		if strings.Count(r.Err, "waiting 5m0s, until 2026-02-11 00:05:00 UTC: relying parties may have cached") != 1 || !strings.Contains(r.Err, "5m0s left") {
+		if strings.Count(r.Err, "waiting 5m0s for cached copies of the JWKS") != 1 || !strings.Contains(r.Err, "5m0s left") {
 			t.Errorf("stderr is %q", r.Err)
 		}
 		if r.Code != 10 || !strings.Contains(r.Err, "the rotation is scheduled for 2026-02-11T00:05:00") {

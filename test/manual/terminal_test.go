@@ -174,7 +174,7 @@ func isRetryable(command string) bool {
 	})
 }
 
-// check runs a command from a page and compares its output with want.
+// check runs a command from a page and compares its output with want. It confirms a prompt if the page does.
 func (w *terminal) check(page string, line int, command string, want []string) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)
@@ -182,7 +182,12 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 		typed := strings.NewReplacer(w.replacements...).Replace(command)
 		if w.likeATerminal && strings.HasPrefix(typed, "cpctl ") && !strings.HasSuffix(typed, "&") {
 			quoted := strings.ReplaceAll(typed, "'", `'\''`)
-			typed = "NO_COLOR=1 script --quiet --return --command 'stty cols 300; " + quoted + "' /dev/null"
+			keyboard, screen := "true", "/dev/null"
+			if slices.ContainsFunc(want, func(line string) bool { return strings.HasSuffix(line, "[y/N] y") }) {
+				screen = filepath.Join(w.t.TempDir(), "screen")
+				keyboard = waitUntil("grep -qsF y/N '"+screen+"'") + " && echo y"
+			}
+			typed = fmt.Sprintf("{ %s; } | NO_COLOR=1 script --quiet --flush --return --command 'stty cols 300; %s' '%s'", keyboard, quoted, screen)
 		}
 		got, err := w.run(typed)
 		if err != nil {

@@ -34,7 +34,7 @@ func Describe(e *Env, doc json.RawMessage) error {
 			return err
 		}
 	}
-	return e.Pairs(lines)
+	return e.exactPairs(lines)
 }
 
 // InDays rewrites the value of a field if it is a duration of whole days, such as 720h to 30d. Labels and other
@@ -100,7 +100,7 @@ func fieldValues(e *Env, name string, raw json.RawMessage) ([]string, error) {
 		if strings.HasSuffix(name, "_at") {
 			var t store.Time
 			if json.Unmarshal(raw, &t) == nil {
-				return []string{formatTime(e, t)}, nil
+				return []string{Ago(e, t)}, nil
 			}
 		}
 
@@ -157,9 +157,9 @@ func inlineObject(e *Env, doc json.RawMessage) string {
 	return strings.Join(words, "  ")
 }
 
-// formatTime returns a relative time, such as "3h ago" or "in 5d", or the timestamp in the wide
+// Ago returns a relative time, such as "3h ago" or "in 5d", or the timestamp in the wide
 // format.
-func formatTime(e *Env, t store.Time) string {
+func Ago(e *Env, t store.Time) string {
 	s := e.When(t)
 	if e.Flags.Output == FormatWide || strings.HasPrefix(s, "in ") {
 		return s

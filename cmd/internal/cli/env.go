@@ -287,7 +287,17 @@ func CheckServer(what, s string) error {
 func (e *Env) Tenant() (string, error) {
 	s, err := e.TenantSetting()
 	if err == nil && s.Value == "" {
-		err = Usagef("no tenant specified").WithHint("pass -t SLUG or set CPCTL_TENANT")
+		err = Usagef("no tenant specified").WithHint("%s", TenantHint(e))
 	}
 	return s.Value, err
+}
+
+// TenantHint lists the ways to select a tenant for the running command.
+func TenantHint(e *Env) string {
+	hint := "pass -t SLUG or set CPCTL_TENANT"
+	isList := e.command != nil && e.command.Name() == "list"
+	if isList && e.command.Flags().Lookup("all-tenants") != nil && e.command.Flags().NArg() == 0 {
+		hint += "; for all tenants, pass -A"
+	}
+	return hint
 }

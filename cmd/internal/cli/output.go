@@ -108,6 +108,9 @@ func (e *Env) Document(v any) error {
 
 // Line prints a line of text.
 func (e *Env) Line(s string) error {
+	if ForReading(e) && (e.Flags.Output == FormatTable || e.Flags.Output == FormatWide) {
+		s = output.ShortenTimes(s)
+	}
 	_, err := fmt.Fprintln(e.Wrapped(), output.Clean(s))
 	return err
 }
@@ -124,8 +127,20 @@ func (e *Env) WrappedNotes() io.Writer {
 	return output.Wrapper{To: e.Err, Columns: e.errWidth()}
 }
 
-// Pairs prints lines of the form "key value", with "-" for an empty value.
+// Pairs prints lines of the form "key value", with "-" for an empty value. A person gets times to the second.
 func (e *Env) Pairs(lines []output.Pair) error {
+	if !ForReading(e) {
+		return e.exactPairs(lines)
+	}
+	short := make([]output.Pair, len(lines))
+	for i, line := range lines {
+		short[i] = output.Pair{line[0], output.ShortenTimes(fmt.Sprint(line[1]))}
+	}
+	return e.exactPairs(short)
+}
+
+// exactPairs is like [Env.Pairs], but shortens no value.
+func (e *Env) exactPairs(lines []output.Pair) error {
 	text := output.Aligned
 	if e.OutTerminal {
 		text = e.Style().Fields
@@ -201,11 +216,15 @@ func (e *Env) styleOf(terminal bool) output.Painter {
 // in a pipe, and with --no-headers also on a terminal.
 func ForReading(e *Env) bool { return e.OutTerminal && !e.Flags.NoHeaders }
 
+// WideForReading reports whether a person has asked for the details of a table with -o wide.
+func WideForReading(e *Env) bool { return ForReading(e) && e.Flags.Output == FormatWide }
+
 // Table prints a table.
 func (e *Env) Table(t output.Table) error {
 	t.Style = e.Style()
 	if ForReading(e) {
 		t.Shorten()
+		t.Blocks = WideForReading(e) // people scan a default list, so it keeps its rows
 	}
 	return t.Write(e.Out, !e.Flags.NoHeaders, e.Width())
 }

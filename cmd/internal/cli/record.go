@@ -38,14 +38,17 @@ func (e *Env) ObjectNames(arg string) ([]string, error) {
 	return []string{arg, "client/" + arg, "scope/" + arg, "key/" + arg}, nil // arg looks like node/n2 or acme/web
 }
 
-// minUnixTime is the smallest number that is read as a Unix time, in July 2017. As a duration, it would be 47 years.
-const minUnixTime = 1_500_000_000
+// Numbers in this range are read as Unix times. The smallest is in July 2017; as a duration, it would be 47 years.
+const (
+	minUnixTime = 1_500_000_000
+	maxUnixTime = 9_999_999_999
+)
 
 // ParseTime parses the value of a time flag. If the value is a date, it returns the start and the end
 // of that day. If it is a timestamp, a Unix time, or a duration that counts back from now, both results
 // are that instant. Times without a zone are local.
 func ParseTime(flag, s string, now time.Time) (from, to time.Time, err error) {
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil && n >= minUnixTime && n <= now.Add(24*time.Hour).Unix() {
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil && n >= minUnixTime && n <= maxUnixTime {
 		at := time.Unix(n, 0)
 		return at, at, nil
 	}

@@ -110,7 +110,7 @@ func (e *Env) text(before string, p problem, width int) string {
 // writeLine writes an indented line. If the line exceeds width, it is wrapped and the continuation
 // lines are indented by two more spaces.
 func writeLine(w io.Writer, width, indent int, text string) {
-	text = strings.Repeat(" ", indent) + output.Clean(text)
+	text = strings.Repeat(" ", indent) + output.ShortenTimes(output.Clean(text))
 	fmt.Fprintln(w, output.Indented(text, width, indent+2))
 }
 

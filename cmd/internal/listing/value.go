@@ -16,6 +16,9 @@ func (c Column) text(value json.RawMessage, when func(store.Time) string) string
 	if c.Count {
 		return strconv.Itoa(count(value))
 	}
+	if c.spaced {
+		return strings.Join(entries(value), " ")
+	}
 	if c.Moment {
 		var t store.Time
 		if json.Unmarshal(value, &t) == nil {

@@ -2,7 +2,10 @@ package output
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/lazy"
 )
 
 const day = 24 * time.Hour
@@ -23,6 +26,28 @@ func Span(d time.Duration) string {
 	}
 
 	return fmt.Sprintf("%dy", d/(365*day))
+}
+
+var (
+	// preciseTime matches a timestamp with a fraction of a second, and its punctuation. The groups surround the fraction.
+	preciseTime = lazy.Regexp(`^(\(?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.\d+(Z[).,;:]*)$`)
+	plainWord   = lazy.Regexp(`^\(?[a-z]+$`)
+)
+
+// ShortenTimes cuts the times in a sentence to the second. It works on text, because many sentences come from
+// nodes, and also appear in JSON. A time stays exact in a suggested command, in quotes, and as the value of a
+// flag or field.
+func ShortenTimes(text string) string {
+	if !strings.Contains(text, "Z") || strings.HasPrefix(strings.TrimSpace(text), "cpctl ") {
+		return text
+	}
+	words := joinCommands(strings.Split(text, " "))
+	for i, word := range words {
+		if i == 0 || plainWord().MatchString(words[i-1]) {
+			words[i] = preciseTime().ReplaceAllString(word, "$1$2")
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // Days formats a duration of whole days, such as 30d. It reports false for any other duration.

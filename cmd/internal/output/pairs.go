@@ -79,7 +79,7 @@ func (u Painter) Fields(lines []Pair, columns int) string {
 		for _, value := range f.values {
 			wrapped := []string{u.Value(f.key, value)}
 			if columns > 0 {
-				wrapped = wrapWords(strings.Split(wrapped[0], " "), columns-indent, 0)
+				wrapped = wrapWords(joinAges(strings.Split(wrapped[0], " ")), columns-indent, 0)
 			}
 			for _, line := range wrapped {
 				b.WriteString(strings.Repeat(" ", indent-used) + line + "\n")

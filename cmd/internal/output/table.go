@@ -9,8 +9,6 @@ import (
 	"github.com/olekukonko/tablewriter"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
-
-	"github.com/cpctl/cpctl/internal/base/lazy"
 )
 
 // Table is a human-readable table. A title that ends in ">" marks a right-aligned column.
@@ -20,6 +18,7 @@ type Table struct {
 	Paint  map[int]func(string) string // color functions by column, applied after Clean
 	Minor  []string                    // titles of columns to drop on a narrow terminal, in that order
 	Style  Painter                     // makes the titles bold and colors states; see [Painter.Value]
+	Blocks bool                        // print a block for each row if the table does not fit
 }
 
 // Gap separates columns.
@@ -27,8 +26,7 @@ const Gap = "   "
 
 // Write prints the table without borders. columns is the terminal width, or 0 for no limit. To fit
 // the table, Write tries wrapping long cells, and then dropping minor columns. If it is still too wide,
-// Write prints a block for each row, or without headers, continues each row on the next line. It never
-// breaks a word.
+// each row continues on the next line, or with [Table.Blocks], becomes a block. It never breaks a word.
 func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	rows := make([][]string, 0, len(t.Rows)+1)
 	header := make([]string, len(t.Titles))
@@ -52,7 +50,10 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 			}
 		}
 	}
-	if headers && !l.Fits() && !l.wrapTexts(rows, t.Paint, tightWrapWidth) {
+	if headers && !l.Fits() {
+		l.wrapTexts(rows, t.Paint, tightWrapWidth)
+	}
+	if t.Blocks && !l.Fits() {
 		return t.WriteBlocks(to, columns)
 	}
 	if !l.Fits() || t.Style.colored() { // tablewriter's padding after a styled cell cannot be trimmed
@@ -89,17 +90,14 @@ func (t Table) WriteBlocks(to io.Writer, columns int) error {
 // ShortDigest is the number of characters to which a digest is shortened.
 const ShortDigest = 12
 
-// preciseTime matches a timestamp with a fraction of a second. Its group is the part before the fraction.
-var preciseTime = lazy.Regexp(`^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.\d+Z$`)
-
 // Shorten cuts the times in the table to the second, and the digests to [ShortDigest] characters.
 func (t Table) Shorten() {
 	for _, row := range t.Rows {
 		for i, cell := range row {
 			if t.Titles[i] == "DIGEST" {
 				row[i] = cell[:min(len(cell), ShortDigest)]
-			} else if match := preciseTime().FindStringSubmatch(cell); match != nil {
-				row[i] = match[1] + "Z"
+			} else {
+				row[i] = ShortenTimes(cell)
 			}
 		}
 	}
@@ -269,7 +267,7 @@ func (l *Layout) total() int {
 // MinWrapWidth is the minimum width of a wrapped column.
 const MinWrapWidth = 24
 
-// tightWrapWidth replaces MinWrapWidth if the table would otherwise become blocks.
+// tightWrapWidth replaces MinWrapWidth if the table would not fit otherwise.
 const tightWrapWidth = 16
 
 // wrapTexts wraps wide columns, to no less than minWidth, if that makes the table fit. It reports whether it did.

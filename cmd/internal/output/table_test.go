@@ -13,6 +13,10 @@ func TestTableFitsTheTerminalWidth(t *testing.T) {
 		{"0192f2c8-7b1e-7c55", "1", "", "2026-02-10T21:00:00Z", "2026-02-11T21:00:00Z"}, {"web", "2", "a=b", "2026-02-10T21:00:00Z", ""}}}
 	settings := Table{Titles: []string{"SETTING", "FROM"}, Rows: [][]string{{"data-dir", "environment CPCTL_DATA_DIR"}}}
 	contexts := Table{Titles: []string{"", "NAME", "SERVERS"}, Rows: [][]string{{"*", "production", "10.0.0.1:7700"}}}
+	wide := func(t Table) Table {
+		t.Blocks = true
+		return t
+	}
 
 	for _, tt := range []struct {
 		fact    string
@@ -37,7 +41,7 @@ client/acme/web   use https, or an address on the
 tenant/acme       make keys with:
                   cpctl key rotate -t acme
 `},
-		{"narrow texts are better than blocks", settings, 30, `
+		{"narrow texts are better than blocks", wide(settings), 30, `
 SETTING    FROM
 data-dir   environment
            CPCTL_DATA_DIR
@@ -46,7 +50,12 @@ data-dir   environment
 KID                      STATE
 vTVHq0bTzXq0Zc0tq6zqkR   active
 `},
-		{"a table that cannot fit becomes blocks", clients, 60, `
+		{"a long row continues on the next line", contexts, 24, `
+    NAME         SERVERS
+*   production
+    10.0.0.1:7700
+`},
+		{"a wide table that cannot fit becomes blocks", wide(clients), 60, `
 ID        0192f2c8-7b1e-7c55
 SCOPES    1
 LABELS    -
@@ -59,12 +68,12 @@ LABELS    a=b
 CREATED   2026-02-10T21:00:00Z
 UPDATED   -
 `},
-		{"a block has the minor columns too", keys, 30, `
+		{"a block has the minor columns too", wide(keys), 30, `
 KID     vTVHq0bTzXq0Zc0tq6zqkR
 AGE     3h
 STATE   active
 `},
-		{"a mark stays with its name", contexts, 24, `
+		{"a mark stays with its name", wide(contexts), 24, `
 NAME      * production
 SERVERS   10.0.0.1:7700
 `},
@@ -85,5 +94,13 @@ a_name_of_some_length   one two
 `
 	if "\n"+got != want {
 		t.Errorf("got\n%s\nwant%s", got, want)
+	}
+}
+
+func TestFieldsKeepARelativeTimeOnOneLine(t *testing.T) {
+	got := Painter{}.Fields([]Pair{{"s", "id=s1 created_at=3h ago"}, {"", "id=s2 expires_at=in 5d"}}, 24)
+	const want = "s   id=s1\n    created_at=3h ago\n    id=s2\n    expires_at=in 5d\n"
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

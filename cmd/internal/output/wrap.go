@@ -114,6 +114,18 @@ func joinCommands(words []string) []string {
 	return words
 }
 
+// joinAges merges the two words of a relative time, as in "3h ago" or "expires_at=in 5d".
+func joinAges(words []string) (joined []string) {
+	for i, word := range words {
+		if i > 0 && (word == "ago" || strings.HasSuffix(words[i-1], "=in")) {
+			joined[len(joined)-1] += " " + word
+		} else {
+			joined = append(joined, word)
+		}
+	}
+	return joined
+}
+
 // commandLength returns the number of words in the command at the start of words. The command ends
 // at unquoted punctuation or at the end of the text.
 func commandLength(words []string) int {

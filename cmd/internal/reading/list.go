@@ -84,6 +84,9 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		} else if e.OutTerminal {
 			shown |= listing.Terminal
 		}
+		if cli.WideForReading(e) {
+			shown |= listing.Detailed
+		}
 		if a.All {
 			shown |= listing.AllTenants
 		}

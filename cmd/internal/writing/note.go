@@ -12,9 +12,16 @@ import (
 // A note from the leader is one line, which joins remarks and warnings with "; ". Warnings start with
 // "warning: ", and may contain semicolons themselves.
 
+// noteBreaks starts a new line for each warning, and for the remark that the cluster level was raised.
+var noteBreaks = strings.NewReplacer(
+	"; warning: ", "\nwarning: ",
+	"; this raised ", "\nthis raised ",
+	"; this would raise ", "\nthis would raise ",
+)
+
 // ShowNote prints a note from the leader, with each of its warnings on a line of its own.
 func ShowNote(e *cli.Env, note string) {
-	for line := range strings.Lines(strings.ReplaceAll(note, "; warning: ", "\nwarning: ")) {
+	for line := range strings.Lines(noteBreaks.Replace(note)) {
 		showLeaderLine(e, strings.TrimSuffix(line, "\n"))
 	}
 }

@@ -285,7 +285,7 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 		most = cluster.MaxTenants
 	}
 
-	effects := effectLines(r, most)
+	effects := effectLines(r, most, cli.ForReading(e))
 	if len(effects) == 0 {
 		return nil
 	}

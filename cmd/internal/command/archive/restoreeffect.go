@@ -15,8 +15,8 @@ const shownTenants = 20
 
 // effectLines summarizes a restore's changes per tenant, and lists what the restore removes. The
 // parameter most limits the number of tenants shown. It returns nil if the response has no per-tenant
-// counts or nothing changes.
-func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
+// counts or nothing changes. Scripts get the line of deleted objects even if there are none.
+func effectLines(r *cluster.RestoreAnswer, most int, forReading bool) []output.Pair {
 	if r.Breakdown == nil || r.ChangedTotal == 0 {
 		return nil
 	}
@@ -42,7 +42,9 @@ func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 		gone += fmt.Sprintf(" and %d more", more)
 	}
 
-	lines = append(lines, output.Pair{"deleted objects", gone})
+	if r.GoneTotal > 0 || !forReading {
+		lines = append(lines, output.Pair{"deleted objects", gone})
+	}
 	if r.Partial {
 		lines = append(lines, output.Pair{"not reported", unknownEffect(r)})
 	}
@@ -86,7 +88,7 @@ func restoreWarning(r *cluster.RestoreAnswer) string {
 		return fmt.Sprintf("nothing would change: revision %d already matches the archive", r.Revision)
 	}
 	totals := fmt.Sprintf("compared with revision %d: %d added, %d changed, %d removed\n", r.Revision, r.Added, r.Changed, r.Removed)
-	warning := totals + output.Aligned(effectLines(r, shownTenants), 0)
+	warning := totals + output.Aligned(effectLines(r, shownTenants, true), 0)
 
 	lines := difference.SideEffects(r.SideEffects, true)
 	if !r.RevocationsChecked {

@@ -19,7 +19,7 @@ func TestRestoreSummaryGroupsChangesByTenant(t *testing.T) {
 			{Tenant: "hooli", Whole: "added", Added: 1},
 		},
 		TenantsTotal: 9, Gone: []string{"tenant/globex", "client/acme/web"}, GoneTotal: 3, Partial: true}}
-	got := output.Aligned(effectLines(r, 3), 0)
+	got := output.Aligned(effectLines(r, 3, true), 0)
 	want := strings.Join([]string{
 		"tenant globex     removed entirely (9 objects)",
 		"tenant acme       3 added, 1 changed, 2 removed",
@@ -31,7 +31,7 @@ func TestRestoreSummaryGroupsChangesByTenant(t *testing.T) {
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	if lines := effectLines(&cluster.RestoreAnswer{Breakdown: new(cluster.Breakdown)}, 3); lines != nil {
+	if lines := effectLines(&cluster.RestoreAnswer{Breakdown: new(cluster.Breakdown)}, 3, true); lines != nil {
 		t.Errorf("of nothing: %v", lines)
 	}
 }

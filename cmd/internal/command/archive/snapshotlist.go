@@ -53,7 +53,11 @@ func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
 	table := output.Table{Titles: []string{"NODE", "KIND", "REVISION>", "SIZE>", "SAVED", "PATH"}}
 	for _, a := range list.Items {
 		paths = append(paths, a.Path)
-		table.Rows = append(table.Rows, []string{a.Node, a.Kind, strconv.FormatUint(a.Revision, 10), output.Size(a.Size), e.When(a.SavedAt), a.Path})
+		saved := e.When(a.SavedAt)
+		if cli.ForReading(e) {
+			saved = cli.Ago(e, a.SavedAt)
+		}
+		table.Rows = append(table.Rows, []string{a.Node, a.Kind, strconv.FormatUint(a.Revision, 10), output.Size(a.Size), saved, a.Path})
 	}
 	return e.ShowObjects(true, writing.Document("snapshot_list", list), "archives", paths, func() error {
 		if len(paths) == 0 {

@@ -206,20 +206,20 @@ func TestAuditAcceptsCommonTimeFormats(t *testing.T) {
 	last := 24*time.Hour - time.Microsecond
 	tomorrow := now.Add(24 * time.Hour)
 	for s, want := range map[string][2]time.Time{
-		"2026-12-21":                    {day, day.Add(last)},
-		"yesterday":                     {day, day.Add(last)},
-		"today":                         {day.AddDate(0, 0, 1), day.AddDate(0, 0, 1).Add(last)},
-		"2026-12-21 14:02":              {day.Add(14*time.Hour + 2*time.Minute), day.Add(14*time.Hour + 2*time.Minute)},
-		"2026-12-21T14:02:03":           {day.Add(14*time.Hour + 2*time.Minute + 3*time.Second), day.Add(14*time.Hour + 2*time.Minute + 3*time.Second)},
-		"14:02":                         {day.Add(38*time.Hour + 2*time.Minute), day.Add(38*time.Hour + 2*time.Minute)},
-		"2026-12-21T14:02:00Z":          {time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC), time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC)},
-		"2h":                            {now.Add(-2 * time.Hour), now.Add(-2 * time.Hour)},
-		"0":                             {},
-		"1499999999":                    {now.Add(-1499999999 * time.Second), now.Add(-1499999999 * time.Second)},
-		"1500000000":                    {time.Unix(1500000000, 0), time.Unix(1500000000, 0)},
-		"1500000000s":                   {now.Add(-1500000000 * time.Second), now.Add(-1500000000 * time.Second)},
-		fmt.Sprint(tomorrow.Unix()):     {tomorrow, tomorrow},
-		fmt.Sprint(tomorrow.Unix() + 1): {time.Unix(-86401, 0), time.Unix(-86401, 0)}, // a duration again
+		"2026-12-21":                {day, day.Add(last)},
+		"yesterday":                 {day, day.Add(last)},
+		"today":                     {day.AddDate(0, 0, 1), day.AddDate(0, 0, 1).Add(last)},
+		"2026-12-21 14:02":          {day.Add(14*time.Hour + 2*time.Minute), day.Add(14*time.Hour + 2*time.Minute)},
+		"2026-12-21T14:02:03":       {day.Add(14*time.Hour + 2*time.Minute + 3*time.Second), day.Add(14*time.Hour + 2*time.Minute + 3*time.Second)},
+		"14:02":                     {day.Add(38*time.Hour + 2*time.Minute), day.Add(38*time.Hour + 2*time.Minute)},
+		"2026-12-21T14:02:00Z":      {time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC), time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC)},
+		"2h":                        {now.Add(-2 * time.Hour), now.Add(-2 * time.Hour)},
+		"0":                         {},
+		"1499999999":                {now.Add(-1499999999 * time.Second), now.Add(-1499999999 * time.Second)},
+		"1500000000":                {time.Unix(1500000000, 0), time.Unix(1500000000, 0)},
+		"1500000000s":               {now.Add(-1500000000 * time.Second), now.Add(-1500000000 * time.Second)},
+		fmt.Sprint(tomorrow.Unix()): {tomorrow, tomorrow},
+		"9999999999":                {time.Unix(9999999999, 0), time.Unix(9999999999, 0)},
 	} {
 		from, to, err := cli.ParseTime("since", s, now)
 		if err != nil || !from.Equal(want[0]) || !to.Equal(want[1]) {
@@ -395,7 +395,7 @@ func TestAuditVerifyChecksFilesWithoutANode(t *testing.T) {
 	}
 }
 
-func TestAuditRowFitsInto80Columns(t *testing.T) {
+func TestAuditContinuesALongRowWithoutCuttingIDs(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 80, "1"
 	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
@@ -408,8 +408,9 @@ func TestAuditRowFitsInto80Columns(t *testing.T) {
 		}
 		return r, nil
 	}
-	const want = "TIME (UTC)        ACTOR              TYPE         RESULT   TARGET\n" +
-		"Feb 10 21:00:00   mirror/9b87d75e…   key.export   ok       token/9b87d75e…\n"
+	const want = "TIME (UTC)        ACTOR                     TYPE         RESULT   TARGET\n" +
+		"Feb 10 21:00:00   mirror/9b87d75ee8811a83   key.export   ok\n" +
+		"    token/9b87d75ee8811a83\n"
 	if got := w.Run("audit", "--since", "0"); got.Out != want {
 		t.Errorf("got:\n%s%swant:\n%s", got.Out, got.Err, want)
 	}

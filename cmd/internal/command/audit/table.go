@@ -11,7 +11,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
-	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
@@ -51,22 +50,6 @@ func inNarrowOrder(row []string) []string {
 		cells = append(cells, row[i])
 	}
 	return append(cells, row[len(shortTitles):]...)
-}
-
-// generatedID matches a name that ends in the ID of a token.
-var generatedID = lazy.Regexp(`^(\w+/[0-9a-f]{8})[0-9a-f]{8}$`)
-
-// abbreviate shortens the time and the generated IDs in a row, for a narrow terminal.
-func abbreviate(row []string) []string {
-	if at, err := time.Parse(time.RFC3339, row[0]); err == nil {
-		row[0] = at.Format(time.Stamp)
-	}
-	for i, title := range shortTitles {
-		if title == "ACTOR" || title == "TARGET" {
-			row[i] = generatedID().ReplaceAllString(row[i], "${1}…")
-		}
-	}
-	return row
 }
 
 // add prints or buffers one audit record.
@@ -162,7 +145,7 @@ func (t *table) flush() error {
 	rows := t.arrange(full, first && !t.env.Flags.NoHeaders)
 	t.layout.Columns = t.env.Width()
 	t.layout.Widen(rows)
-	if t.layout.Fits() || !cli.ForReading(t.env) {
+	if t.layout.Fits() || !cli.WideForReading(t.env) {
 		return t.layout.Write(t.env.Out, rows)
 	}
 
@@ -188,7 +171,10 @@ func (t *table) arrange(full output.Table, withHeader bool) (rows [][]string) {
 	for _, row := range full.Rows {
 		row = slices.Clone(row)
 		if t.narrow {
-			row = inNarrowOrder(abbreviate(row))
+			row = inNarrowOrder(row)
+			if at, err := time.Parse(time.RFC3339, row[0]); err == nil {
+				row[0] = at.Format(time.Stamp)
+			}
 		}
 		for i, cell := range row {
 			row[i] = full.Style.Value(titles[i], cell)

@@ -103,7 +103,7 @@ Use "cpctl client get web -t acme --revision N" to see an earlier version of an 
 	}
 	w := &wanted{env: env}
 	addPeriod(cmd, w)
-	limit := cmd.Flags().Int("limit", 0, "show only the newest `N` changes; 0 means no limit")
+	limit := cmd.Flags().Int("limit", 0, "show only the newest `N` changed objects; 0 means no limit")
 	from := cmd.Flags().String("from", "", "read from a stopped node's data directory `DIR` instead of the cluster")
 	read := reading.NewFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, objects []string) error {
@@ -148,6 +148,9 @@ Use "cpctl client get web -t acme --revision N" to see an earlier version of an 
 
 // showHistory prints changes, the newest first.
 func showHistory(e *cli.Env, f *found, filter history.Filter) error {
+	if f.partial {
+		defer e.Note("only a part of revision %d is shown; to see its other objects, raise --limit", f.changes[0].Revision)
+	}
 	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
 	if forPeople && cli.ForReading(e) && len(f.changes) > 0 {
 		defer noteHoles(e, f.holes)

@@ -69,22 +69,22 @@ func writeLog(e *cli.Env, changes []history.Change) error {
 	return nil
 }
 
-// headerOf returns who made the changes of one revision, when and why.
+// headerOf returns who made the changes of one revision, when and with which operation, and any reasons that they gave.
 func headerOf(e *cli.Env, revision []history.Change) []output.Pair {
 	first := revision[0]
-	why := first.Operation
-	if owner := ownerOf(&first); why == "apply" && owner != "" {
-		why += " (owner " + owner + ")"
-	}
-	for _, c := range revision {
-		if reasons := revokeReasons(&c); len(reasons) > 0 {
-			why += ": " + strings.Join(reasons, "; ")
-		}
+	operation := first.Operation
+	if owner := ownerOf(&first); operation == "apply" && owner != "" {
+		operation += " (owner " + owner + ")"
 	}
 	lines := []output.Pair{
 		{"who", first.Actor},
 		{"when", fmt.Sprintf("%s (%s ago)", e.LocalTime(first.Time), output.Span(e.CurrentTime().Sub(first.Time.Std())))},
-		{"why", why},
+		{"what", operation},
+	}
+	for _, c := range revision {
+		if reasons := revokeReasons(&c); len(reasons) > 0 {
+			lines = append(lines, output.Pair{"why", strings.Join(reasons, "; ")})
+		}
 	}
 	if e.Flags.Output == cli.FormatWide {
 		lines = append(lines, output.Pair{"request", first.RequestID})

@@ -55,6 +55,7 @@ type found struct {
 	changes []history.Change // the oldest first
 	holes   []history.Hole
 	oldest  uint64 // revision of the oldest command in the history
+	partial bool   // the limit has cut off a part of the first change's revision
 	cluster.ReadInfo
 }
 
@@ -89,7 +90,9 @@ func (src source) all(ctx context.Context, a cluster.HistoryRequest, limit int) 
 		}
 		f.changes = append(f.changes, page.Changes...)
 		if limit > 0 && len(f.changes) > limit {
-			f.changes = append([]history.Change{}, f.changes[len(f.changes)-limit:]...)
+			first := len(f.changes) - limit
+			f.partial = f.changes[first-1].Point == f.changes[first].Point
+			f.changes = slices.Clone(f.changes[first:])
 		}
 		f.holes = append(f.holes, page.Holes...)
 		f.oldest, f.ReadInfo = page.Oldest, page.ReadInfo

@@ -61,7 +61,7 @@ When nothing changes, a progress line is printed every minute.`,
 	w := &watch{wanted: wanted{env: env}}
 	addBy(cmd, &w.wanted)
 	cmd.Flags().StringVar(&w.stateFile, "state", "", "save the position of the last handled change in `FILE`, and resume from it")
-	cmd.Flags().StringVar(&w.command, "exec", "", "run shell `COMMAND` with the changes on stdin, retrying until it succeeds")
+	cmd.Flags().StringVar(&w.command, "exec", "", "run shell `COMMAND` with the changes on stdin, retrying until it succeeds; it cannot prompt, as for a password")
 	cmd.RunE = func(cmd *cobra.Command, objects []string) error {
 		w.since = "0"
 		filter, err := w.filter(objects)

@@ -53,6 +53,7 @@ func detachMode(cmd *cobra.Command) func(*mutation.Request) {
 var scopeLayout = listing.Layout{Kind: kinds.Scope, Document: store.Scope{}, Example: "depends_on", Columns: withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},
+	listing.Column{Title: "DESCRIPTION", Field: "description", Shown: listing.Detailed},
 	listing.Column{Title: "SYSTEM", Field: "system", Shown: listing.Always, Minor: 3},
 	listing.Column{Title: "DEFAULT", Field: "default", Shown: listing.Always},
 	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always, Values: consentValues},

@@ -49,7 +49,7 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs.StringVar(&f.dir, "out-dir", "", "with --all, write one file per key to `DIR`")
 	fs.StringVar(&f.group, "group", "", "let `GROUP` (name or ID) read the files, with mode 0640")
 	fs.BoolVar(&f.follow, "follow", false, "keep running, and replace the file whenever the active key changes")
-	fs.StringVar(&f.command, "exec", "", "with --follow, run `COMMAND` in a shell after the keys change")
+	fs.StringVar(&f.command, "exec", "", "with --follow, run `COMMAND` in a shell after the keys change; it cannot prompt, as for a password")
 	fs.StringVar(&f.alg, "alg", "", "export the active key for `ALG`, if the tenant uses several algorithms (more_key_algs)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
 	for _, pair := range [][]string{{"out", "fd"}, {"alg", "kid"}, {"follow", "fd"}, {"follow", "kid"}, {"group", "fd"},

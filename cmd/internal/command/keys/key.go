@@ -42,7 +42,7 @@ func (o *keyOwner) slug(e *cli.Env) (string, error) {
 
 	s, err := e.TenantSetting()
 	if err == nil && s.Value == "" {
-		err = cli.Usagef("a tenant is required").WithHint("pass -t SLUG or set CPCTL_TENANT; for the platform's own keys, pass --global")
+		err = cli.Usagef("a tenant is required").WithHint("%s; for the platform's own keys, pass --global", cli.TenantHint(e))
 	}
 	return s.Value, err
 }

@@ -2,7 +2,9 @@ package keys
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,10 +20,10 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List signing keys, without their private parts",
 		Long: "List signing keys, without their private parts.\n\n" +
-			"The active key signs tokens, and the next key replaces it at the next rotation. If a rotation is\n" +
-			"scheduled, SIGNS shows when the next key starts signing. VERIFIES shows the time left until a\n" +
-			"retiring key expires and its tokens can no longer be verified. In both columns, \"-\" means that\n" +
-			"no time is set.\n\n" +
+			"The active key signs tokens, and the next key replaces it at the next rotation. A retiring key\n" +
+			"only verifies the tokens that it has signed, until it expires.\n\n" +
+			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, they show only when a\n" +
+			"scheduled key starts signing and when a retiring key expires.\n\n" +
 			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
 			"can no longer be verified; an active key does not expire.",
 		Example: "  cpctl key list -t acme",
@@ -93,7 +95,7 @@ var keyLayout = listing.Layout{Document: Item{}, Example: "published_at", Column
 	{Title: "REASON", Field: "revoke_reason", Shown: listing.Wide},
 }}
 
-// signsColumn shows when the next key starts signing. It is added to the default table while a
+// signsColumn shows when the next key starts signing. It is added to a script's default table while a
 // rotation is scheduled.
 var signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: true}
 
@@ -101,12 +103,15 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 	reading.NoteAge(l.env, l.read, info)
 	scheduled := slices.ContainsFunc(keys, func(k Item) bool { return k.SignsFrom != 0 })
 	isDefaultTable := l.arrange.Columns == "" && l.env.Flags.Output == cli.FormatTable
-	if scheduled && isDefaultTable {
+	switch {
+	case isDefaultTable && cli.ForReading(l.env):
+		others := slices.DeleteFunc(l.arrange.Shown, func(c listing.Column) bool { return c.Title == "VERIFIES" })
+		l.arrange.Shown = append(others, usageColumns(keys, l.env.CurrentTime())...)
+	case isDefaultTable && scheduled:
 		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
 	}
 
 	var all []reading.Listed
-	var listsActive bool
 	for _, k := range keys {
 		if (l.arrange.Within != 0 && k.RevokedAt != 0) || !l.arrange.Keeps(l.env, k.VerifyUntil) {
 			continue
@@ -117,12 +122,46 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 			return err
 		}
 		all = append(all, reading.Listed{Name: "key/" + k.Tenant + "/" + k.KID, Document: item})
-		listsActive = listsActive || k.State == store.KeyActive
 	}
 
-	err := l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
-	if err == nil && listsActive && isDefaultTable && l.env.ErrTerminal {
-		l.env.Note(`an active key signs and verifies tokens; "-" means that no time is set`)
+	return l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
+}
+
+// usageColumns returns the columns that tell a person whether each key signs and verifies tokens.
+func usageColumns(keys []Item, now time.Time) []listing.Column {
+	rotations := map[string]store.Time{} // by tenant; a rotation names one key, but covers every algorithm
+	for _, k := range keys {
+		rotations[k.Tenant] = max(rotations[k.Tenant], k.SignsFrom)
 	}
-	return err
+	signs := func(k Item) string {
+		switch {
+		case k.State == store.KeyActive:
+			return "now"
+		case k.State == store.KeyNext && rotations[k.Tenant] != 0:
+			return "in " + output.Span(rotations[k.Tenant].Std().Sub(now))
+		}
+		return "no"
+	}
+	verifies := func(k Item) string {
+		switch left := k.VerifyUntil.Std().Sub(now); {
+		case k.State == store.KeyActive, k.State == store.KeyNext: // both are in the JWKS
+			return "now"
+		case k.State == store.KeyRetiring && left > 0:
+			return "for " + output.Span(left)
+		}
+		return "no"
+	}
+	return []listing.Column{
+		{Title: "SIGNS", Format: formatKey(signs), Minor: 3},
+		{Title: "VERIFIES", Format: formatKey(verifies), Minor: 4},
+	}
+}
+
+// formatKey turns a function of a key into a [listing.Column.Format].
+func formatKey(cell func(Item) string) func(json.RawMessage, func(store.Time) string) string {
+	return func(doc json.RawMessage, _ func(store.Time) string) string {
+		var k Item
+		_ = json.Unmarshal(doc, &k) // it was encoded from an Item
+		return cell(k)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,7 +98,29 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 		noteActiveKey(f.env, ans)
 	}
 	warnOfOtherAlg(f.env, req.Alg, ans)
+	if !f.write.Wait.On() && !ans.DryRun && !ans.Replayed {
+		suggestWait(f.env, ans)
+	}
+	if cli.ForReading(f.env) && !ans.Replayed { // a note has already named the key and the time
+		ans.Difference = slices.DeleteFunc(ans.Difference, func(d store.FieldDifference) bool {
+			return d.Path == "rotation.kid" || d.Path == "rotation.effective_at"
+		})
+	}
 	return writing.ShowAnswer(f.env, ans)
+}
+
+// suggestWait explains how to wait for a rotation, if it is only scheduled. Once it has taken effect, the same
+// command would start another one.
+func suggestWait(e *cli.Env, ans *mutation.Answer) {
+	var keyset store.Keyset
+	switch {
+	case json.Unmarshal(ans.Document, &keyset) != nil || keyset.Rotation == nil:
+		return
+	case keyset.Tenant == store.GlobalOwner:
+		cli.Remind(e, "to wait for the key, run before that time: cpctl key rotate --global --wait")
+	default:
+		cli.Remind(e, "to wait for the key, run before that time: cpctl key rotate -t %s --wait", store.ShellWord(keyset.Tenant))
+	}
 }
 
 // warnOfOtherAlg warns if a rotation with --alg activates a key for another algorithm.
@@ -185,7 +208,7 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 // startCountdown explains why a rotation is delayed, and shows the time that is left.
 func startCountdown(e *cli.Env, effectiveAt store.Time) *output.Progress {
 	left := func() time.Duration { return max(effectiveAt.Std().Sub(e.CurrentTime()), 0).Round(time.Second) }
-	e.Note("waiting %s, until %s: relying parties may have cached a JWKS without the new key (key_policy.jwks_max_age)", left(), e.LocalTime(effectiveAt))
+	e.Note("waiting %s for cached copies of the JWKS to expire (key_policy.jwks_max_age)", left())
 	e.Note("if you press Ctrl-C, the rotation stays scheduled")
 	return e.Progress(func() string { return left().String() + " left" })
 }

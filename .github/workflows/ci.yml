@@ -5,18 +5,22 @@ on:
 permissions: {contents: read}
 jobs:
   check:
-    name: ${{ matrix.step }}
+    name: ${{ matrix.step }} (Go ${{ matrix.go }})
     strategy:
       fail-fast: false
       matrix:
         step: [lint, build, modules, race, test, suites, daemon] # with the jobs newest and user, these are "bash .ci/run full"
+        go: [1.26.x]
+        include: # the integration suites also run with the Go of the releases
+          - {step: suites, go: 1.27.x}
+          - {step: daemon, go: 1.27.x}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {fetch-depth: 0} # some tests build earlier versions
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: 1.26.x, check-latest: true} # the newest patch, which go.mod does not name
+        with: {go-version: "${{ matrix.go }}", check-latest: true} # the newest patch, which go.mod does not name
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}

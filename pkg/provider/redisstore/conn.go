@@ -9,9 +9,35 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/network"
 )
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// newDialer is like redis.NewDialer, except that timeout does not cover the lookup. config may be nil.
+func newDialer(timeout time.Duration, config *tls.Config) dialer {
+	d := network.Dialer{Timeout: timeout}
+	return func(ctx context.Context, kind, address string) (net.Conn, error) {
+		if kind == "unix" {
+			return (&net.Dialer{Timeout: timeout}).DialContext(ctx, kind, address)
+		}
+		if config == nil {
+			return d.DialTCP(ctx, address)
+		}
+
+		config := config.Clone()
+		if config.ServerName == "" {
+			config.ServerName, _, _ = net.SplitHostPort(address)
+		}
+		conn, err := d.DialTLS(ctx, address, config)
+		if err != nil {
+			return nil, err
+		}
+		return conn, nil
+	}
+}
 
 // checkable lets the pool discard broken connections before it sends a command on them. Retrying the
 // command instead would not be safe; see [New].

@@ -84,13 +84,13 @@ func openServer(serverURL string, password func() string) (*Store, error) {
 	options.CredentialsProvider = func() (string, string) { return options.Username, cmp.Or(password(), options.Password) }
 	options.MaxRetries = -1 // see New
 	options.ContextTimeoutEnabled = true
-	options.DialTimeout = cmp.Or(options.DialTimeout, defaultTimeout)
 	options.DialerRetries = 1 // the number of attempts
-	options.Dialer = checkable(redis.NewDialer(options))
+	options.Dialer = checkable(newDialer(cmp.Or(options.DialTimeout, defaultTimeout), options.TLSConfig))
 	if options.TLSConfig != nil {
 		options.Protocol = 2 // with RESP3, the pool would block on unread data to see if it is a notification
 	}
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
+	options.DialTimeout = 5 * timeout // includes the lookup, and continues after an operation has timed out
 	return &Store{client: redis.NewClient(options), timeout: timeout}, nil
 }
 
@@ -117,7 +117,7 @@ func openSentinel(serverURL string, password func() string) (*Store, error) {
 	}
 	options.MaxRetries, options.DialerRetries, options.ContextTimeoutEnabled, options.Protocol = -1, 1, true, 2 // as in openServer
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
-	options.Dialer = checkable(redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: options.TLSConfig}))
+	options.Dialer = checkable(newDialer(timeout, options.TLSConfig))
 	if options.TLSConfig != nil {
 		options.TLSConfig.ServerName = "" // verify each server by its own address, instead of the first sentinel's
 	}

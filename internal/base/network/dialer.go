@@ -17,7 +17,7 @@ const raceDelay = 300 * time.Millisecond
 
 var errHandshakeClosed = errors.New("closed the connection during the TLS handshake")
 
-// A Dialer opens the TLS connections of commands, nodes, mirrors and gates.
+// A Dialer opens the TLS connections of commands, nodes, mirrors and gates, and those to Redis.
 type Dialer struct {
 	// Timeout limits the TCP handshake and the TLS handshake separately, because each takes a round
 	// trip. It does not cover the lookup, which takes five seconds if the first name server is down.
@@ -32,18 +32,7 @@ type Dialer struct {
 // Op is "dial". That includes a connection that closes during the handshake, as that of a tunnel without a
 // target does.
 func (d Dialer) DialTLS(ctx context.Context, address string, config *tls.Config) (*tls.Conn, error) {
-	if d.Lookup == nil {
-		d.Lookup = fromContext(ctx).LookupHost
-	}
-	if d.Connect == nil {
-		d.Connect = fromContext(ctx).DialContext
-	}
-
-	addresses, err := d.resolve(ctx, address)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
-	}
-	raw, err := d.race(ctx, addresses)
+	raw, err := d.DialTCP(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +53,22 @@ func (d Dialer) DialTLS(ctx context.Context, address string, config *tls.Config)
 func closedByPeer(err error) bool {
 	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	return ended || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// DialTCP is like [Dialer.DialTLS] without the TLS handshake.
+func (d Dialer) DialTCP(ctx context.Context, address string) (net.Conn, error) {
+	if d.Lookup == nil {
+		d.Lookup = fromContext(ctx).LookupHost
+	}
+	if d.Connect == nil {
+		d.Connect = fromContext(ctx).DialContext
+	}
+
+	addresses, err := d.resolve(ctx, address)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	return d.race(ctx, addresses)
 }
 
 // resolve returns IP:PORT for each address of the host in HOST:PORT.

@@ -161,6 +161,7 @@ func (c *Client) connection(ctx context.Context, patient bool) (*wire.Conn, stri
 	}
 	c.opts.Log.Debug("connected", "server", server)
 	c.conn = wire.NewConn(conn, nil, logResponses(c.opts.Log, server))
+	c.conn.CanFailOver = len(servers) > 1
 	return c.conn, server, nil
 }
 

@@ -34,6 +34,7 @@ func (s *stream) attempt(ctx context.Context, req wire.StreamRequest, transfer f
 	}
 	defer conn.Close()
 	s.server = server
+	req.CanFailOver = c.hasMultipleServers()
 	reply, err := runStream(ctx, conn, req, transfer)
 	if err == nil && reply.Gone == wire.GoneUnsound {
 		c.switchServer() // so that later calls do not begin with this server either
@@ -224,6 +225,8 @@ func (s *stream) findLiveServer(ctx context.Context) error {
 					return nil // any response shows that the server is alive
 				}
 				c.nextServer(conn, true)
+			} else if refusal := c.explainRefusal(server, err); refusal != nil && refusal.Code == store.CodeDenied {
+				c.recordAttempt(server, nil, err) // a silent server may use up the time before the stream gets here
 			}
 			if wire.IsSilence(err) {
 				s.failures.record(ctx, server, err)

@@ -26,6 +26,9 @@ type conn struct {
 	readable *sync.Cond
 	timer    *time.Timer
 
+	// unread counts the bytes that this end has written and the peer has not read.
+	unread int
+
 	readDeadline  time.Time
 	writeDeadline time.Time
 	closed        bool
@@ -75,6 +78,8 @@ func (c *conn) take(b []byte) (int, error) {
 
 	n := copy(b, first.data)
 	first.data = first.data[n:]
+	c.peer.unread -= n
+	c.wakeWriters()
 	if len(first.data) == 0 {
 		c.inbox = c.inbox[1:]
 	}
@@ -106,6 +111,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.lock()
 	defer c.unlock()
 
+	c.awaitBuffer()
 	switch {
 	case c.closed:
 		return 0, opError("write", net.ErrClosed)
@@ -114,10 +120,31 @@ func (c *conn) Write(b []byte) (int, error) {
 	case c.peerClosed():
 		return 0, opError("write", syscall.EPIPE)
 	case len(b) > 0:
+		c.unread += len(b)
 		c.unsent = append(c.unsent, segment{data: bytes.Clone(b)})
 		c.flush()
 	}
 	return len(b), nil
+}
+
+// awaitBuffer waits until the buffer has room, either end is closed, or the write deadline passes.
+func (c *conn) awaitBuffer() {
+	n := c.owner.net
+	if n.bufferSize == 0 {
+		return
+	}
+	if !c.writeDeadline.IsZero() {
+		defer time.AfterFunc(time.Until(c.writeDeadline), n.wake).Stop()
+	}
+	for c.unread >= n.bufferSize && !c.closed && !c.peer.closed && !expired(c.writeDeadline) {
+		n.changed.Wait()
+	}
+}
+
+func (c *conn) wakeWriters() {
+	if n := c.owner.net; n.bufferSize > 0 {
+		n.changed.Broadcast()
+	}
 }
 
 // peerClosed reports whether the end of the peer's stream has arrived.
@@ -163,6 +190,7 @@ func (c *conn) closeLocked() {
 
 	c.closed = true
 	c.inbox = nil
+	c.wakeWriters()
 	if c.timer != nil {
 		c.timer.Stop()
 	}

@@ -9,7 +9,8 @@
 // A host is named after the last element of its data directory, such as "n1". The link
 // from one host to another can be cut or slowed down, separately for each direction.
 // Connections behave like TCP: data arrives in order, and data written while a link is cut
-// arrives after the link is restored. Unlike TCP, a write never blocks.
+// arrives after the link is restored. Unlike TCP, a write does not block, except with
+// [Network.SetBufferSize].
 //
 // # Limits
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/base/network"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // DefaultLatency is the initial one-way delay of all connections.
@@ -23,7 +24,7 @@ const DefaultLatency = 100 * time.Microsecond
 type Network struct {
 	// mu guards the network and all of its listeners and connections.
 	mu sync.Mutex
-	// changed is signaled when a waiting dial may be able to continue.
+	// changed is signaled when a waiting dial or write may be able to continue.
 	changed *sync.Cond
 
 	listeners map[string]*listener // by address
@@ -37,6 +38,7 @@ type Network struct {
 
 	names       map[string][]string // IP addresses by host name
 	lookupDelay time.Duration
+	bufferSize  int // 0 means unlimited
 }
 
 // route is one direction between two hosts. The client of a Unix socket has the host "".
@@ -108,6 +110,21 @@ func Context(t testing.TB) context.Context {
 	return network.NewContext(context.Background(), network.For(filepath.Join(t.TempDir(), Client)))
 }
 
+// ShortDir is like [tempdir.Short], for a directory that is on the test's network.
+func ShortDir(t testing.TB) string {
+	t.Helper()
+	root := tempdir.Short(t)
+	if p, ok := network.For(t.TempDir()).(process); ok {
+		t.Cleanup(network.Replace(root, func(dir string) network.Network { return process{p.net, dir} }))
+	}
+	return root
+}
+
+// SetBufferSize makes a write block while its connection holds that many bytes that the peer has not read.
+func (n *Network) SetBufferSize(size int) {
+	n.update(func() { n.bufferSize = size })
+}
+
 // SetName makes a host name resolve to IP addresses.
 func (n *Network) SetName(name string, ips ...string) {
 	n.update(func() { n.names[name] = ips })
@@ -152,6 +169,12 @@ func (n *Network) SetLink(from, to string, cut bool, delay time.Duration, bytesP
 	n.update(func() { *n.link(route{from, to}) = link{cut: cut, delay: delay, rate: bytesPerSecond} })
 }
 
+// SetRoundTrip sets both links between two hosts to half of roundTrip, and to a rate as in [Network.SetLink].
+func (n *Network) SetRoundTrip(a, b string, roundTrip time.Duration, bytesPerSecond int) {
+	n.SetLink(a, b, false, roundTrip/2, bytesPerSecond)
+	n.SetLink(b, a, false, roundTrip/2, bytesPerSecond)
+}
+
 // Heal restores all links.
 func (n *Network) Heal() {
 	n.update(func() { clear(n.links) })
@@ -191,6 +214,9 @@ func (n *Network) update(change func()) {
 	}
 	n.changed.Broadcast()
 }
+
+// wake makes waiting dials and writes check their conditions again.
+func (n *Network) wake() { n.update(func() {}) }
 
 // closeIf closes the listeners and connections of the matching processes. n.mu must be held.
 func (n *Network) closeIf(match func(owner process) bool) {

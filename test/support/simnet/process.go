@@ -85,8 +85,7 @@ func (p process) LookupHost(ctx context.Context, name string) ([]string, error) 
 // DialContext connects to a listener. It waits while either direction is cut, and then for the delays of both.
 func (p process) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	n := p.net
-	wake := func() { n.update(func() {}) }
-	defer context.AfterFunc(ctx, wake)()
+	defer context.AfterFunc(ctx, n.wake)()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -115,7 +114,7 @@ func (p process) DialContext(ctx context.Context, network, address string) (net.
 		if out, back := n.link(route{from, to}), n.link(route{to, from}); !out.cut && !back.cut {
 			if roundTrip := out.delay + back.delay; roundTrip > 0 && established.IsZero() {
 				established = time.Now().Add(roundTrip)
-				time.AfterFunc(roundTrip, wake)
+				time.AfterFunc(roundTrip, n.wake)
 			}
 			if !time.Now().Before(established) {
 				return l.connect(p, route{from, to}), nil

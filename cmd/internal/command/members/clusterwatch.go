@@ -22,6 +22,9 @@ const (
 
 	// watchTimeout limits each request, so that the view shows when it is out of date.
 	watchTimeout = 5 * time.Second
+
+	// reconnectTimeout replaces watchTimeout after a failed poll. It leaves time for slow lookups.
+	reconnectTimeout = 15 * time.Second
 )
 
 // statusView is what "cluster status --watch" knows about the cluster.
@@ -76,7 +79,11 @@ func watchStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 
 // poll returns the next view. If no node responds, that view keeps the previous status.
 func (v statusView) poll(ctx context.Context, e *cli.Env, c cli.Cluster, withMirrors bool) statusView {
-	statusCtx, cancel := context.WithTimeout(ctx, watchTimeout)
+	timeout := watchTimeout
+	if v.err != nil {
+		timeout = reconnectTimeout
+	}
+	statusCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	st, err := c.Status(statusCtx)
 	if err != nil {

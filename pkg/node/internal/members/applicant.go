@@ -156,8 +156,8 @@ func (a Applicant) save(wanted *wantedIdentity, keyPEM []byte) (err error) {
 
 // askToEnrol retries the request until the cluster responds or ctx is done.
 func (a Applicant) askToEnrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
-	for {
-		attempt, cancel := context.WithTimeout(ctx, joinWait)
+	for wait := firstJoinWait; ; wait = joinWait {
+		attempt, cancel := context.WithTimeout(ctx, wait)
 		answer, err := a.Joiner.Enrol(attempt, req)
 		cancel()
 		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)

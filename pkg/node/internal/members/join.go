@@ -26,15 +26,19 @@ type Joiner interface {
 }
 
 const (
-	joinWait  = 10 * time.Second // timeout for one attempt
+	// The first attempt of a request is short, so that the log soon shows what is wrong. Later ones leave time
+	// for slow lookups by this node, by the member that forwards the request, and by the leader.
+	firstJoinWait = 10 * time.Second
+	joinWait      = 30 * time.Second
+
 	joinPause = 500 * time.Millisecond
 )
 
 // Join requests membership until the cluster grants it or the node stops.
 func (m *Membership) Join(ctx context.Context) {
 	var logged limit.Once
-	for {
-		err := m.askToBeAdmitted(ctx)
+	for wait := firstJoinWait; ; wait = joinWait {
+		err := m.askToBeAdmitted(ctx, wait)
 		if err == nil {
 			break
 		}
@@ -87,14 +91,14 @@ func (m *Membership) announceAnywhere(ctx context.Context) error {
 		err = m.notifyLeader(all)
 	}
 	if err != nil && m.Joiner != nil {
-		return m.askToBeAdmitted(ctx)
+		return m.askToBeAdmitted(ctx, joinWait)
 	}
 	return err
 }
 
 // askToBeAdmitted sends one membership request to the cluster.
-func (m *Membership) askToBeAdmitted(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, joinWait)
+func (m *Membership) askToBeAdmitted(ctx context.Context, wait time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	return m.Joiner.Admit(ctx, cluster.AdmitRequest{NodeID: m.Identity.NodeID, Address: m.Identity.Advertise, Level: mutation.Level}, m.Credentials())
 }

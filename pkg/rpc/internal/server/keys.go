@@ -28,7 +28,7 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.node.WaitApplied(ctx, r.Index); err != nil {
+	if err := s.catchUp(ctx, r.Index); err != nil {
 		return nil, err
 	}
 

@@ -111,7 +111,7 @@ func memberName(m cluster.Member) cluster.MemberName {
 func (s *Server) roster(ctx context.Context, _ Caller, _ struct{}) (*cluster.Roster, error) {
 	index, err := s.readIndex(ctx)
 	if err == nil {
-		err = s.node.WaitApplied(ctx, index)
+		err = s.catchUp(ctx, index)
 	}
 	if err != nil {
 		return nil, err

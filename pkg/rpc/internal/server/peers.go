@@ -24,44 +24,76 @@ type peerKey struct {
 
 // peers is a pool of connections to other nodes.
 type peers struct {
-	node Node
+	node  Node
+	alive context.Context // canceled by close
+	stop  context.CancelFunc
 
 	mu      sync.Mutex
 	clients map[peerKey]*wire.Conn
-	closed  bool
+	dials   map[peerKey]*peerDial // in progress
 }
 
-func newPeers(node Node) *peers { return &peers{node: node, clients: map[peerKey]*wire.Conn{}} }
+// peerDial is an attempt to connect. It outlives the calls that wait for it, so that a later call can use a
+// connection that took longer to open than any one call may wait.
+type peerDial struct {
+	done chan struct{} // closed when conn or err is set
+	conn *wire.Conn
+	err  error
+}
 
-// get returns the connection to a member, and opens one if necessary. It returns nil if
-// the server is stopping.
-func (p *peers) get(ctx context.Context, m cluster.Member, to peerKey) (*wire.Conn, error) {
+func newPeers(node Node) *peers {
+	p := &peers{node: node, clients: map[peerKey]*wire.Conn{}, dials: map[peerKey]*peerDial{}}
+	p.alive, p.stop = context.WithCancel(context.Background())
+	return p
+}
+
+// get returns the connection to a member. isNew is set if it had to wait for the connection to open.
+func (p *peers) get(ctx context.Context, m cluster.Member, to peerKey) (c *wire.Conn, isNew bool, err error) {
 	p.mu.Lock()
-	c := p.clients[to]
+	c, d := p.clients[to], p.dials[to]
+	if c == nil && d == nil {
+		d = &peerDial{done: make(chan struct{})}
+		p.dials[to] = d
+		go p.dial(d, m, to)
+	}
 	p.mu.Unlock()
 	if c != nil {
-		return c, nil
+		return c, false, nil
 	}
 
-	conn, err := p.node.Dial(ctx, m, wire.ProtocolRPC)
+	select {
+	case <-d.done:
+		c, err = d.conn, d.err
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if p.alive.Err() != nil {
+		return nil, false, store.Errorf(store.CodeUnavailable, "this node is stopping")
+	}
 	if err != nil {
-		return nil, newPeerError(ctx, store.CodeUnavailable, p.describe(m)+" is unreachable", err)
+		return nil, false, newPeerError(ctx, store.CodeUnavailable, p.describe(m)+" is unreachable", err)
 	}
+	return c, true, nil
+}
 
-	var created *wire.Conn
-	ready := make(chan struct{})
-	created = wire.NewConn(conn, func() { <-ready; p.drop(to, created) }, nil)
-	close(ready)
-	c = created
+// dial completes d, and adds its connection to the pool.
+func (p *peers) dial(d *peerDial, m cluster.Member, to peerKey) {
+	defer close(d.done)
+	conn, err := p.node.Dial(p.alive, m, wire.ProtocolRPC)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if other := p.clients[to]; other != nil || p.closed {
-		c.Close()
-		return other, nil
+	delete(p.dials, to)
+	switch {
+	case err != nil:
+		d.err = err
+	case p.alive.Err() != nil:
+		conn.Close()
+		d.err = p.alive.Err()
+	default:
+		d.conn = wire.NewConn(conn, func() { <-d.done; p.drop(to, d.conn) }, nil)
+		p.clients[to] = d.conn
 	}
-
-	p.clients[to] = c
-	return c, nil
 }
 
 // drop closes a connection.
@@ -77,7 +109,7 @@ func (p *peers) drop(to peerKey, c *wire.Conn) {
 func (p *peers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.closed = true
+	p.stop()
 	for _, c := range p.clients {
 		c.Close()
 	}
@@ -88,18 +120,16 @@ func (p *peers) close() {
 func callPeer[A, R any](ctx context.Context, p *peers, m cluster.Member, method *Method[A, R], from *access.Actor, args A) (R, error) {
 	var zero R
 	to := peerKey{id: m.ID, address: m.Address, probe: method.Name == peerProgress.Name}
-	c, err := p.get(ctx, m, to)
+	c, isNew, err := p.get(ctx, m, to)
 	if err != nil {
 		return zero, err
-	}
-	if c == nil {
-		return zero, store.Errorf(store.CodeUnavailable, "this node is stopping")
 	}
 
 	v, err := wire.Do[A, R](ctx, c, method.Name, from, args)
 	if errors.Is(err, wire.ErrBroken) {
 		deposed := context.Cause(ctx) == errDeposed
-		if !wire.TimeIsOver(err) || to.probe || deposed {
+		fullProbe := to.probe && !isNew // otherwise, connecting took some of its time
+		if !wire.TimeIsOver(err) || fullProbe || deposed {
 			p.drop(to, c) // the peer is down or unresponsive
 		}
 		return zero, newPeerError(ctx, store.CodeUnknown, p.describe(m)+" did not respond to the request", err)

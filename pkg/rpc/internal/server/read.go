@@ -52,7 +52,7 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 		if err := s.node.Readable(); err != nil {
 			return nil, info, err
 		}
-		if err := s.node.WaitApplied(ctx, o.MinIndex); err != nil {
+		if err := s.catchUp(ctx, o.MinIndex); err != nil {
 			return nil, info, err
 		}
 		info.AgeMS = s.age()
@@ -61,7 +61,7 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 		if err != nil {
 			return nil, info, err
 		}
-		if err := s.node.WaitApplied(ctx, index); err != nil {
+		if err := s.catchUp(ctx, index); err != nil {
 			return nil, info, err
 		}
 	}

@@ -87,7 +87,7 @@ func (c *Method[A, R]) Serve(s *Server, arrived, answer any) {
 	if call.TimeoutMS > 0 {
 		limit = min(limit, time.Duration(call.TimeoutMS)*time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(call.Caller().Gone, limit)
+	ctx, cancel := context.WithTimeout(withFailover(call.Caller().Gone, call.CanFailOver), limit)
 	defer cancel()
 
 	v, err := c.Do(ctx, s, Caller{Actor: call.By(), Forwarded: call.PassedOn(), Conn: call.Caller()}, call.Args)

@@ -108,7 +108,7 @@ func (s *Server) serveStream(raw net.Conn, caller *wire.Caller) {
 	if req.TimeoutMS > 0 {
 		limit = min(limit, time.Duration(req.TimeoutMS)*time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(withFailover(context.Background(), req.CanFailOver), limit)
 	defer cancel()
 	// Close the connection after the timeout, even if chunks keep trickling in.
 	end := time.AfterFunc(limit+wire.StreamStall, func() { raw.Close() })

@@ -41,6 +41,9 @@ type Call[T any] struct {
 	From      *access.Actor `json:"from,omitempty"` // in a forwarded call, the actor that the forwarding node authenticated
 	Args      T             `json:"args"`
 
+	// CanFailOver is set if the caller has other servers, so that a stuck node should not keep it waiting.
+	CanFailOver bool `json:"can_fail_over,omitempty"`
+
 	caller *Caller
 	method string // for example, "Cluster.Write"
 }

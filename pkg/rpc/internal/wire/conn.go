@@ -71,8 +71,9 @@ func TimeIsOver(err error) bool {
 // Conn is the client side of a connection. Use [Do] to make a call.
 type Conn struct {
 	*rpc.Client
-	Raw     *RawConn
-	pinging atomic.Bool
+	Raw         *RawConn
+	CanFailOver bool // sent with each [Call]; set before the first
+	pinging     atomic.Bool
 }
 
 // NewConn returns the client side of a connection. The function closed is called in its own goroutine
@@ -124,7 +125,7 @@ func (s *silenceCounter) beat(c *Conn, service string) bool {
 // Do makes a call and waits for the response until ctx is done. Any error is a [*store.Error] or a
 // [*Goodbye], or wraps [ErrBroken].
 func Do[A, R any](ctx context.Context, c *Conn, method string, from *access.Actor, args A) (R, error) {
-	call := Call[A]{TimeoutMS: ServerTime(ctx, AnswerTime), From: from, Args: args}
+	call := Call[A]{TimeoutMS: ServerTime(ctx, AnswerTime), From: from, Args: args, CanFailOver: c.CanFailOver}
 
 	var zero R
 	var reply Reply[R]

@@ -26,6 +26,8 @@ type StreamRequest struct {
 	Behind    uint64                 `json:"behind,omitempty"` // minimum index of a requested state
 	Apply     *cluster.ApplyRequest  `json:"apply,omitempty"`
 	Documents *cluster.StateRequest  `json:"documents,omitempty"`
+
+	CanFailOver bool `json:"can_fail_over,omitempty"` // see [Call]
 }
 
 // IsDownload reports whether the stream sends an archive or documents to a client.

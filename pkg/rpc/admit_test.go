@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // servePort serves f over TLS, and returns a function that connects a new caller with the given role.
@@ -40,130 +41,140 @@ func manifestsOfSize(mib int) []plan.Wanted {
 // report a decoding error instead of a denial.
 func TestUnauthorizedCallIsDeniedBeforeDecoding(t *testing.T) {
 	t.Parallel()
-	connect := servePort(t, &fake{leads: true, record: &fakeAuditLog{}})
-	allowed := map[access.Role]string{
-		access.Backup:  "Ping Health Addresses Renew AuthenticateArchive",
-		access.Auditor: "Ping Health Addresses Renew Audit AuditCheck",
-	}
-	for role, methods := range allowed {
-		conn, _, err := connect(role, "eve").connection(soon(t), false)
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		connect := servePort(t, &fake{leads: true, record: &fakeAuditLog{}})
+		allowed := map[access.Role]string{
+			access.Backup:  "Ping Health Addresses Renew AuthenticateArchive",
+			access.Auditor: "Ping Health Addresses Renew Audit AuditCheck",
 		}
-		for name := range server.Calls {
-			method, ok := strings.CutPrefix(name, "Cluster.")
-			if !ok {
-				continue
+		for role, methods := range allowed {
+			conn, _, err := connect(role, "eve").connection(soon(t), false)
+			if err != nil {
+				t.Fatal(err)
 			}
-			_, err := wire.Do[[]string, json.RawMessage](soon(t), conn, name, nil, []string{strings.Repeat("x", wire.MaxHead)})
-			if want := !slices.Contains(strings.Fields(methods), method); errors.Is(err, store.ErrDenied) != want {
-				t.Errorf("%s calls %s: %v, want denied: %v", role, name, err, want)
+			for name := range server.Calls {
+				method, ok := strings.CutPrefix(name, "Cluster.")
+				if !ok {
+					continue
+				}
+				_, err := wire.Do[[]string, json.RawMessage](soon(t), conn, name, nil, []string{strings.Repeat("x", wire.MaxHead)})
+				if want := !slices.Contains(strings.Fields(methods), method); errors.Is(err, store.ErrDenied) != want {
+					t.Errorf("%s calls %s: %v, want denied: %v", role, name, err, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A client reads the reply only after it has sent its payload, which here exceeds the socket buffers.
 func TestUnauthorizedStreamIsDeniedWithAReason(t *testing.T) {
 	t.Parallel()
-	const mib = 16
-	restore := func(withoutKeys bool) func(context.Context, *Client) error {
-		return func(ctx context.Context, c *Client) error {
-			return err2(c.Restore(ctx, bytes.NewReader(make([]byte, mib<<20)), cluster.RestoreRequest{WithoutKeys: withoutKeys}))
+	simnet.Run(t, func(t *testing.T) {
+		const mib = 16
+		restore := func(withoutKeys bool) func(context.Context, *Client) error {
+			return func(ctx context.Context, c *Client) error {
+				return err2(c.Restore(ctx, bytes.NewReader(make([]byte, mib<<20)), cluster.RestoreRequest{WithoutKeys: withoutKeys}))
+			}
 		}
-	}
-	streams := map[string]func(context.Context, *Client) error{
-		"snapshot": func(ctx context.Context, c *Client) error { return err2(c.Snapshot(ctx, io.Discard)) },
-		"state": func(ctx context.Context, c *Client) error {
-			return err2(c.beginDownload().attempt(ctx, wire.StreamRequest{Op: "state"}, func(net.Conn) error { return nil }))
-		},
-		wire.StreamStaleSnapshot:      func(ctx context.Context, c *Client) error { return err2(c.StaleSnapshot(ctx, io.Discard)) },
-		wire.StreamRestore:            restore(false),
-		wire.StreamRestoreWithoutKeys: restore(true),
-		wire.StreamApply: func(ctx context.Context, c *Client) error {
-			return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true}))
-		},
-		wire.StreamGuardedApply: func(ctx context.Context, c *Client) error {
-			return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true, GuardAccess: true}))
-		},
-		wire.StreamDocuments: func(ctx context.Context, c *Client) error { return err2(c.State(ctx, cluster.StateRequest{})) },
-	}
+		streams := map[string]func(context.Context, *Client) error{
+			"snapshot": func(ctx context.Context, c *Client) error { return err2(c.Snapshot(ctx, io.Discard)) },
+			"state": func(ctx context.Context, c *Client) error {
+				return err2(c.beginDownload().attempt(ctx, wire.StreamRequest{Op: "state"}, func(net.Conn) error { return nil }))
+			},
+			wire.StreamStaleSnapshot:      func(ctx context.Context, c *Client) error { return err2(c.StaleSnapshot(ctx, io.Discard)) },
+			wire.StreamRestore:            restore(false),
+			wire.StreamRestoreWithoutKeys: restore(true),
+			wire.StreamApply: func(ctx context.Context, c *Client) error {
+				return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true}))
+			},
+			wire.StreamGuardedApply: func(ctx context.Context, c *Client) error {
+				return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true, GuardAccess: true}))
+			},
+			wire.StreamDocuments: func(ctx context.Context, c *Client) error { return err2(c.State(ctx, cluster.StateRequest{})) },
+		}
 
-	log := &fakeAuditLog{}
-	auditor := servePort(t, &fake{leads: true, record: log})(access.Auditor, "eve")
-	revoked := servePort(t, &fake{leads: true, farewell: &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "it was revoked")}})(access.Admin, "ana")
-	for op := range server.Streams {
-		send := streams[op]
-		if send == nil {
-			t.Fatalf("no case covers the stream %s", op)
+		log := &fakeAuditLog{}
+		auditor := servePort(t, &fake{leads: true, record: log})(access.Auditor, "eve")
+		revoked := servePort(t, &fake{leads: true, farewell: &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "it was revoked")}})(access.Admin, "ana")
+		for op := range server.Streams {
+			send := streams[op]
+			if send == nil {
+				t.Fatalf("no case covers the stream %s", op)
+			}
+			before := log.count()
+			wantDenied(t, op+" by an auditor", send(soon(t), auditor))
+			if log.count() != before+1 {
+				t.Errorf("%s by an auditor has %d audit records", op, log.count()-before)
+			}
+			wantDenied(t, op+" with a revoked certificate", send(soon(t), revoked), "it was revoked")
 		}
-		before := log.count()
-		wantDenied(t, op+" by an auditor", send(soon(t), auditor))
-		if log.count() != before+1 {
-			t.Errorf("%s by an auditor has %d audit records", op, log.count()-before)
-		}
-		wantDenied(t, op+" with a revoked certificate", send(soon(t), revoked), "it was revoked")
-	}
+	})
 }
 
 func TestNoOpApplyByAReaderDoesNotFloodTheAuditLog(t *testing.T) {
 	t.Parallel()
-	log := &fakeAuditLog{}
-	reader := servePort(t, &fake{leads: true, record: log, apply: func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) {
-		return &cluster.Applied{}, nil
-	}})(access.Reader, "eve")
+	simnet.Run(t, func(t *testing.T) {
+		log := &fakeAuditLog{}
+		reader := servePort(t, &fake{leads: true, record: log, apply: func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) {
+			return &cluster.Applied{}, nil
+		}})(access.Reader, "eve")
 
-	burst := int(server.DeniedRate.AtOnce)
-	for i := range 2 * burst {
-		_, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{RequestID: fmt.Sprint(i)})
-		if err != nil && (i < burst || !errors.Is(err, store.ErrUnavailable)) {
-			t.Fatalf("apply %d: %v", i, err)
+		burst := int(server.DeniedRate.AtOnce)
+		for i := range 2 * burst {
+			_, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{RequestID: fmt.Sprint(i)})
+			if err != nil && (i < burst || !errors.Is(err, store.ErrUnavailable)) {
+				t.Fatalf("apply %d: %v", i, err)
+			}
 		}
-	}
-	if n := log.count(); n < burst || n > burst*3/2 {
-		t.Errorf("%d audit records for %d applies", n, 2*burst)
-	}
-	if _, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{DryRun: true}); err != nil {
-		t.Errorf("a diff is not audited, so it is not limited: %v", err)
-	}
+		if n := log.count(); n < burst || n > burst*3/2 {
+			t.Errorf("%d audit records for %d applies", n, 2*burst)
+		}
+		if _, err := (&stream{attempts: reader.beginRead()}).sendManifests(soon(t), nil, cluster.ApplyRequest{DryRun: true}); err != nil {
+			t.Errorf("a diff is not audited, so it is not limited: %v", err)
+		}
+	})
 }
 
 func TestQueuedApplyCallsDoNotDelayOtherCallers(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct{ mib, atOnce int }{{0, 2}, {2, 1}} {
-		started, finish := make(chan struct{}), make(chan struct{})
-		connect := servePort(t, &fake{leads: true, apply: func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
-			if req.Owner == "slow" {
-				started <- struct{}{}
-				<-finish
+	simnet.Run(t, func(t *testing.T) {
+		for _, tt := range []struct{ mib, atOnce int }{{0, 2}, {2, 1}} {
+			started, finish := make(chan struct{}), make(chan struct{})
+			connect := servePort(t, &fake{leads: true, apply: func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
+				if req.Owner == "slow" {
+					started <- struct{}{}
+					<-finish
+				}
+				return &cluster.Applied{}, nil
+			}})
+			eve, wanted := connect(access.Reader, "eve"), manifestsOfSize(tt.mib)
+			for range tt.atOnce {
+				go eve.Apply(soon(t), wanted, cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "slow"}})
+				await(t, started, "the apply does not start")
 			}
-			return &cluster.Applied{}, nil
-		}})
-		eve, wanted := connect(access.Reader, "eve"), manifestsOfSize(tt.mib)
-		for range tt.atOnce {
-			go eve.Apply(t.Context(), wanted, cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "slow"}})
-			await(t, started, "the apply does not start")
-		}
 
-		diff := cluster.ApplyRequest{DryRun: true}
-		if _, err := eve.Apply(within(t, 500*time.Millisecond), wanted, diff); !errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("%d MiB: one more apply did not wait: %v", tt.mib, err)
+			diff := cluster.ApplyRequest{DryRun: true}
+			if _, err := eve.Apply(within(t, 500*time.Millisecond), wanted, diff); !errors.Is(err, store.ErrUnavailable) {
+				t.Errorf("%d MiB: one more apply did not wait: %v", tt.mib, err)
+			}
+			if _, err := connect(access.Reader, "ana").Apply(soon(t), wanted, diff); err != nil {
+				t.Errorf("%d MiB: another caller: %v", tt.mib, err)
+			}
+			close(finish)
+			if _, err := eve.Apply(soon(t), wanted, diff); err != nil {
+				t.Errorf("%d MiB: after the others have finished: %v", tt.mib, err)
+			}
 		}
-		if _, err := connect(access.Reader, "ana").Apply(soon(t), wanted, diff); err != nil {
-			t.Errorf("%d MiB: another caller: %v", tt.mib, err)
-		}
-		close(finish)
-		if _, err := eve.Apply(soon(t), wanted, diff); err != nil {
-			t.Errorf("%d MiB: after the others have finished: %v", tt.mib, err)
-		}
-	}
+	})
 }
 
 func TestApplyRejectsAHugeObjectWithoutDecodingIt(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true})
-	huge := []plan.Wanted{{Manifest: json.RawMessage(`"` + strings.Repeat("x", 3<<20) + `"`)}}
-	if _, err := c.Apply(soon(t), huge, cluster.ApplyRequest{}); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "larger than 2 MiB") {
-		t.Error(err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true})
+		huge := []plan.Wanted{{Manifest: json.RawMessage(`"` + strings.Repeat("x", 3<<20) + `"`)}}
+		if _, err := c.Apply(soon(t), huge, cluster.ApplyRequest{}); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "larger than 2 MiB") {
+			t.Error(err)
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func (f *fake) Apply(ctx context.Context, req *cluster.ApplyRequest, _ []plan.Wanted, _ access.Actor) (*cluster.Applied, error) {
@@ -23,48 +24,50 @@ func (f *fake) Apply(ctx context.Context, req *cluster.ApplyRequest, _ []plan.Wa
 // The server streams the planned objects while it applies them. The response must be
 // right even if the final changes differ from the plan.
 func TestApplyReturnsTheActualChanges(t *testing.T) {
-	some := func(count int, why string) (objects []plan.Object) {
-		for i := range count {
-			objects = append(objects, plan.Object{Action: plan.Update, Name: fmt.Sprintf("client/acme/%s-%d", why, i), Revision: 7})
-		}
-		return objects
-	}
-	planned, others := some(9000, "planned"), some(15_000, "others")
-	refused := store.Errorf(store.CodeRefused, "not that")
-	for caseName, c := range map[string]struct {
-		seen, changed []plan.Object
-		err           error
-	}{
-		"as planned":                     {planned, planned, nil},
-		"others, more than are sent":     {planned, others, nil},
-		"fewer than planned":             {planned, some(1, "one"), nil},
-		"none, because others were here": {planned, nil, nil},
-		"nothing was planned":            {nil, nil, nil},
-		"refused in the end":             {planned, nil, refused},
-	} {
-		f := &fake{leads: true, apply: func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
-			if c.seen != nil {
-				req.Planned(c.seen)
-				req.Planned(some(3, "in between"))
+	simnet.Run(t, func(t *testing.T) {
+		some := func(count int, why string) (objects []plan.Object) {
+			for i := range count {
+				objects = append(objects, plan.Object{Action: plan.Update, Name: fmt.Sprintf("client/acme/%s-%d", why, i), Revision: 7})
 			}
-			return &cluster.Applied{Updated: len(c.changed), Objects: c.changed}, c.err
-		}}
-		client, _ := serveFake(t, f)
-		var told []plan.Object
-		got, err := client.Apply(t.Context(), nil, cluster.ApplyRequest{Planned: func(objects []plan.Object) { told = objects }})
-		if c.err != nil {
-			if !errors.Is(err, store.ErrRefused) {
-				t.Errorf("%s: %v", caseName, err)
+			return objects
+		}
+		planned, others := some(9000, "planned"), some(15_000, "others")
+		refused := store.Errorf(store.CodeRefused, "not that")
+		for caseName, c := range map[string]struct {
+			seen, changed []plan.Object
+			err           error
+		}{
+			"as planned":                     {planned, planned, nil},
+			"others, more than are sent":     {planned, others, nil},
+			"fewer than planned":             {planned, some(1, "one"), nil},
+			"none, because others were here": {planned, nil, nil},
+			"nothing was planned":            {nil, nil, nil},
+			"refused in the end":             {planned, nil, refused},
+		} {
+			f := &fake{leads: true, apply: func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
+				if c.seen != nil {
+					req.Planned(c.seen)
+					req.Planned(some(3, "in between"))
+				}
+				return &cluster.Applied{Updated: len(c.changed), Objects: c.changed}, c.err
+			}}
+			client, _ := serveFake(t, f)
+			var told []plan.Object
+			got, err := client.Apply(t.Context(), nil, cluster.ApplyRequest{Planned: func(objects []plan.Object) { told = objects }})
+			if c.err != nil {
+				if !errors.Is(err, store.ErrRefused) {
+					t.Errorf("%s: %v", caseName, err)
+				}
+				continue
 			}
-			continue
+			if err != nil || len(got.Objects) != len(c.changed) || len(told) != len(c.changed) {
+				t.Fatalf("%s: %v; %d objects, %d reported", caseName, err, len(got.Objects), len(told))
+			}
+			if len(c.changed) > 0 && (!reflect.DeepEqual(got.Objects, c.changed) || !reflect.DeepEqual(told, c.changed)) {
+				t.Errorf("%s: other objects arrive", caseName)
+			}
 		}
-		if err != nil || len(got.Objects) != len(c.changed) || len(told) != len(c.changed) {
-			t.Fatalf("%s: %v; %d objects, %d reported", caseName, err, len(got.Objects), len(told))
-		}
-		if len(c.changed) > 0 && (!reflect.DeepEqual(got.Objects, c.changed) || !reflect.DeepEqual(told, c.changed)) {
-			t.Errorf("%s: other objects arrive", caseName)
-		}
-	}
+	})
 }
 
 // throughFollower returns a client of a follower that forwards to leader.
@@ -79,44 +82,50 @@ func throughFollower(t *testing.T, leader *fake) *Client {
 // outcome would be unknown.
 func TestForwardedApplyHasAShorterDeadline(t *testing.T) {
 	t.Parallel()
-	var left time.Duration
-	c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
-		at, _ := ctx.Deadline()
-		left = time.Until(at)
-		return &cluster.Applied{}, nil
-	}})
-	if _, err := c.Apply(within(t, patience), nil, cluster.ApplyRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	if most := patience - 2*wire.StreamAnswerTime; left <= 0 || left > most {
-		t.Errorf("of %s the leader has %s, want at most %s: two answers take time", patience, left, most)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		var left time.Duration
+		c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
+			at, _ := ctx.Deadline()
+			left = time.Until(at)
+			return &cluster.Applied{}, nil
+		}})
+		if _, err := c.Apply(within(t, patience), nil, cluster.ApplyRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		if most := patience - 2*wire.StreamAnswerTime; left <= 0 || left > most {
+			t.Errorf("of %s the leader has %s, want at most %s: two answers take time", patience, left, most)
+		}
+	})
 }
 
 func TestApplyIsCanceledWithItsCaller(t *testing.T) {
 	t.Parallel()
-	begun, ended := make(chan struct{}), make(chan struct{})
-	c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
-		close(begun)
-		<-ctx.Done()
-		close(ended)
-		return nil, ctx.Err()
-	}})
-	ctx, leave := context.WithCancel(context.Background())
-	defer leave()
-	go c.Apply(ctx, nil, cluster.ApplyRequest{})
-	await(t, begun, "the apply does not begin")
-	leave()
-	await(t, ended, "the leader goes on though the caller has left")
+	simnet.Run(t, func(t *testing.T) {
+		begun, ended := make(chan struct{}), make(chan struct{})
+		c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
+			close(begun)
+			<-ctx.Done()
+			close(ended)
+			return nil, ctx.Err()
+		}})
+		ctx, leave := context.WithCancel(context.Background())
+		defer leave()
+		go c.Apply(ctx, nil, cluster.ApplyRequest{})
+		await(t, begun, "the apply does not begin")
+		leave()
+		await(t, ended, "the leader goes on though the caller has left")
+	})
 }
 
 // A last attempt that runs into the deadline would turn "nothing was changed" into an
 // unknown outcome.
 func TestRetryStartsOnlyIfItCanFinishInTime(t *testing.T) {
-	ctx := within(t, time.Hour)
-	for took, want := range map[time.Duration]bool{0: true, 20 * time.Minute: true, 40 * time.Minute: false} {
-		if got := hasTimeForAttempt(ctx, took); got != want {
-			t.Errorf("after an attempt of %s another one within an hour: %v", took, got)
+	simnet.Run(t, func(t *testing.T) {
+		ctx := within(t, time.Hour)
+		for took, want := range map[time.Duration]bool{0: true, 20 * time.Minute: true, 40 * time.Minute: false} {
+			if got := hasTimeForAttempt(ctx, took); got != want {
+				t.Errorf("after an attempt of %s another one within an hour: %v", took, got)
+			}
 		}
-	}
+	})
 }

@@ -116,44 +116,48 @@ func TestUnknownOutcomeFromANodeIsNotPassedOnForADryRun(t *testing.T) {
 
 func TestUnknownOutcomeLastsUntilTheClusterDecides(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true})
-	for _, tt := range []struct {
-		name       string
-		then, want error
-	}{
-		{"a rejection", store.Errorf(store.CodeExists, "exists"), store.ErrExists},
-		{"a denial", store.Errorf(store.CodeDenied, "denied"), store.ErrUnknown},
-		{"a downgraded node", errUnsupportedMethod, store.ErrUnknown},
-	} {
-		responses := []error{store.Errorf(store.CodeUnknown, "leadership was lost"), tt.then}
-		_, err := retry(soon(t), c.begin(true, unknownRequest(runAgain)), func(*wire.Conn) (_ any, err error) {
-			err, responses = responses[0], responses[1:]
-			return nil, err
-		})
-		if !errors.Is(err, tt.want) {
-			t.Errorf("after %s: %#v, want %#v", tt.name, err, tt.want)
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true})
+		for _, tt := range []struct {
+			name       string
+			then, want error
+		}{
+			{"a rejection", store.Errorf(store.CodeExists, "exists"), store.ErrExists},
+			{"a denial", store.Errorf(store.CodeDenied, "denied"), store.ErrUnknown},
+			{"a downgraded node", errUnsupportedMethod, store.ErrUnknown},
+		} {
+			responses := []error{store.Errorf(store.CodeUnknown, "leadership was lost"), tt.then}
+			_, err := retry(soon(t), c.begin(true, unknownRequest(runAgain)), func(*wire.Conn) (_ any, err error) {
+				err, responses = responses[0], responses[1:]
+				return nil, err
+			})
+			if !errors.Is(err, tt.want) {
+				t.Errorf("after %s: %#v, want %#v", tt.name, err, tt.want)
+			}
 		}
-	}
+	})
 }
 
 func TestRefusalOfAnEarlierCallIsIgnored(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	f := &fake{leads: true, restore: func(r io.Reader) (*cluster.Restored, error) {
-		return new(cluster.Restored), err2(io.Copy(io.Discard, r))
-	}}
-	p := openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	expired := member(t, ca, access.Admin, "ana", 1, time.Now().AddDate(-1, 0, 0))
-	valid := member(t, ca, access.Admin, "ana", 1, time.Now())
-	var saved atomic.Pointer[pki.Credentials]
-	c := NewClient(Options{Servers: []string{p.address}, Credentials: &expired, RenewedCredentials: saved.Load})
-	for kind, call := range everyCallKind(c) {
-		saved.Store(&expired)
-		wantDenied(t, kind, call(soon(t)), "expired")
-		saved.Store(&valid)
-		if err := call(soon(t)); err != nil {
-			t.Errorf("%s after a new login: %v", kind, err)
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		f := &fake{leads: true, restore: func(r io.Reader) (*cluster.Restored, error) {
+			return new(cluster.Restored), err2(io.Copy(io.Discard, r))
+		}}
+		p := openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		expired := member(t, ca, access.Admin, "ana", 1, time.Now().AddDate(-1, 0, 0))
+		valid := member(t, ca, access.Admin, "ana", 1, time.Now())
+		var saved atomic.Pointer[pki.Credentials]
+		c := NewClient(Options{Servers: []string{p.address}, Credentials: &expired, RenewedCredentials: saved.Load})
+		for kind, call := range everyCallKind(c) {
+			saved.Store(&expired)
+			wantDenied(t, kind, call(soon(t)), "expired")
+			saved.Store(&valid)
+			if err := call(soon(t)); err != nil {
+				t.Errorf("%s after a new login: %v", kind, err)
+			}
+			c.Close()
 		}
-		c.Close()
-	}
+	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func openLog(t *testing.T) *audit.Log {
@@ -30,171 +31,181 @@ func openLog(t *testing.T) *audit.Log {
 // An ampersand takes one byte in the log, and six in a message.
 func TestAuditPagesCountEscapedBytes(t *testing.T) {
 	t.Parallel()
-	l := openLog(t)
-	const lines = 20
-	for i := range lines {
-		l.Record(audit.Event{Actor: "unix/0", Source: "log", Type: "scope.create", Message: strings.Repeat("&", (41+i)<<10)})
-	}
-	c, _ := serveFake(t, &fake{record: l})
-	got := 0
-	for page := (audit.Page{More: true}); page.More; {
-		answer, err := c.Audit(soon(t), cluster.AuditRequest{Behind: page.Next})
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		l := openLog(t)
+		const lines = 20
+		for i := range lines {
+			l.Record(audit.Event{Actor: "unix/0", Source: "log", Type: "scope.create", Message: strings.Repeat("&", (41+i)<<10)})
 		}
-		page = answer.Page
-		got += len(page.Lines)
-	}
-	if got != lines {
-		t.Errorf("got %d records, want %d", got, lines)
-	}
+		c, _ := serveFake(t, &fake{record: l})
+		got := 0
+		for page := (audit.Page{More: true}); page.More; {
+			answer, err := c.Audit(soon(t), cluster.AuditRequest{Behind: page.Next})
+			if err != nil {
+				t.Fatal(err)
+			}
+			page = answer.Page
+			got += len(page.Lines)
+		}
+		if got != lines {
+			t.Errorf("got %d records, want %d", got, lines)
+		}
+	})
 }
 
 func TestAuditLogIsPaginated(t *testing.T) {
 	t.Parallel()
-	l := openLog(t)
-	const lines = 2000 // at least three pages
-	for i := range lines {
-		l.Record(audit.Event{Actor: "unix/0", Type: "client.create", Index: uint64(i + 1), Message: strings.Repeat(`"`, 100)})
-	}
-	c, _ := serveFake(t, &fake{record: l})
-	var behind audit.Cursor
-	pages, got := 0, 0
-	for more := true; more; pages++ {
-		p, err := c.Audit(soon(t), cluster.AuditRequest{Behind: behind})
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		l := openLog(t)
+		const lines = 2000 // at least three pages
+		for i := range lines {
+			l.Record(audit.Event{Actor: "unix/0", Type: "client.create", Index: uint64(i + 1), Message: strings.Repeat(`"`, 100)})
 		}
-		for _, line := range p.Lines {
-			if got++; !strings.HasPrefix(line, fmt.Sprintf(`{"seq":%d,`, got)) {
-				t.Fatalf("line %d is %s", got, line)
+		c, _ := serveFake(t, &fake{record: l})
+		var behind audit.Cursor
+		pages, got := 0, 0
+		for more := true; more; pages++ {
+			p, err := c.Audit(soon(t), cluster.AuditRequest{Behind: behind})
+			if err != nil {
+				t.Fatal(err)
 			}
+			for _, line := range p.Lines {
+				if got++; !strings.HasPrefix(line, fmt.Sprintf(`{"seq":%d,`, got)) {
+					t.Fatalf("line %d is %s", got, line)
+				}
+			}
+			behind, more = p.Next, p.More
 		}
-		behind, more = p.Next, p.More
-	}
-	if got != lines || pages < 3 {
-		t.Errorf("%d lines in %d pages, want %d in several", got, pages, lines)
-	}
-	end, err := c.Audit(soon(t), cluster.AuditRequest{End: true})
-	if err != nil || end.Next != behind || len(end.Lines) > 0 {
-		t.Errorf("the end is at %+v, %v, want %+v", end.Next, err, behind)
-	}
-	r, err := c.AuditCheck(soon(t), cluster.AuditCheckRequest{})
-	if err != nil || r.Fault != nil || r.Lines != lines {
-		t.Errorf("got %+v, %v", r, err)
-	}
+		if got != lines || pages < 3 {
+			t.Errorf("%d lines in %d pages, want %d in several", got, pages, lines)
+		}
+		end, err := c.Audit(soon(t), cluster.AuditRequest{End: true})
+		if err != nil || end.Next != behind || len(end.Lines) > 0 {
+			t.Errorf("the end is at %+v, %v, want %+v", end.Next, err, behind)
+		}
+		r, err := c.AuditCheck(soon(t), cluster.AuditCheckRequest{})
+		if err != nil || r.Fault != nil || r.Lines != lines {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	})
 }
 
 // A long poll blocks until a line is logged.
 func TestAuditLongPollReturnsNewLines(t *testing.T) {
 	t.Parallel()
-	l := openLog(t)
-	c, _ := serveFake(t, &fake{record: l})
-	if p, err := c.Audit(soon(t), cluster.AuditRequest{WaitMS: 1}); err != nil || len(p.Lines) > 0 {
-		t.Errorf("got %+v, %v, want no lines after a while", p, err)
-	}
-	came := make(chan *cluster.AuditAnswer, 1)
-	go func() {
-		p, err := c.Audit(soon(t), cluster.AuditRequest{WaitMS: patience.Milliseconds()})
-		if err != nil {
-			t.Error(err)
+	simnet.Run(t, func(t *testing.T) {
+		l := openLog(t)
+		c, _ := serveFake(t, &fake{record: l})
+		if p, err := c.Audit(soon(t), cluster.AuditRequest{WaitMS: 1}); err != nil || len(p.Lines) > 0 {
+			t.Errorf("got %+v, %v, want no lines after a while", p, err)
 		}
-		came <- p
-	}()
-	l.Record(audit.Event{Type: "client.create"})
-	select {
-	case p := <-came:
-		if len(p.Lines) != 1 {
-			t.Errorf("got %+v, want the line", p)
+		came := make(chan *cluster.AuditAnswer, 1)
+		go func() {
+			p, err := c.Audit(soon(t), cluster.AuditRequest{WaitMS: patience.Milliseconds()})
+			if err != nil {
+				t.Error(err)
+			}
+			came <- p
+		}()
+		l.Record(audit.Event{Type: "client.create"})
+		select {
+		case p := <-came:
+			if len(p.Lines) != 1 {
+				t.Errorf("got %+v, want the line", p)
+			}
+		case <-time.After(patience):
+			t.Fatal("nothing came")
 		}
-	case <-time.After(patience):
-		t.Fatal("nothing came")
-	}
+	})
 }
 
 func TestAuditNeedsAdminAndReportsUnreachableMembers(t *testing.T) {
 	t.Parallel()
-	f := &fake{record: openLog(t), members: []cluster.Member{{ID: "id-1", Name: "n1"}, {ID: "id-2", Name: "n2"}}}
-	c, _ := serveFake(t, f)
-	p, err := c.Audit(soon(t), cluster.AuditRequest{Node: "id-2"})
-	if err != nil || !strings.Contains(p.Silent, "unreachable") {
-		t.Errorf("got %+v, %v, want why n2 is silent", p, err)
-	}
-	r, err := c.AuditCheck(soon(t), cluster.AuditCheckRequest{Node: "id-2"})
-	if err != nil || r.Silent == "" {
-		t.Errorf("got %+v, %v, want why n2 is silent", r, err)
-	}
-	if _, err := c.Audit(soon(t), cluster.AuditRequest{Node: "id-9"}); !errors.Is(err, store.ErrNotFound) {
-		t.Errorf("the log of an unknown node: %v, want not found", err)
-	}
-	gone, leave := context.WithCancel(context.Background())
-	defer leave()
-	for _, role := range []access.Role{access.Operator, access.Reader, access.Node} {
-		for _, node := range []string{"", "id-2"} {
-			caller := &wire.Caller{By: access.Actor{Role: role, Name: "x"}, Gone: gone}
-			call, reply := &wire.Call[cluster.AuditRequest]{Args: cluster.AuditRequest{Node: node}}, new(wire.Reply[*cluster.AuditAnswer])
-			call.Arrived(caller, "Cluster.Audit")
-			server.Calls["Cluster.Audit"].Serve(f.server, call, reply)
-			if reply.Err == nil || reply.Err.Code != store.CodeDenied {
-				t.Errorf("%s reads the log of %q: %v", role, node, reply.Err)
-			}
-			check, checked := &wire.Call[cluster.AuditCheckRequest]{Args: cluster.AuditCheckRequest{Node: node}}, new(wire.Reply[*cluster.AuditCheckAnswer])
-			check.Arrived(caller, "Cluster.AuditCheck")
-			server.Calls["Cluster.AuditCheck"].Serve(f.server, check, checked)
-			if checked.Err == nil || checked.Err.Code != store.CodeDenied {
-				t.Errorf("%s verifies the log of %q: %v", role, node, checked.Err)
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{record: openLog(t), members: []cluster.Member{{ID: "id-1", Name: "n1"}, {ID: "id-2", Name: "n2"}}}
+		c, _ := serveFake(t, f)
+		p, err := c.Audit(soon(t), cluster.AuditRequest{Node: "id-2"})
+		if err != nil || !strings.Contains(p.Silent, "unreachable") {
+			t.Errorf("got %+v, %v, want why n2 is silent", p, err)
+		}
+		r, err := c.AuditCheck(soon(t), cluster.AuditCheckRequest{Node: "id-2"})
+		if err != nil || r.Silent == "" {
+			t.Errorf("got %+v, %v, want why n2 is silent", r, err)
+		}
+		if _, err := c.Audit(soon(t), cluster.AuditRequest{Node: "id-9"}); !errors.Is(err, store.ErrNotFound) {
+			t.Errorf("the log of an unknown node: %v, want not found", err)
+		}
+		gone, leave := context.WithCancel(context.Background())
+		defer leave()
+		for _, role := range []access.Role{access.Operator, access.Reader, access.Node} {
+			for _, node := range []string{"", "id-2"} {
+				caller := &wire.Caller{By: access.Actor{Role: role, Name: "x"}, Gone: gone}
+				call, reply := &wire.Call[cluster.AuditRequest]{Args: cluster.AuditRequest{Node: node}}, new(wire.Reply[*cluster.AuditAnswer])
+				call.Arrived(caller, "Cluster.Audit")
+				server.Calls["Cluster.Audit"].Serve(f.server, call, reply)
+				if reply.Err == nil || reply.Err.Code != store.CodeDenied {
+					t.Errorf("%s reads the log of %q: %v", role, node, reply.Err)
+				}
+				check, checked := &wire.Call[cluster.AuditCheckRequest]{Args: cluster.AuditCheckRequest{Node: node}}, new(wire.Reply[*cluster.AuditCheckAnswer])
+				check.Arrived(caller, "Cluster.AuditCheck")
+				server.Calls["Cluster.AuditCheck"].Serve(f.server, check, checked)
+				if checked.Err == nil || checked.Err.Code != store.CodeDenied {
+					t.Errorf("%s verifies the log of %q: %v", role, node, checked.Err)
+				}
 			}
 		}
-	}
-	call, reply := &wire.Call[cluster.AuditRequest]{}, new(wire.Reply[*cluster.AuditAnswer])
-	call.Arrived(&wire.Caller{By: access.Actor{Role: access.Node, Name: "n2"}, Gone: gone}, "Peer.Audit")
-	if server.Calls["Peer.Audit"].Serve(f.server, call, reply); reply.Err == nil || reply.Err.Code != store.CodeDenied {
-		t.Errorf("a node reads it for itself: %v", reply.Err)
-	}
+		call, reply := &wire.Call[cluster.AuditRequest]{}, new(wire.Reply[*cluster.AuditAnswer])
+		call.Arrived(&wire.Caller{By: access.Actor{Role: access.Node, Name: "n2"}, Gone: gone}, "Peer.Audit")
+		if server.Calls["Peer.Audit"].Serve(f.server, call, reply); reply.Err == nil || reply.Err.Code != store.CodeDenied {
+			t.Errorf("a node reads it for itself: %v", reply.Err)
+		}
+	})
 }
 
 // Enrollment attempts are logged, but rate limited so that they cannot flood the audit
 // log.
 func TestEnrollmentIsAudited(t *testing.T) {
 	t.Parallel()
-	n := &fakeAuditLog{}
-	f := &fake{record: n, leads: true}
-	serveFake(t, f)
-	refusal := store.Errorf(store.CodeDenied, "the token is not known")
-	f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return nil, refusal }
-	for range 1000 {
-		if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{Token: "00112233445566ff", Secret: []byte("canary")}, "10.0.0.9:1"); !errors.Is(err, store.ErrDenied) {
+	simnet.Run(t, func(t *testing.T) {
+		n := &fakeAuditLog{}
+		f := &fake{record: n, leads: true}
+		serveFake(t, f)
+		refusal := store.Errorf(store.CodeDenied, "the token is not known")
+		f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return nil, refusal }
+		for range 1000 {
+			if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{Token: "00112233445566ff", Secret: []byte("canary")}, "10.0.0.9:1"); !errors.Is(err, store.ErrDenied) {
+				t.Fatal(err)
+			}
+		}
+		want := audit.Event{Actor: "token/00112233445566ff", Source: "10.0.0.9:1", Type: "login", Result: "denied", Message: refusal.Message}
+		if n.count() < int(server.DeniedRate.AtOnce) || n.count() > 2*int(server.DeniedRate.AtOnce) || n.lines[0] != want {
+			t.Errorf("%d lines of 1000 attempts, the first is %+v", n.count(), n.lines[0])
+		}
+		if len(n.asked) > 0 {
+			t.Errorf("%d calls of Ask for an unknown token", len(n.asked))
+		}
+		f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return &cluster.Enrolment{}, nil }
+		if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{NodeID: "id-9", Name: "n9", Token: "00112233445566ff"}, "10.0.0.9:1"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	want := audit.Event{Actor: "token/00112233445566ff", Source: "10.0.0.9:1", Type: "login", Result: "denied", Message: refusal.Message}
-	if n.count() < int(server.DeniedRate.AtOnce) || n.count() > 2*int(server.DeniedRate.AtOnce) || n.lines[0] != want {
-		t.Errorf("%d lines of 1000 attempts, the first is %+v", n.count(), n.lines[0])
-	}
-	if len(n.asked) > 0 {
-		t.Errorf("%d calls of Ask for an unknown token", len(n.asked))
-	}
-	f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return &cluster.Enrolment{}, nil }
-	if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{NodeID: "id-9", Name: "n9", Token: "00112233445566ff"}, "10.0.0.9:1"); err != nil {
-		t.Fatal(err)
-	}
-	if e := n.last(); e.Type != "member.enrol" || e.Target != "node/n9" || e.Result != "ok" {
-		t.Errorf("a node that got its certificate: %+v", e)
-	}
-	f.img = stateWith(t, nil)
-	tx := f.img.Begin()
-	if err := tx.PutSystem(applier.TokenPath("00112233445566ff"), map[string]string{"id": "00112233445566ff"}); err != nil {
-		t.Fatal(err)
-	}
-	f.img, _ = tx.Freeze(6, 3)
-	n.fail = store.Errorf(store.CodeUnavailable, "no disk")
-	f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
-		t.Error("a token was used without a record")
-		return nil, nil
-	}
-	if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{Token: "00112233445566ff"}, "10.0.0.9:1"); !errors.Is(err, store.ErrUnavailable) {
-		t.Errorf("got %v, want unavailable", err)
-	}
+		if e := n.last(); e.Type != "member.enrol" || e.Target != "node/n9" || e.Result != "ok" {
+			t.Errorf("a node that got its certificate: %+v", e)
+		}
+		f.img = stateWith(t, nil)
+		tx := f.img.Begin()
+		if err := tx.PutSystem(applier.TokenPath("00112233445566ff"), map[string]string{"id": "00112233445566ff"}); err != nil {
+			t.Fatal(err)
+		}
+		f.img, _ = tx.Freeze(6, 3)
+		n.fail = store.Errorf(store.CodeUnavailable, "no disk")
+		f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
+			t.Error("a token was used without a record")
+			return nil, nil
+		}
+		if _, err := server.EnrolNewcomer(soon(t), f.server, cluster.EnrolRequest{Token: "00112233445566ff"}, "10.0.0.9:1"); !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("got %v, want unavailable", err)
+		}
+	})
 }
 
 // auditAs reads the audit log as the given actor, both directly and as a forwarded
@@ -222,60 +233,64 @@ func auditAs(t *testing.T, s *server.Server, by access.Actor, args cluster.Audit
 // names, users, error messages or line counts.
 func TestAuditShowsOnlyTheCallersTenant(t *testing.T) {
 	t.Parallel()
-	l := openLog(t)
-	f := &fake{record: l}
-	serveFake(t, f)
-	for _, e := range []audit.Event{
-		{Actor: "operator/ana", Type: "apply", Target: "owner/globex-repo", Result: audit.OK, Message: "12 created"},
-		{Actor: "operator/ana", Source: "log", Type: "client.delete", Target: "client/acme/*", Result: audit.OK, Message: "apply: client/acme/a client/acme/b"},
-		{Actor: "operator/ana", Source: "log", Type: "client.delete", Target: "client/globex/*", Result: audit.OK, Message: "apply: client/globex/a client/globex/b"},
-		{Actor: "operator/ana", Source: "192.0.2.7:4711", Serial: "5e51a1",
-			Type: "tenant.update", Target: "tenant/acme", Result: "conflict", Message: "globex has this issuer"},
-		{Actor: "operator/bob@globex", Type: "client.delete", Target: "client/acme/a", Result: "denied", Message: "bound to globex"},
-		{Actor: "operator/eve@acme", Type: "snapshot.save", Target: "cluster", Result: "denied", Message: "bound to acme"},
-		{Actor: "unix/0", Type: "token.create", Target: "token/00", Result: audit.OK, Message: "for operator/bob@globex"},
-		{Actor: "unix/0", Type: "client.update", Target: "client/acmeous/a", Result: audit.OK},
-	} {
-		l.Record(e)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		l := openLog(t)
+		f := &fake{record: l}
+		serveFake(t, f)
+		for _, e := range []audit.Event{
+			{Actor: "operator/ana", Type: "apply", Target: "owner/globex-repo", Result: audit.OK, Message: "12 created"},
+			{Actor: "operator/ana", Source: "log", Type: "client.delete", Target: "client/acme/*", Result: audit.OK, Message: "apply: client/acme/a client/acme/b"},
+			{Actor: "operator/ana", Source: "log", Type: "client.delete", Target: "client/globex/*", Result: audit.OK, Message: "apply: client/globex/a client/globex/b"},
+			{Actor: "operator/ana", Source: "192.0.2.7:4711", Serial: "5e51a1",
+				Type: "tenant.update", Target: "tenant/acme", Result: "conflict", Message: "globex has this issuer"},
+			{Actor: "operator/bob@globex", Type: "client.delete", Target: "client/acme/a", Result: "denied", Message: "bound to globex"},
+			{Actor: "operator/eve@acme", Type: "snapshot.save", Target: "cluster", Result: "denied", Message: "bound to acme"},
+			{Actor: "unix/0", Type: "token.create", Target: "token/00", Result: audit.OK, Message: "for operator/bob@globex"},
+			{Actor: "unix/0", Type: "client.update", Target: "client/acmeous/a", Result: audit.OK},
+		} {
+			l.Record(e)
+		}
 
-	for _, role := range []access.Role{access.Reader, access.Operator} {
-		got := auditAs(t, f.server, access.Actor{Role: role, Name: "rea", Tenant: "acme"}, cluster.AuditRequest{})
-		all := strings.Join(got, "\n")
-		if len(got) != 3 || strings.Contains(all, "globex") || strings.Contains(all, "acmeous") || strings.Contains(all, `"seq":2`) ||
-			strings.Contains(all, "192.0.2.7") || strings.Contains(all, "5e51a1") ||
-			!strings.Contains(got[0], "client/acme/a client/acme/b") || !strings.Contains(got[1], `"conflict"`) || !strings.Contains(got[2], "eve@acme") {
-			t.Errorf("the %s of acme sees\n%s", role, all)
+		for _, role := range []access.Role{access.Reader, access.Operator} {
+			got := auditAs(t, f.server, access.Actor{Role: role, Name: "rea", Tenant: "acme"}, cluster.AuditRequest{})
+			all := strings.Join(got, "\n")
+			if len(got) != 3 || strings.Contains(all, "globex") || strings.Contains(all, "acmeous") || strings.Contains(all, `"seq":2`) ||
+				strings.Contains(all, "192.0.2.7") || strings.Contains(all, "5e51a1") ||
+				!strings.Contains(got[0], "client/acme/a client/acme/b") || !strings.Contains(got[1], `"conflict"`) || !strings.Contains(got[2], "eve@acme") {
+				t.Errorf("the %s of acme sees\n%s", role, all)
+			}
+			other := cluster.AuditRequest{Find: &auditlines.Filter{Tenant: "globex", Objects: []string{"client/globex/a"}}}
+			if got := auditAs(t, f.server, access.Actor{Role: role, Name: "rea", Tenant: "acme"}, other); len(got) > 0 {
+				t.Errorf("whoever asks for another tenant sees %q", got)
+			}
 		}
-		other := cluster.AuditRequest{Find: &auditlines.Filter{Tenant: "globex", Objects: []string{"client/globex/a"}}}
-		if got := auditAs(t, f.server, access.Actor{Role: role, Name: "rea", Tenant: "acme"}, other); len(got) > 0 {
-			t.Errorf("whoever asks for another tenant sees %q", got)
+		if got := auditAs(t, f.server, access.Local("0"), cluster.AuditRequest{}); len(got) != 8 {
+			t.Errorf("an admin sees %d lines of 8", len(got))
 		}
-	}
-	if got := auditAs(t, f.server, access.Local("0"), cluster.AuditRequest{}); len(got) != 8 {
-		t.Errorf("an admin sees %d lines of 8", len(got))
-	}
+	})
 }
 
 // The node applies the filter, so finding one line among many takes few calls.
 func TestAuditFilterRunsOnTheNode(t *testing.T) {
 	t.Parallel()
-	l := openLog(t)
-	for i := range 5000 {
-		l.Record(audit.Event{Actor: "unix/0", Type: "client.create", Target: fmt.Sprintf("client/acme/c%d", i), Message: strings.Repeat("x", 200)})
-	}
-	c, _ := serveFake(t, &fake{record: l})
-	ask := cluster.AuditRequest{Find: &auditlines.Filter{Objects: []string{"client/acme/c4711"}}}
-	calls, found := 0, 0
-	for more := true; more; calls++ {
-		p, err := c.Audit(soon(t), ask)
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		l := openLog(t)
+		for i := range 5000 {
+			l.Record(audit.Event{Actor: "unix/0", Type: "client.create", Target: fmt.Sprintf("client/acme/c%d", i), Message: strings.Repeat("x", 200)})
 		}
-		found += len(p.Lines)
-		ask.Behind, more = p.Next, p.More
-	}
-	if found != 1 || ask.Behind.Seq != 5000 {
-		t.Errorf("%d lines in %d calls, and the end is %+v; want one line", found, calls, ask.Behind)
-	}
+		c, _ := serveFake(t, &fake{record: l})
+		ask := cluster.AuditRequest{Find: &auditlines.Filter{Objects: []string{"client/acme/c4711"}}}
+		calls, found := 0, 0
+		for more := true; more; calls++ {
+			p, err := c.Audit(soon(t), ask)
+			if err != nil {
+				t.Fatal(err)
+			}
+			found += len(p.Lines)
+			ask.Behind, more = p.Next, p.More
+		}
+		if found != 1 || ask.Behind.Seq != 5000 {
+			t.Errorf("%d lines in %d calls, and the end is %+v; want one line", found, calls, ask.Behind)
+		}
+	})
 }

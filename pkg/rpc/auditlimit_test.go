@@ -22,96 +22,100 @@ import (
 // everything else out of the audit log within an hour.
 func TestDeniedCallsDoNotFloodTheAuditLog(t *testing.T) {
 	t.Parallel()
-	n := &fakeAuditLog{}
-	f := &fake{record: n, leads: true}
-	serveFake(t, f)
-	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return nil, store.Errorf(store.CodeDenied, "it may not")
-	}
-	write := func(by access.Actor, id int) *store.Error {
-		call := callFrom(by, nil, mutation.Request{ID: fmt.Sprint("r", id), Op: mutation.OpTenantCreate, Name: "acme"})
-		call.Arrived(call.Caller(), "Cluster.Write")
-		var r wire.Reply[*mutation.Answer]
-		server.Calls["Cluster.Write"].Serve(f.server, call, &r)
-		return r.Err
-	}
-	eve := access.Actor{Role: access.Operator, Name: "eve", Source: "10.0.0.9:1"}
-	const many = 1000
-	atOnce := int(server.DeniedRate.AtOnce)
-	for i := range many {
-		err := write(eve, i)
-		if err == nil || err.Code != store.CodeDenied && (i < atOnce || err.Code != store.CodeUnavailable) {
-			t.Fatalf("call %d: %v", i, err)
+	simnet.Run(t, func(t *testing.T) {
+		n := &fakeAuditLog{}
+		f := &fake{record: n, leads: true}
+		serveFake(t, f)
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return nil, store.Errorf(store.CodeDenied, "it may not")
 		}
-	}
-	if lines := n.count(); lines < atOnce || lines > many/2 || len(n.asked) > lines {
-		t.Errorf("%d lines and %d calls of Ask for %d calls", lines, len(n.asked), many)
-	}
-	before := n.count()
-	for i := range 2 * atOnce { // root is not limited, since it could write to the file anyway
-		write(access.Local("0"), i)
-	}
-	f.write = nil
-	if err := write(access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:2"}, 0); err != nil || n.count() != before+2*atOnce+1 {
-		t.Errorf("another is kept waiting: %v, %d lines", err, n.count()-before)
-	}
-	for deadline := time.Now().Add(patience); ; {
-		if err := write(eve, many); err == nil {
-			break
-		} else if err.Code != store.CodeUnavailable || time.Now().After(deadline) {
-			t.Fatal(err)
+		write := func(by access.Actor, id int) *store.Error {
+			call := callFrom(by, nil, mutation.Request{ID: fmt.Sprint("r", id), Op: mutation.OpTenantCreate, Name: "acme"})
+			call.Arrived(call.Caller(), "Cluster.Write")
+			var r wire.Reply[*mutation.Answer]
+			server.Calls["Cluster.Write"].Serve(f.server, call, &r)
+			return r.Err
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return nil, store.Errorf(store.CodeDenied, "it may not")
-	}
-	if write(eve, many+1); !strings.Contains(n.last().Message, " earlier denied calls omitted; it may not") {
-		t.Errorf("the omitted events are not counted: %+v", n.last())
-	}
+		eve := access.Actor{Role: access.Operator, Name: "eve", Source: "10.0.0.9:1"}
+		const many = 1000
+		atOnce := int(server.DeniedRate.AtOnce)
+		for i := range many {
+			err := write(eve, i)
+			if err == nil || err.Code != store.CodeDenied && (i < atOnce || err.Code != store.CodeUnavailable) {
+				t.Fatalf("call %d: %v", i, err)
+			}
+		}
+		if lines := n.count(); lines < atOnce || lines > many/2 || len(n.asked) > lines {
+			t.Errorf("%d lines and %d calls of Ask for %d calls", lines, len(n.asked), many)
+		}
+		before := n.count()
+		for i := range 2 * atOnce { // root is not limited, since it could write to the file anyway
+			write(access.Local("0"), i)
+		}
+		f.write = nil
+		if err := write(access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:2"}, 0); err != nil || n.count() != before+2*atOnce+1 {
+			t.Errorf("another is kept waiting: %v, %d lines", err, n.count()-before)
+		}
+		for deadline := time.Now().Add(patience); ; {
+			if err := write(eve, many); err == nil {
+				break
+			} else if err.Code != store.CodeUnavailable || time.Now().After(deadline) {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return nil, store.Errorf(store.CodeDenied, "it may not")
+		}
+		if write(eve, many+1); !strings.Contains(n.last().Message, " earlier denied calls omitted; it may not") {
+			t.Errorf("the omitted events are not counted: %+v", n.last())
+		}
+	})
 }
 
 // While the node is unavailable, it remembers each request so that retries are logged
 // once. Oversized request IDs, which have not been validated yet, must not be kept in
 // full.
 func TestAuditDeduplicationUsesLittleMemory(t *testing.T) {
-	n := &fakeAuditLog{}
-	f := &fake{record: n}
-	serveFake(t, f)
-	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return nil, store.Errorf(store.CodeUnavailable, "too many changes at once")
-	}
-	heap := func() uint64 {
-		n.mu.Lock()
-		n.lines, n.asked, f.writes = nil, nil, nil
-		n.mu.Unlock()
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	const many, long = 100, 500 << 10
-	write := func(i int) *store.Error {
-		call := callFrom(access.Actor{Role: access.Operator, Name: "eve", Source: "10.0.0.9:1"}, nil,
-			mutation.Request{ID: fmt.Sprint(i, strings.Repeat("x", long)), Op: mutation.OpTenantCreate, Name: "acme"})
-		call.Arrived(call.Caller(), "Cluster.Write")
-		var r wire.Reply[*mutation.Answer]
-		server.Calls["Cluster.Write"].Serve(f.server, call, &r)
-		return r.Err
-	}
-
-	before := heap()
-	for i := range many {
-		if err := write(i); err == nil || err.Code != store.CodeUnavailable {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		n := &fakeAuditLog{}
+		f := &fake{record: n}
+		serveFake(t, f)
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return nil, store.Errorf(store.CodeUnavailable, "too many changes at once")
 		}
-	}
-	if after := heap(); after > before+many*long/4 {
-		t.Errorf("%d KiB are held of %d calls", (after-before)>>10, many)
-	}
-	if write(0); n.count() != 0 {
-		t.Error("the retry of the first call was audited again")
-	}
+		heap := func() uint64 {
+			n.mu.Lock()
+			n.lines, n.asked, f.writes = nil, nil, nil
+			n.mu.Unlock()
+			runtime.GC()
+			var m runtime.MemStats
+			runtime.ReadMemStats(&m)
+			return m.HeapAlloc
+		}
+		const many, long = 100, 500 << 10
+		write := func(i int) *store.Error {
+			call := callFrom(access.Actor{Role: access.Operator, Name: "eve", Source: "10.0.0.9:1"}, nil,
+				mutation.Request{ID: fmt.Sprint(i, strings.Repeat("x", long)), Op: mutation.OpTenantCreate, Name: "acme"})
+			call.Arrived(call.Caller(), "Cluster.Write")
+			var r wire.Reply[*mutation.Answer]
+			server.Calls["Cluster.Write"].Serve(f.server, call, &r)
+			return r.Err
+		}
+
+		before := heap()
+		for i := range many {
+			if err := write(i); err == nil || err.Code != store.CodeUnavailable {
+				t.Fatal(err)
+			}
+		}
+		if after := heap(); after > before+many*long/4 {
+			t.Errorf("%d KiB are held of %d calls", (after-before)>>10, many)
+		}
+		if write(0); n.count() != 0 {
+			t.Error("the retry of the first call was audited again")
+		}
+	})
 }
 
 // The client retries many times while there is no leader.
@@ -154,21 +158,23 @@ func TestRetriedRequestIsAuditedOnce(t *testing.T) {
 
 func TestRejectedConnectionsDoNotFloodTheAuditLog(t *testing.T) {
 	t.Parallel()
-	f := &fake{}
-	n := &fakeAuditLog{}
-	f.record = n
-	serveFake(t, f)
-	by := access.Actor{Role: access.Operator, Name: "eve", Serial: "0e", Source: "10.0.0.9:1"}
-	for range 10_000 {
-		f.server.Refused(by, "cpctl-raft/1", errors.New("operator/eve is not a node and may not speak raft"))
-	}
-	if n.count() != 1 || n.last().Result != "denied" || n.last().Type != "connect" || n.last().Target != "cpctl-raft/1" || n.last().Message == "" {
-		t.Errorf("%d lines, the last is %+v", n.count(), n.last())
-	}
-	by.Serial = "0f" // another certificate is still logged
-	if f.server.Refused(by, "cpctl-raft/1", errors.New("no")); n.count() != 2 {
-		t.Errorf("%d lines", n.count())
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{}
+		n := &fakeAuditLog{}
+		f.record = n
+		serveFake(t, f)
+		by := access.Actor{Role: access.Operator, Name: "eve", Serial: "0e", Source: "10.0.0.9:1"}
+		for range 10_000 {
+			f.server.Refused(by, "cpctl-raft/1", errors.New("operator/eve is not a node and may not speak raft"))
+		}
+		if n.count() != 1 || n.last().Result != "denied" || n.last().Type != "connect" || n.last().Target != "cpctl-raft/1" || n.last().Message == "" {
+			t.Errorf("%d lines, the last is %+v", n.count(), n.last())
+		}
+		by.Serial = "0f" // another certificate is still logged
+		if f.server.Refused(by, "cpctl-raft/1", errors.New("no")); n.count() != 2 {
+			t.Errorf("%d lines", n.count())
+		}
+	})
 }
 
 func TestNoOpCallsDoNotFloodTheAuditLog(t *testing.T) {

@@ -11,39 +11,42 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestCertificateOfARetiredCAIsListedAsRetired(t *testing.T) {
 	t.Parallel()
-	now := time.Now()
-	first, second := authority(t, now), authority(t, now)
-	past, later := store.TimeOf(now.Add(-time.Hour)), store.TimeOf(now.Add(time.Hour))
-	heirs := mutation.Heirs{OldCA: string(first.CertPEM())}
-	certs := []mutation.Certificate{
-		{Serial: "01", Name: "ana", IssuedAt: past, NotAfter: later, Authority: first.ID()},
-		{Serial: "02", Name: "bob", IssuedAt: past, NotAfter: later, Authority: first.ID()},
-		{Serial: "03", Name: "bob", IssuedAt: past + 1, NotAfter: later, Authority: second.ID(), Line: "02"},
-		{Serial: "04", Name: "cyd", IssuedAt: past - 1, NotAfter: past, Authority: first.ID()},
-		{Serial: "05", Name: "dan", IssuedAt: past, NotAfter: later, Authority: first.ID(), Revoked: true},
-	}
-	for _, c := range []struct {
-		caseName string
-		heirs    mutation.Heirs
-		want     []string
-	}{
-		{"while it is trusted", heirs, []string{cluster.CertGood, cluster.CertRenewed, cluster.CertGood, cluster.CertExpired, cluster.CertRevoked}},
-		{"once it is not", mutation.Heirs{}, []string{cluster.CertRetired, cluster.CertRetired, cluster.CertGood, cluster.CertExpired, cluster.CertRevoked}},
-	} {
-		docs := map[string]string{applier.ClusterPath: document(t, mutation.Found{CA: string(second.CertPEM()), Heirs: c.heirs})}
-		for _, cert := range certs {
-			docs[applier.CertPath(cert.Serial)] = document(t, cert)
+	simnet.Run(t, func(t *testing.T) {
+		now := time.Now()
+		first, second := authority(t, now), authority(t, now)
+		past, later := store.TimeOf(now.Add(-time.Hour)), store.TimeOf(now.Add(time.Hour))
+		heirs := mutation.Heirs{OldCA: string(first.CertPEM())}
+		certs := []mutation.Certificate{
+			{Serial: "01", Name: "ana", IssuedAt: past, NotAfter: later, Authority: first.ID()},
+			{Serial: "02", Name: "bob", IssuedAt: past, NotAfter: later, Authority: first.ID()},
+			{Serial: "03", Name: "bob", IssuedAt: past + 1, NotAfter: later, Authority: second.ID(), Line: "02"},
+			{Serial: "04", Name: "cyd", IssuedAt: past - 1, NotAfter: past, Authority: first.ID()},
+			{Serial: "05", Name: "dan", IssuedAt: past, NotAfter: later, Authority: first.ID(), Revoked: true},
 		}
-		for i, got := range server.CertsOf(stateWith(t, docs), store.TimeOf(now)) {
-			if got.Serial != certs[i].Serial || got.State != c.want[i] || got.Authority != certs[i].Authority {
-				t.Errorf("%s: %s is %s of %.12s, want %s", c.caseName, got.Serial, got.State, got.Authority, c.want[i])
+		for _, c := range []struct {
+			caseName string
+			heirs    mutation.Heirs
+			want     []string
+		}{
+			{"while it is trusted", heirs, []string{cluster.CertGood, cluster.CertRenewed, cluster.CertGood, cluster.CertExpired, cluster.CertRevoked}},
+			{"once it is not", mutation.Heirs{}, []string{cluster.CertRetired, cluster.CertRetired, cluster.CertGood, cluster.CertExpired, cluster.CertRevoked}},
+		} {
+			docs := map[string]string{applier.ClusterPath: document(t, mutation.Found{CA: string(second.CertPEM()), Heirs: c.heirs})}
+			for _, cert := range certs {
+				docs[applier.CertPath(cert.Serial)] = document(t, cert)
+			}
+			for i, got := range server.CertsOf(stateWith(t, docs), store.TimeOf(now)) {
+				if got.Serial != certs[i].Serial || got.State != c.want[i] || got.Authority != certs[i].Authority {
+					t.Errorf("%s: %s is %s of %.12s, want %s", c.caseName, got.Serial, got.State, got.Authority, c.want[i])
+				}
 			}
 		}
-	}
+	})
 }
 
 func authority(t *testing.T, now time.Time) *pki.Authority {

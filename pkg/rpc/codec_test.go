@@ -11,58 +11,65 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestOversizedFramesCloseTheConnection(t *testing.T) {
 	t.Parallel()
-	_, path := serveFake(t, &fake{leads: true})
-	for name, frame := range map[string][]byte{
-		"claims 1 GiB":    {0x40, 0, 0, 0, 1, 2, 3},
-		"no header":       {0, 0, 0, 1, 9},
-		"method too long": append([]byte{0, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 1, 200}, make([]byte, 11)...),
-		"method of 255":   append([]byte{0, 0, 1, 9, 0, 0, 0, 0, 0, 0, 0, 1, 255}, make([]byte, 256)...),
-	} {
-		conn, err := dialSocket(soon(t), path, wire.ProtocolRPC)
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		_, path := serveFake(t, &fake{leads: true})
+		for name, frame := range map[string][]byte{
+			"claims 1 GiB":    {0x40, 0, 0, 0, 1, 2, 3},
+			"no header":       {0, 0, 0, 1, 9},
+			"method too long": append([]byte{0, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 1, 200}, make([]byte, 11)...),
+			"method of 255":   append([]byte{0, 0, 1, 9, 0, 0, 0, 0, 0, 0, 0, 1, 255}, make([]byte, 256)...),
+		} {
+			conn, err := dialSocket(soon(t), path, wire.ProtocolRPC)
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.SetDeadline(time.Now().Add(patience))
+			conn.Write(frame)
+			if b, err := io.ReadAll(conn); err != nil || len(b) > 0 {
+				t.Errorf("a frame that %s: answered %q, %v; want the connection closed", name, b, err)
+			}
+			conn.Close()
 		}
-		conn.SetDeadline(time.Now().Add(patience))
-		conn.Write(frame)
-		if b, err := io.ReadAll(conn); err != nil || len(b) > 0 {
-			t.Errorf("a frame that %s: answered %q, %v; want the connection closed", name, b, err)
+		c := NewClient(Options{Servers: []string{"unix:" + path}})
+		defer c.Close()
+		if _, err := c.Health(soon(t), false); err != nil {
+			t.Errorf("afterwards: %v", err)
 		}
-		conn.Close()
-	}
-	c := NewClient(Options{Servers: []string{"unix:" + path}})
-	defer c.Close()
-	if _, err := c.Health(soon(t), false); err != nil {
-		t.Errorf("afterwards: %v", err)
-	}
+	})
 }
 
 func TestUndecodableArgumentsReturnAnError(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true})
-	conn, _, err := c.connection(soon(t), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := wire.Do[string, any](soon(t), conn, "Cluster.Get", nil, "not an object"); !errors.Is(err, store.ErrInternal) {
-		t.Errorf("arguments of another shape: %v", err)
-	}
-	if _, err := wire.Do[struct{}, any](soon(t), conn, "Peer.Write", nil, struct{}{}); !errors.Is(err, store.ErrInternal) {
-		t.Errorf("the calls between nodes on the socket: %v, want none such", err)
-	}
-	if _, err := c.Health(soon(t), false); err != nil {
-		t.Errorf("afterwards: %v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true})
+		conn, _, err := c.connection(soon(t), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := wire.Do[string, any](soon(t), conn, "Cluster.Get", nil, "not an object"); !errors.Is(err, store.ErrInternal) {
+			t.Errorf("arguments of another shape: %v", err)
+		}
+		if _, err := wire.Do[struct{}, any](soon(t), conn, "Peer.Write", nil, struct{}{}); !errors.Is(err, store.ErrInternal) {
+			t.Errorf("the calls between nodes on the socket: %v, want none such", err)
+		}
+		if _, err := c.Health(soon(t), false); err != nil {
+			t.Errorf("afterwards: %v", err)
+		}
+	})
 }
 
 func TestClientRejectsARequestLargerThanAFrame(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{})
-	big := json.RawMessage(`"` + strings.Repeat("x", wire.MaxFrame) + `"`)
-	if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate, Patch: big}); !errors.Is(err, store.ErrInvalid) {
-		t.Errorf("got %v, want invalid", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{})
+		big := json.RawMessage(`"` + strings.Repeat("x", wire.MaxFrame) + `"`)
+		if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate, Patch: big}); !errors.Is(err, store.ErrInvalid) {
+			t.Errorf("got %v, want invalid", err)
+		}
+	})
 }

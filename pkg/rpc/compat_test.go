@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/compat/earlier"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 var update = flag.Bool("update", false, "add the messages of this version to testdata/messages.txt; those that are there stay")
@@ -137,9 +138,11 @@ func addMessages(t *testing.T, kinds map[string]reflect.Type) {
 // If a server does not know a method, the client tries the next one. If none knows it,
 // the error blames the version.
 func TestUnknownMethodReportsAnEarlierVersion(t *testing.T) {
-	c, _ := serveFake(t, &fake{leads: true})
-	_, err := callRetrying(soon(t), c, &server.Method[struct{}, struct{}]{Name: "Cluster.Unheard"}, struct{}{})
-	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "earlier version") {
-		t.Errorf("%v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true})
+		_, err := callRetrying(soon(t), c, &server.Method[struct{}, struct{}]{Name: "Cluster.Unheard"}, struct{}{})
+		if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "earlier version") {
+			t.Errorf("%v", err)
+		}
+	})
 }

@@ -42,7 +42,7 @@ func endingWith(t *testing.T, cause error) context.Context {
 	if cause == context.DeadlineExceeded {
 		return within(t, delay)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(simnet.Context(t))
 	time.AfterFunc(delay, cancel)
 	return ctx
 }
@@ -73,20 +73,22 @@ func TestContextErrorIsMatchedByEveryCall(t *testing.T) {
 
 func TestContextErrorIsMatchedByEnrolHealthAndRekey(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, rekey: func(string) (*cluster.Rekeyed, error) { return new(cluster.Rekeyed), nil }}
-	c, _ := serveFake(t, f)
-	ctx, cancel := context.WithCancel(soon(t))
-	defer cancel()
-	if _, err := c.Rekey(ctx, func(*cluster.Rekeyed) { cancel() }); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has not finished") {
-		t.Errorf("Rekey = %v, want an unfinished rotation that matches context.Canceled", err)
-	}
-	c.Close()
-	if _, err := c.Health(ctx, false); !errors.Is(err, context.Canceled) {
-		t.Errorf("Health = %v, want context.Canceled", err)
-	}
-	if _, err := Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("Enrol = %v, want context.Canceled", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, rekey: func(string) (*cluster.Rekeyed, error) { return new(cluster.Rekeyed), nil }}
+		c, _ := serveFake(t, f)
+		ctx, cancel := context.WithCancel(soon(t))
+		defer cancel()
+		if _, err := c.Rekey(ctx, func(*cluster.Rekeyed) { cancel() }); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has not finished") {
+			t.Errorf("Rekey = %v, want an unfinished rotation that matches context.Canceled", err)
+		}
+		c.Close()
+		if _, err := c.Health(ctx, false); !errors.Is(err, context.Canceled) {
+			t.Errorf("Health = %v, want context.Canceled", err)
+		}
+		if _, err := Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{}); !errors.Is(err, context.Canceled) {
+			t.Errorf("Enrol = %v, want context.Canceled", err)
+		}
+	})
 }
 
 func TestContextErrorIsNotMatchedAfterTheTimeoutOfWatch(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func someWrite() *mutation.Request {
@@ -25,82 +26,84 @@ func someWrite() *mutation.Request {
 
 func TestUsersCanConnectOverTLS(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	f := &fake{leads: true}
-	p := openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	ana := member(t, ca, access.Admin, "ana", 1, time.Now())
-	c := clientOf(t, &ana, p.address)
-	if a, err := c.Write(soon(t), someWrite()); err != nil || a.Note != "admin/ana" {
-		t.Errorf("answer %+v, %v", a, err)
-	}
-	var archive bytes.Buffer
-	if _, err := c.Snapshot(soon(t), &archive); err != nil || archive.Len() == 0 {
-		t.Errorf("a snapshot of %d bytes, %v", archive.Len(), err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		f := &fake{leads: true}
+		p := openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
+		c := clientOf(t, &ana, p.address)
+		if a, err := c.Write(soon(t), someWrite()); err != nil || a.Note != "admin/ana" {
+			t.Errorf("answer %+v, %v", a, err)
+		}
+		var archive bytes.Buffer
+		if _, err := c.Snapshot(soon(t), &archive); err != nil || archive.Len() == 0 {
+			t.Errorf("a snapshot of %d bytes, %v", archive.Len(), err)
+		}
+	})
 }
 
 // TLS errors are permanent. If they were retried, these calls would time out after 30
-// seconds as unavailable.
+// seconds.
 func TestTLSErrorsFailImmediately(t *testing.T) {
 	t.Parallel()
-	now := time.Now()
-	ca, other := newAuthority(t), newAuthority(t)
-	n1 := member(t, ca, access.Node, "n1", 1, now)
-	ana := member(t, ca, access.Operator, "ana", 1, now)
-	foreign := member(t, other, access.Operator, "ana", 1, now)
-	disguised := foreign
-	disguised.CAPEM = ca.CertPEM()
-	torn := ana
-	torn.KeyPEM = foreign.KeyPEM
-	at := func(d time.Duration) func(*tls.Config) {
-		return func(cfg *tls.Config) { cfg.Time = func() time.Time { return now.Add(d) } }
-	}
-	for _, c := range []struct {
-		caseName string
-		server   pki.Credentials
-		change   func(*tls.Config)
-		own      *pki.Credentials
-		wantText []string
-	}{
-		{"nobody", n1, nil, nil, []string{"requires a client certificate", "cpctl login"}},
-		{"a certificate that has expired", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(-2*time.Hour))),
-			[]string{"the certificate of operator/ana expired on ", "log in again", "cpctl token create --role operator --name ana", "time on this machine"}},
-		{"a certificate of the future", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
-			[]string{"is not valid before ", "check this machine's clock"}},
-		{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
-			[]string{"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock", "compare the clocks", "cpctl login"}},
-		{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
-		{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "cpctl context show", "with a new token"}},
-		{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
-			[]string{"server 127.0.0.1:", "node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2", "connect to another server"}},
-		{"a server whose certificate has expired", member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)), nil, &ana,
-			[]string{"the certificate of server ", "time on this machine", "check this machine's clock"}},
-		{"a server that is no node", n1, func(cfg *tls.Config) {
-			pair, err := tls.X509KeyPair(ana.CertPEM, ana.KeyPEM)
-			if err != nil {
-				t.Fatal(err)
-			}
-			cfg.Certificates = []tls.Certificate{pair}
-		}, &ana, []string{"did not present a valid node certificate"}},
-		{"a server with another protocol", n1, func(cfg *tls.Config) { cfg.NextProtos = []string{"cpctl-raft/1"} }, &ana,
-			[]string{"does not support the protocol of this cpctl"}},
-		{"a server with an older TLS", n1, func(cfg *tls.Config) { cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, &ana,
-			[]string{"TLS 1.3"}},
-		{"a key that is not the certificate's", n1, nil, &torn, []string{"invalid credentials"}},
-	} {
-		t.Run(c.caseName, func(t *testing.T) {
-			t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		now := time.Now()
+		ca, other := newAuthority(t), newAuthority(t)
+		n1 := member(t, ca, access.Node, "n1", 1, now)
+		ana := member(t, ca, access.Operator, "ana", 1, now)
+		foreign := member(t, other, access.Operator, "ana", 1, now)
+		disguised := foreign
+		disguised.CAPEM = ca.CertPEM()
+		torn := ana
+		torn.KeyPEM = foreign.KeyPEM
+		at := func(d time.Duration) func(*tls.Config) {
+			return func(cfg *tls.Config) { cfg.Time = func() time.Time { return now.Add(d) } }
+		}
+		for _, c := range []struct {
+			caseName string
+			server   pki.Credentials
+			change   func(*tls.Config)
+			own      *pki.Credentials
+			wantText []string
+		}{
+			{"nobody", n1, nil, nil, []string{"requires a client certificate", "cpctl login"}},
+			{"a certificate that has expired", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(-2*time.Hour))),
+				[]string{"the certificate of operator/ana expired on ", "log in again", "cpctl token create --role operator --name ana", "time on this machine"}},
+			{"a certificate of the future", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
+				[]string{"is not valid before ", "check this machine's clock"}},
+			{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
+				[]string{"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock", "compare the clocks", "cpctl login"}},
+			{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
+			{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "cpctl context show", "with a new token"}},
+			{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
+				[]string{"server 127.0.0.1:", "node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2", "connect to another server"}},
+			{"a server whose certificate has expired", member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)), nil, &ana,
+				[]string{"the certificate of server ", "time on this machine", "check this machine's clock"}},
+			{"a server that is no node", n1, func(cfg *tls.Config) {
+				pair, err := tls.X509KeyPair(ana.CertPEM, ana.KeyPEM)
+				if err != nil {
+					t.Fatal(err)
+				}
+				cfg.Certificates = []tls.Certificate{pair}
+			}, &ana, []string{"did not present a valid node certificate"}},
+			{"a server with another protocol", n1, func(cfg *tls.Config) { cfg.NextProtos = []string{"cpctl-raft/1"} }, &ana,
+				[]string{"does not support the protocol of this cpctl"}},
+			{"a server with an older TLS", n1, func(cfg *tls.Config) { cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, &ana,
+				[]string{"TLS 1.3"}},
+			{"a key that is not the certificate's", n1, nil, &torn, []string{"invalid credentials"}},
+		} {
 			p := openPort(t, &fake{leads: true}, c.server, c.change, nil)
 			for what, do := range everyCallKind(clientOf(t, c.own, p.address)) {
-				wantDenied(t, what, do(soon(t)), c.wantText...)
+				wantDenied(t, what+" with "+c.caseName, do(soon(t)), c.wantText...)
 			}
-		})
-	}
-	t.Run("a certificate that was revoked", func(t *testing.T) {
-		t.Parallel()
+		}
+
 		p := openPort(t, &fake{leads: true}, n1, nil, func(string) bool { return true })
 		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
 			wantDenied(t, what, do(soon(t)), "rejected the certificate of operator/ana: it was revoked", "log in again with a new token")
+		}
+		if took := time.Since(now); took >= patience {
+			t.Errorf("the calls took %s, so one has waited for its timeout", took)
 		}
 	})
 }
@@ -108,35 +111,39 @@ func TestTLSErrorsFailImmediately(t *testing.T) {
 // A server that no longer accepts a caller sends a Goodbye with the reason.
 func TestServerDisconnectNoticeFailsACallAtOnce(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	ana := member(t, ca, access.Operator, "ana", 1, time.Now())
-	bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked: lost with a laptop").WithHint("log in again")}
-	p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	good := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, nil)
-	for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
-		wantDenied(t, what, do(soon(t)), "certificate 00ff was revoked: lost with a laptop", "log in")
-	}
-	if _, err := clientOf(t, &ana, p.address, good.address).Write(soon(t), someWrite()); err != nil {
-		t.Errorf("where another server still serves: %v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		ana := member(t, ca, access.Operator, "ana", 1, time.Now())
+		bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked: lost with a laptop").WithHint("log in again")}
+		p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		good := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, nil)
+		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
+			wantDenied(t, what, do(soon(t)), "certificate 00ff was revoked: lost with a laptop", "log in")
+		}
+		if _, err := clientOf(t, &ana, p.address, good.address).Write(soon(t), someWrite()); err != nil {
+			t.Errorf("where another server still serves: %v", err)
+		}
+	})
 }
 
 // The client drops a connection after a Goodbye. A write that it sent there would have
 // an unknown outcome.
 func TestClientReconnectsAfterADisconnectNotice(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	ana := member(t, ca, access.Operator, "ana", 1, time.Now())
-	bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked")}
-	p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	for range 10 {
-		c := clientOf(t, &ana, p.address)
-		for first, do := range everyCallKind(c) {
-			wantDenied(t, first, do(soon(t)), "certificate 00ff was revoked")
-			_, err := c.Write(soon(t), someWrite())
-			wantDenied(t, "write after "+first, err, "certificate 00ff was revoked")
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		ana := member(t, ca, access.Operator, "ana", 1, time.Now())
+		bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked")}
+		p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		for range 10 {
+			c := clientOf(t, &ana, p.address)
+			for first, do := range everyCallKind(c) {
+				wantDenied(t, first, do(soon(t)), "certificate 00ff was revoked")
+				_, err := c.Write(soon(t), someWrite())
+				wantDenied(t, "write after "+first, err, "certificate 00ff was revoked")
+			}
 		}
-	}
+	})
 }
 
 // everyCallKind returns one call for each way in which a client talks to its servers.
@@ -145,6 +152,7 @@ func everyCallKind(c *Client) map[string]func(context.Context) error {
 		"write":    func(ctx context.Context) error { _, err := c.Write(ctx, someWrite()); return err },
 		"read":     func(ctx context.Context) error { _, err := c.Status(ctx); return err },
 		"once":     func(ctx context.Context) error { _, err := c.Health(ctx, false); return err },
+		"list":     func(ctx context.Context) error { return err2(c.List(ctx, ListArgs{Kind: "tenant"})) },
 		"snapshot": func(ctx context.Context) error { _, err := c.Snapshot(ctx, io.Discard); return err },
 		"restore": func(ctx context.Context) error {
 			_, err := c.Restore(ctx, bytes.NewReader(make([]byte, 1<<20)), cluster.RestoreRequest{})
@@ -171,87 +179,93 @@ func ptr[T any](v T) *T { return &v }
 
 func TestClientTriesOtherServersAfterADenial(t *testing.T) {
 	t.Parallel()
-	ca, other := newAuthority(t), newAuthority(t)
-	ana := member(t, ca, access.Admin, "ana", 1, time.Now())
-	foreign := openPort(t, &fake{leads: true}, member(t, other, access.Node, "x", 1, time.Now()), nil, nil)
-	strict := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, func(string) bool { return true })
-	var asked atomic.Int32
-	good := openPort(t, &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		if asked.Add(1)%3 != 0 { // no leader yet; another server's denial must not stop the retries
-			return nil, store.Errorf(store.CodeUnavailable, "no leader")
-		}
-		return &mutation.Answer{}, nil
-	}}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	_, socket := serveFake(t, &fake{leads: true})
-	for _, servers := range [][]string{
-		{foreign.address, good.address}, {good.address, foreign.address}, {strict.address, good.address}, {good.address, strict.address},
-		{unusedAddress(t), foreign.address, strict.address, good.address}, {foreign.address, "unix:" + socket},
-	} {
-		for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
-			if what == "restore" {
-				continue // these fakes cannot restore
+	simnet.Run(t, func(t *testing.T) {
+		ca, other := newAuthority(t), newAuthority(t)
+		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
+		foreign := openPort(t, &fake{leads: true}, member(t, other, access.Node, "x", 1, time.Now()), nil, nil)
+		strict := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, func(string) bool { return true })
+		var asked atomic.Int32
+		good := openPort(t, &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			if asked.Add(1)%3 != 0 { // no leader yet; another server's denial must not stop the retries
+				return nil, store.Errorf(store.CodeUnavailable, "no leader")
 			}
-			if err := do(soon(t)); err != nil {
-				t.Errorf("%s at %v: %v", what, servers, err)
+			return &mutation.Answer{}, nil
+		}}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		_, socket := serveFake(t, &fake{leads: true})
+		for _, servers := range [][]string{
+			{foreign.address, good.address}, {good.address, foreign.address}, {strict.address, good.address}, {good.address, strict.address},
+			{unusedAddress(t), foreign.address, strict.address, good.address}, {foreign.address, "unix:" + socket},
+		} {
+			for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
+				if what == "restore" {
+					continue // these fakes cannot restore
+				}
+				if err := do(soon(t)); err != nil {
+					t.Errorf("%s at %v: %v", what, servers, err)
+				}
 			}
 		}
-	}
-	for _, servers := range [][]string{{foreign.address, unusedAddress(t)}, {unusedAddress(t), strict.address}, {strict.address, foreign.address}} {
-		for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
-			wantDenied(t, what, do(soon(t)))
+		for _, servers := range [][]string{{foreign.address, unusedAddress(t)}, {unusedAddress(t), strict.address}, {strict.address, foreign.address}} {
+			for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
+				wantDenied(t, what, do(soon(t)))
+			}
 		}
-	}
+	})
 }
 
 func TestSocketInAServerListNeedsNoCertificate(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	p := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-	_, socket := serveFake(t, &fake{leads: true})
-	for _, servers := range [][]string{{"unix:" + socket, p.address}, {p.address, "unix:" + socket}} {
-		if _, err := clientOf(t, nil, servers...).Write(soon(t), someWrite()); err != nil {
-			t.Errorf("%v: %v", servers, err)
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		p := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		_, socket := serveFake(t, &fake{leads: true})
+		for _, servers := range [][]string{{"unix:" + socket, p.address}, {p.address, "unix:" + socket}} {
+			if _, err := clientOf(t, nil, servers...).Write(soon(t), someWrite()); err != nil {
+				t.Errorf("%v: %v", servers, err)
+			}
 		}
-	}
+	})
 }
 
 func TestWriteSentBeforeADenialHasAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	ana := member(t, ca, access.Admin, "ana", 1, time.Now())
-	var revoked atomic.Bool
-	var p *port
-	f := &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		revoked.Store(true)
-		p.cut()
-		return &mutation.Answer{}, nil
-	}}
-	p = openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, func(string) bool { return revoked.Load() })
-	req := someWrite()
-	_, err := clientOf(t, &ana, p.address).Write(soon(t), req)
-	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || !strings.Contains(e.Hint, "it was revoked") {
-		t.Errorf("err = %v (%+v), want an unknown outcome with the denial as its hint", err, e)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
+		var revoked atomic.Bool
+		var p *port
+		f := &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			revoked.Store(true)
+			p.cut()
+			return &mutation.Answer{}, nil
+		}}
+		p = openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, func(string) bool { return revoked.Load() })
+		req := someWrite()
+		_, err := clientOf(t, &ana, p.address).Write(soon(t), req)
+		var e *store.Error
+		if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || !strings.Contains(e.Hint, "it was revoked") {
+			t.Errorf("err = %v (%+v), want an unknown outcome with the denial as its hint", err, e)
+		}
+	})
 }
 
 func TestUnreachableServersAreRetried(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	ana := member(t, ca, access.Admin, "ana", 1, time.Now())
-	servers := []string{unusedAddress(t), unusedAddress(t)}
-	parts := []string{servers[0] + " connection refused", servers[1] + " connection refused", "listening on these addresses"}
-	err := timeOut(t, func(ctx context.Context) error {
-		return err2(clientOf(t, &ana, servers...).Write(ctx, someWrite()))
-	}, parts...)
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
+		servers := []string{unusedAddress(t), unusedAddress(t)}
+		parts := []string{servers[0] + " connection refused", servers[1] + " connection refused", "listening on these addresses"}
+		err := err2(clientOf(t, &ana, servers...).Write(within(t, time.Second), someWrite()))
 
-	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
-		t.Fatalf("err = %v", err)
-	}
-	for _, part := range parts {
-		if !strings.Contains(e.Hint, part) {
-			t.Errorf("the hint %q does not contain %q", e.Hint, part)
+		var e *store.Error
+		if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
+			t.Fatalf("err = %v", err)
 		}
-	}
+		for _, part := range parts {
+			if !strings.Contains(e.Hint, part) {
+				t.Errorf("the hint %q does not contain %q", e.Hint, part)
+			}
+		}
+	})
 }

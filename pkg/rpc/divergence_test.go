@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 var wrongState = store.Errorf(store.CodeIntegrity, "its state is not the majority's").WithHint("ask another node")
@@ -25,87 +26,90 @@ var wrongState = store.Errorf(store.CodeIntegrity, "its state is not the majorit
 // server. If there is none, the call fails immediately with nothing changed.
 func TestDivergedServerRejectsRequests(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	now := time.Now()
-	ana := member(t, ca, access.Admin, "ana", 1, now)
-	odd := &fake{leads: true, soundErr: wrongState}
-	p := openPort(t, odd, member(t, ca, access.Node, "n1", 1, now), nil, nil)
-	sound := &fake{leads: true, img: stateWith(t, nil), restore: func(archive io.Reader) (*cluster.Restored, error) {
-		_, err := io.Copy(io.Discard, archive)
-		return &cluster.Restored{}, err
-	}}
-	good := openPort(t, sound, member(t, ca, access.Node, "n2", 1, now), nil, nil)
-	for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
-		if what == "once" { // this call is Health, which reports the problem instead of failing
-			continue
+	simnet.Run(t, func(t *testing.T) {
+		ca := newAuthority(t)
+		now := time.Now()
+		ana := member(t, ca, access.Admin, "ana", 1, now)
+		odd := &fake{leads: true, soundErr: wrongState}
+		p := openPort(t, odd, member(t, ca, access.Node, "n1", 1, now), nil, nil)
+		sound := &fake{leads: true, img: stateWith(t, nil), restore: func(archive io.Reader) (*cluster.Restored, error) {
+			_, err := io.Copy(io.Discard, archive)
+			return &cluster.Restored{}, err
+		}}
+		good := openPort(t, sound, member(t, ca, access.Node, "n2", 1, now), nil, nil)
+		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
+			if what == "once" { // this call is Health, which reports the problem instead of failing
+				continue
+			}
+			var e *store.Error
+			if err := do(soon(t)); !errors.As(err, &e) || e.Code != store.CodeIntegrity || e.Hint != "ask another node" ||
+				!strings.Contains(e.Message, "server "+p.address+": its state is not the majority's") {
+				t.Errorf("%s where there is no other server: %v", what, err)
+			}
 		}
-		var e *store.Error
-		if err := do(soon(t)); !errors.As(err, &e) || e.Code != store.CodeIntegrity || e.Hint != "ask another node" ||
-			!strings.Contains(e.Message, "server "+p.address+": its state is not the majority's") {
-			t.Errorf("%s where there is no other server: %v", what, err)
+		if odd.mu.Lock(); len(odd.writes) > 0 {
+			t.Error("the write reached the diverged node")
 		}
-	}
-	if odd.mu.Lock(); len(odd.writes) > 0 {
-		t.Error("the write reached the diverged node")
-	}
-	odd.mu.Unlock()
-	for what := range everyCallKind(nil) {
-		if err := everyCallKind(clientOf(t, &ana, p.address, good.address))[what](soon(t)); err != nil {
-			t.Errorf("%s where there is another server: %v", what, err)
+		odd.mu.Unlock()
+		for what := range everyCallKind(nil) {
+			if err := everyCallKind(clientOf(t, &ana, p.address, good.address))[what](soon(t)); err != nil {
+				t.Errorf("%s where there is another server: %v", what, err)
+			}
 		}
-	}
-	sound.mu.Lock()
-	defer sound.mu.Unlock()
-	if len(sound.writes) != 1 {
-		t.Errorf("%d writes came to the other server", len(sound.writes))
-	}
+		sound.mu.Lock()
+		defer sound.mu.Unlock()
+		if len(sound.writes) != 1 {
+			t.Errorf("%d writes came to the other server", len(sound.writes))
+		}
+	})
 }
 
 // An unreachable server may be starting, so the client keeps trying it.
 func TestClientRetriesOtherServersIfOneHasDiverged(t *testing.T) {
 	t.Parallel()
-	_, path := serveFake(t, &fake{soundErr: wrongState})
-	ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
-	c := clientOf(t, &ana, "unix:"+path, unusedAddress(t))
-	err := timeOut(t, func(ctx context.Context) error {
-		_, err := c.Write(ctx, someWrite())
-		return err
-	}, "its state is not the majority's")
-	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Hint, "its state is not the majority's") {
-		t.Errorf("err = %v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		_, path := serveFake(t, &fake{soundErr: wrongState})
+		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
+		c := clientOf(t, &ana, "unix:"+path, unusedAddress(t))
+		_, err := c.Write(within(t, time.Second), someWrite())
+		var e *store.Error
+		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Hint, "its state is not the majority's") {
+			t.Errorf("err = %v", err)
+		}
+	})
 }
 
 // On its socket, a diverged server still serves status, health and repair.
 func TestDivergedServerServesStatusAndRepair(t *testing.T) {
 	t.Parallel()
-	f := &fake{soundErr: wrongState, leads: true, self: &cluster.SelfCheck{Faults: []cluster.Fault{}}, at: []cluster.Progress{{Drifted: true}, {}}}
-	c, _ := serveFake(t, f)
-	st, err := c.Status(soon(t))
-	if err != nil || st.Nodes[0].State != "degraded" || st.Nodes[0].Reason != "drift" {
-		t.Errorf("status: %+v, %v", st, err)
-	}
-	if _, err := c.Health(soon(t), false); err != nil {
-		t.Errorf("health: %v", err)
-	}
-	if _, err := c.Check(soon(t), cluster.CheckRequest{Repair: true}); err != nil || f.repairs != 1 {
-		t.Errorf("check: %d repairs, %v", f.repairs, err)
-	}
-	for what, call := range map[string]func(context.Context) error{
-		"get": func(ctx context.Context) error {
-			_, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: "acme"})
-			return err
-		},
-		"list": func(ctx context.Context) error {
-			_, err := c.List(ctx, cluster.ListRequest{Kind: "tenant", Read: cluster.ReadOptions{Stale: true}})
-			return err
-		},
-	} {
-		if err := call(soon(t)); !errors.Is(err, store.ErrIntegrity) {
-			t.Errorf("%s: %v", what, err)
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{soundErr: wrongState, leads: true, self: &cluster.SelfCheck{Faults: []cluster.Fault{}}, at: []cluster.Progress{{Drifted: true}, {}}}
+		c, _ := serveFake(t, f)
+		st, err := c.Status(soon(t))
+		if err != nil || st.Nodes[0].State != "degraded" || st.Nodes[0].Reason != "drift" {
+			t.Errorf("status: %+v, %v", st, err)
 		}
-	}
+		if _, err := c.Health(soon(t), false); err != nil {
+			t.Errorf("health: %v", err)
+		}
+		if _, err := c.Check(soon(t), cluster.CheckRequest{Repair: true}); err != nil || f.repairs != 1 {
+			t.Errorf("check: %d repairs, %v", f.repairs, err)
+		}
+		for what, call := range map[string]func(context.Context) error{
+			"get": func(ctx context.Context) error {
+				_, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: "acme"})
+				return err
+			},
+			"list": func(ctx context.Context) error {
+				_, err := c.List(ctx, cluster.ListRequest{Kind: "tenant", Read: cluster.ReadOptions{Stale: true}})
+				return err
+			},
+		} {
+			if err := call(soon(t)); !errors.Is(err, store.ErrIntegrity) {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+	})
 }
 
 // fetching returns a server that connects to f over TLS with the given role, and that
@@ -121,64 +125,70 @@ func fetching(t *testing.T, f *fake, as access.Role) (*server.Server, *fake) {
 
 func TestFetchStateFromAnotherNode(t *testing.T) {
 	t.Parallel()
-	f := &fake{img: stateWith(t, nil), digests: map[uint64]string{5: "d"}}
-	s, _ := fetching(t, f, access.Node)
-	m := cluster.Member{ID: "id-1"}
-	var head snapshot.Manifest
-	var got *snapshot.Contents
-	err := s.FetchState(soon(t), m, 4, func(h snapshot.Manifest, archive io.Reader) (err error) {
-		head = h
-		got, err = snapshot.Read(archive, snapshot.Limits{})
-		return err
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{img: stateWith(t, nil), digests: map[uint64]string{5: "d"}}
+		s, _ := fetching(t, f, access.Node)
+		m := cluster.Member{ID: "id-1"}
+		var head snapshot.Manifest
+		var got *snapshot.Contents
+		err := s.FetchState(soon(t), m, 4, func(h snapshot.Manifest, archive io.Reader) (err error) {
+			head = h
+			got, err = snapshot.Read(archive, snapshot.Limits{})
+			return err
+		})
+		if err != nil || head.StateDigest != f.img.StateDigest() || head.Index != 5 || got.Image.StateDigest() != head.StateDigest || f.waited != 4 {
+			t.Errorf("%+v, %v, waited for %d", head, err, f.waited)
+		}
+		if d, err := s.DigestAt(soon(t), m, 5, "x"); d != "d" || err != nil {
+			t.Errorf("digest %q, %v", d, err)
+		}
+		if _, err := s.DigestAt(soon(t), m, 6, "x"); !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("a digest that is not known: %v", err)
+		}
+		f.soundErr = wrongState
+		if err := s.FetchState(soon(t), m, 4, nil); !errors.Is(err, store.ErrIntegrity) {
+			t.Errorf("a diverged state was served: %v", err)
+		}
 	})
-	if err != nil || head.StateDigest != f.img.StateDigest() || head.Index != 5 || got.Image.StateDigest() != head.StateDigest || f.waited != 4 {
-		t.Errorf("%+v, %v, waited for %d", head, err, f.waited)
-	}
-	if d, err := s.DigestAt(soon(t), m, 5, "x"); d != "d" || err != nil {
-		t.Errorf("digest %q, %v", d, err)
-	}
-	if _, err := s.DigestAt(soon(t), m, 6, "x"); !errors.Is(err, store.ErrUnavailable) {
-		t.Errorf("a digest that is not known: %v", err)
-	}
-	f.soundErr = wrongState
-	if err := s.FetchState(soon(t), m, 4, nil); !errors.Is(err, store.ErrIntegrity) {
-		t.Errorf("a diverged state was served: %v", err)
-	}
 }
 
 func TestFetchStateIsDeniedToUsers(t *testing.T) {
 	t.Parallel()
-	s, _ := fetching(t, &fake{img: stateWith(t, nil)}, access.Admin)
-	err := s.FetchState(soon(t), cluster.Member{ID: "id-1"}, 0, func(snapshot.Manifest, io.Reader) error { return errors.New("given") })
-	if !errors.Is(err, store.ErrDenied) {
-		t.Errorf("err = %v, want denied", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		s, _ := fetching(t, &fake{img: stateWith(t, nil)}, access.Admin)
+		err := s.FetchState(soon(t), cluster.Member{ID: "id-1"}, 0, func(snapshot.Manifest, io.Reader) error { return errors.New("given") })
+		if !errors.Is(err, store.ErrDenied) {
+			t.Errorf("err = %v, want denied", err)
+		}
+	})
 }
 
 func TestFetchStateRejectsATruncatedArchive(t *testing.T) {
 	t.Parallel()
-	var whole bytes.Buffer
-	img := stateWith(t, nil)
-	if err := snapshot.Write(&whole, img, "cluster-1"); err != nil {
-		t.Fatal(err)
-	}
-	here, there := net.Pipe()
-	go func() {
-		defer there.Close()
-		var req wire.StreamRequest
-		wire.ReadJSON(there, wire.MaxHead, &req)
-		m := snapshot.ManifestOf(img, "cluster-1")
-		wire.WriteJSON(there, wire.StreamReply{Manifest: &m})
-		wire.WriteChunk(there, whole.Bytes()[:whole.Len()/2])
-	}()
-	asks := &fake{img: store.NewImage(), dial: func(cluster.Member, string) (net.Conn, error) { return here, nil }}
-	s := serverOf(asks)
-	err := s.FetchState(soon(t), cluster.Member{}, 0, func(_ snapshot.Manifest, archive io.Reader) error {
-		_, err := snapshot.Read(archive, snapshot.Limits{})
-		return err
+	simnet.Run(t, func(t *testing.T) {
+		var whole bytes.Buffer
+		img := stateWith(t, nil)
+		if err := snapshot.Write(&whole, img, "cluster-1"); err != nil {
+			t.Fatal(err)
+		}
+		here, there := net.Pipe()
+		go func() {
+			defer there.Close()
+			var req wire.StreamRequest
+			wire.ReadJSON(there, wire.MaxHead, &req)
+			m := snapshot.ManifestOf(img, "cluster-1")
+			wire.WriteJSON(there, wire.StreamReply{Manifest: &m})
+			wire.WriteChunk(there, whole.Bytes()[:whole.Len()/2])
+		}()
+		asks := &fake{img: store.NewImage(), dial: func(cluster.Member, string) (net.Conn, error) { return here, nil }}
+		s := serverOf(asks)
+		err := s.FetchState(soon(t), cluster.Member{}, 0, func(_ snapshot.Manifest, archive io.Reader) error {
+			_, err := snapshot.Read(archive, snapshot.Limits{})
+			return err
+		})
+		closed := errors.Is(err, io.ErrClosedPipe) // net.Pipe rejects deadlines once its other end is closed
+		if err == nil || !closed && !strings.Contains(fmt.Sprint(err), "unexpected EOF") {
+			t.Errorf("err = %v", err)
+		}
 	})
-	closed := errors.Is(err, io.ErrClosedPipe) // net.Pipe rejects deadlines once its other end is closed
-	if err == nil || !closed && !strings.Contains(fmt.Sprint(err), "unexpected EOF") {
-		t.Errorf("err = %v", err)
-	}
 }

@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
@@ -21,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // enrolCluster is a cluster of one fake node that accepts enrollments over real TLS.
@@ -138,23 +138,25 @@ func request(t *testing.T) cluster.EnrolRequest {
 
 func TestEnrolReturnsACertificate(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	var asked cluster.EnrolRequest
-	var by access.Actor
-	h.enrol = func(args cluster.EnrolRequest, who access.Actor) (*cluster.Enrolment, error) {
-		asked, by = args, who
-		return h.certify(args, who)
-	}
-	e, err := Enrol(soon(t), []string{"127.0.0.1:1", h.address}, h.token, request(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if e.ClusterID != "cluster-1" || e.Generation != 1 || len(e.CertPEM) == 0 || string(e.CAPEM) != string(h.ca.CertPEM()) || e.ClusterKey != nil {
-		t.Errorf("got %+v", e)
-	}
-	if asked.Token != h.token.ID || string(asked.Secret) != string(h.token.Secret[:]) || by.String() != "token/"+h.token.ID || !strings.HasPrefix(by.Source, "127.0.0.1:") {
-		t.Errorf("%s from %s showed %+v", by, by.Source, asked)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		var asked cluster.EnrolRequest
+		var by access.Actor
+		h.enrol = func(args cluster.EnrolRequest, who access.Actor) (*cluster.Enrolment, error) {
+			asked, by = args, who
+			return h.certify(args, who)
+		}
+		e, err := Enrol(soon(t), []string{"127.0.0.1:1", h.address}, h.token, request(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e.ClusterID != "cluster-1" || e.Generation != 1 || len(e.CertPEM) == 0 || string(e.CAPEM) != string(h.ca.CertPEM()) || e.ClusterKey != nil {
+			t.Errorf("got %+v", e)
+		}
+		if asked.Token != h.token.ID || string(asked.Secret) != string(h.token.Secret[:]) || by.String() != "token/"+h.token.ID || !strings.HasPrefix(by.Source, "127.0.0.1:") {
+			t.Errorf("%s from %s showed %+v", by, by.Source, asked)
+		}
+	})
 }
 
 // Permanent errors end an enrollment immediately. Temporary ones are retried until the
@@ -163,117 +165,115 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 	t.Parallel()
 	for _, code := range []store.Code{store.CodeDenied, store.CodeExists, store.CodeInvalid, store.CodeNotFound} {
 		t.Run(string(code), func(t *testing.T) {
-			h := newEnrolCluster(t)
-			var asked atomic.Int32
-			h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
-				asked.Add(1)
-				return nil, store.Errorf(code, "no").WithHint("do this")
-			}
-			_, err := Enrol(soon(t), []string{h.address, h.address}, h.token, request(t))
-			var refusal *store.Error
-			if !errors.As(err, &refusal) || refusal.Code != code || refusal.Hint != "do this" || asked.Load() != 1 {
-				t.Errorf("asked %d times, %v", asked.Load(), err)
-			}
+			simnet.Run(t, func(t *testing.T) {
+				h := newEnrolCluster(t)
+				var asked atomic.Int32
+				h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
+					asked.Add(1)
+					return nil, store.Errorf(code, "no").WithHint("do this")
+				}
+				_, err := Enrol(soon(t), []string{h.address, h.address}, h.token, request(t))
+				var refusal *store.Error
+				if !errors.As(err, &refusal) || refusal.Code != code || refusal.Hint != "do this" || asked.Load() != 1 {
+					t.Errorf("asked %d times, %v", asked.Load(), err)
+				}
+			})
 		})
 	}
 	for _, code := range []store.Code{store.CodeUnavailable, store.CodeUnknown} {
 		t.Run(string(code), func(t *testing.T) {
-			h := newEnrolCluster(t)
-			var asked atomic.Int32
-			h.enrol = func(args cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
-				if asked.Add(1) < 4 {
-					return nil, store.Errorf(code, "not yet")
+			simnet.Run(t, func(t *testing.T) {
+				h := newEnrolCluster(t)
+				var asked atomic.Int32
+				h.enrol = func(args cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
+					if asked.Add(1) < 4 {
+						return nil, store.Errorf(code, "not yet")
+					}
+					return h.certify(args, by)
 				}
-				return h.certify(args, by)
-			}
-			if e, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil || e == nil {
-				t.Errorf("asked %d times, %v", asked.Load(), err)
-			}
-			asked.Store(-1 << 20)
-			err := timeOut(t, func(ctx context.Context) error {
-				_, err := Enrol(ctx, []string{h.address}, h.token, request(t))
-				return err
-			}, h.address)
-			if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), h.address) {
-				t.Errorf("when the time is over: %v", err)
-			}
+				if e, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil || e == nil {
+					t.Errorf("asked %d times, %v", asked.Load(), err)
+				}
+				asked.Store(-1 << 20)
+				_, err := Enrol(within(t, time.Second), []string{h.address}, h.token, request(t))
+				if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), h.address) {
+					t.Errorf("when the time is over: %v", err)
+				}
+			})
 		})
 	}
 }
 
 func TestEnrolSendsTheTokenOnlyToItsCluster(t *testing.T) {
 	t.Parallel()
-	h, other := newEnrolCluster(t), newEnrolCluster(t)
-	h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
-		t.Error("the token was sent to another cluster")
-		return nil, nil
-	}
-	clear, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer clear.Close()
-	go func() {
-		for {
-			conn, err := clear.Accept()
-			if err != nil {
-				return
+	simnet.Run(t, func(t *testing.T) {
+		h, other := newEnrolCluster(t), newEnrolCluster(t)
+		h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
+			t.Error("the token was sent to another cluster")
+			return nil, nil
+		}
+		clear := listen(t, "tcp", "127.0.0.1:0")
+		go func() {
+			for {
+				conn, err := clear.Accept()
+				if err != nil {
+					return
+				}
+				conn.Read(make([]byte, 4096)) // otherwise a TCP reset discards the response
+				io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n")
+				conn.Close()
 			}
-			conn.Read(make([]byte, 4096)) // otherwise a TCP reset discards the response
-			io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n")
-			conn.Close()
-		}
-	}()
-	another, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{NextProtos: []string{"h2"}, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return nil, errors.New("never asked for: the protocols differ")
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer another.Close()
-	go func() {
-		for {
-			conn, err := another.Accept()
-			if err != nil {
-				return
+		}()
+		another := tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), &tls.Config{NextProtos: []string{"h2"}, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return nil, errors.New("never asked for: the protocols differ")
+		}})
+		go func() {
+			for {
+				conn, err := another.Accept()
+				if err != nil {
+					return
+				}
+				conn.(*tls.Conn).Handshake()
+				conn.Close()
 			}
-			conn.(*tls.Conn).Handshake()
-			conn.Close()
+		}()
+		for server, wantText := range map[string]string{
+			h.address:               "does not belong to the cluster that issued the token",
+			clear.Addr().String():   "is not a cpctl node that accepts join or login tokens",
+			another.Addr().String(): "is not a cpctl node that accepts join or login tokens",
+			"127.0.0.1":             "must be HOST:PORT",
+			"unix:/tmp/cpctl.sock":  "must be HOST:PORT",
+		} {
+			_, err := Enrol(soon(t), []string{server}, other.token, request(t))
+			if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, store.ErrUnavailable) {
+				t.Errorf("%s: %v, want %q", server, err, wantText)
+			}
 		}
-	}()
-	for server, wantText := range map[string]string{
-		h.address:               "does not belong to the cluster that issued the token",
-		clear.Addr().String():   "is not a cpctl node that accepts join or login tokens",
-		another.Addr().String(): "is not a cpctl node that accepts join or login tokens",
-		"127.0.0.1":             "must be HOST:PORT",
-		"unix:/tmp/cpctl.sock":  "must be HOST:PORT",
-	} {
-		_, err := Enrol(soon(t), []string{server}, other.token, request(t))
-		if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("%s: %v, want %q", server, err, wantText)
-		}
-	}
+	})
 }
 
 // A certificate for another key, or an empty response, is an error.
 func TestEnrolValidatesTheResponse(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	other := request(t)
-	h.enrol = func(_ cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) { return h.certify(other, by) }
-	if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrIntegrity) {
-		t.Errorf("a certificate for another key: %v", err)
-	}
-	h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return nil, nil }
-	if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrInternal) {
-		t.Errorf("no certificate: %v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		other := request(t)
+		h.enrol = func(_ cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) { return h.certify(other, by) }
+		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrIntegrity) {
+			t.Errorf("a certificate for another key: %v", err)
+		}
+		h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return nil, nil }
+		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrInternal) {
+			t.Errorf("no certificate: %v", err)
+		}
+	})
 }
 
 // dialAnonymous opens a raw connection to the enrollment port.
 func (h *enrolCluster) dialAnonymous(t *testing.T) *tls.Conn {
 	t.Helper()
-	conn, err := tls.Dial("tcp", h.address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{wire.ProtocolEnrol}})
+	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{wire.ProtocolEnrol}}
+	conn, err := network.Dialer{Timeout: patience}.DialTLS(soon(t), h.address, config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,139 +294,145 @@ func readUntilClosed(t *testing.T, conn net.Conn) []byte {
 
 func TestEnrolRejectsMalformedRequests(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	var asked atomic.Int32
-	h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
-		asked.Add(1)
-		return nil, store.Errorf(store.CodeDenied, "no")
-	}
-	frame := func(size uint32, body string) []byte {
-		return append(binary.BigEndian.AppendUint32(nil, size), body...)
-	}
-	for caseName, wantText := range map[string][]byte{
-		"a frame that claims 4 GiB":      frame(1<<32-1, "{}"),
-		"a frame that claims too much":   frame(wire.MaxEnrolRequest+1, "{}"+strings.Repeat(" ", wire.MaxEnrolRequest-1)),
-		"no JSON":                        frame(4, "\x00\x01\x02\x03"),
-		"JSON of another form":           frame(2, "[]"),
-		"a frame that is never complete": frame(100, "{"),
-		"an empty frame":                 frame(0, ""),
-	} {
-		t.Run(caseName, func(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		var asked atomic.Int32
+		h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
+			asked.Add(1)
+			return nil, store.Errorf(store.CodeDenied, "no")
+		}
+		frame := func(size uint32, body string) []byte {
+			return append(binary.BigEndian.AppendUint32(nil, size), body...)
+		}
+		for caseName, wantText := range map[string][]byte{
+			"a frame that claims 4 GiB":      frame(1<<32-1, "{}"),
+			"a frame that claims too much":   frame(wire.MaxEnrolRequest+1, "{}"+strings.Repeat(" ", wire.MaxEnrolRequest-1)),
+			"no JSON":                        frame(4, "\x00\x01\x02\x03"),
+			"JSON of another form":           frame(2, "[]"),
+			"a frame that is never complete": frame(100, "{"),
+			"an empty frame":                 frame(0, ""),
+		} {
 			conn := h.dialAnonymous(t)
 			conn.Write(wantText) // the server may close the connection before the write completes
 			began := time.Now()
 			if heard := readUntilClosed(t, conn); len(heard) > 0 {
-				t.Errorf("answered with %q", heard)
+				t.Errorf("%s: response %q, want none", caseName, heard)
 			}
-			if took := time.Since(began); took > server.EnrolSpeak+patience/2 {
-				t.Errorf("sent away after %s", took)
+			if took := time.Since(began).Round(time.Second); took > server.EnrolSpeak {
+				t.Errorf("%s: closed after %s, want at most %s", caseName, took, server.EnrolSpeak)
 			}
-		})
-	}
-	if asked.Load() != 0 {
-		t.Errorf("the leader was asked %d times", asked.Load())
-	}
-	// Only one request per connection is served, and an invalid token ID is not
-	// logged.
-	conn := h.dialAnonymous(t)
-	one := `{"args":{"Token":"\u001b[31m"}}`
-	if _, err := conn.Write(append(frame(uint32(len(one)), one), frame(uint32(len(one)), one)...)); err != nil {
-		t.Fatal(err)
-	}
-	if heard := readUntilClosed(t, conn); !strings.Contains(string(heard), "denied") || asked.Load() != 1 {
-		t.Errorf("%d calls, response %q", asked.Load(), heard)
-	}
+		}
+		if asked.Load() != 0 {
+			t.Errorf("the leader was asked %d times", asked.Load())
+		}
+		// Only one request per connection is served, and an invalid token ID is not
+		// logged.
+		conn := h.dialAnonymous(t)
+		one := `{"args":{"Token":"\u001b[31m"}}`
+		if _, err := conn.Write(append(frame(uint32(len(one)), one), frame(uint32(len(one)), one)...)); err != nil {
+			t.Fatal(err)
+		}
+		if heard := readUntilClosed(t, conn); !strings.Contains(string(heard), "denied") || asked.Load() != 1 {
+			t.Errorf("%d calls, response %q", asked.Load(), heard)
+		}
+	})
 }
 
 // The oldest idle connections are closed immediately to make room.
 func TestIdleConnectionsDoNotBlockEnrollment(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	var silent []*tls.Conn
-	for range 2 * server.EnrolWaiting {
-		silent = append(silent, h.dialAnonymous(t))
-	}
-	began := time.Now()
-	if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took >= server.EnrolSpeak {
-		t.Errorf("an enrollment waited %s for idle connections", took)
-	}
-	readUntilClosed(t, silent[0])
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		var silent []*tls.Conn
+		for range 2 * server.EnrolWaiting {
+			silent = append(silent, h.dialAnonymous(t))
+		}
+		began := time.Now()
+		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took >= server.EnrolSpeak {
+			t.Errorf("an enrollment waited %s for idle connections", took)
+		}
+		readUntilClosed(t, silent[0])
+	})
 }
 
 func TestEnrolLimitsConcurrency(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	var now, most atomic.Int32
-	full, more := make(chan struct{}), make(chan struct{})
-	var isFull, isMore sync.Once
-	h.enrol = func(args cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
-		n := now.Add(1)
-		defer now.Add(-1)
-		for {
-			m := most.Load()
-			if n <= m || most.CompareAndSwap(m, n) {
-				break
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		var now, most atomic.Int32
+		full, more := make(chan struct{}), make(chan struct{})
+		var isFull, isMore sync.Once
+		h.enrol = func(args cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
+			n := now.Add(1)
+			defer now.Add(-1)
+			for {
+				m := most.Load()
+				if n <= m || most.CompareAndSwap(m, n) {
+					break
+				}
+			}
+			switch {
+			case n == server.EnrolAtOnce:
+				isFull.Do(func() { close(full) })
+			case n > server.EnrolAtOnce:
+				isMore.Do(func() { close(more) })
+			}
+			<-full // the limit is reached; any excess calls would arrive now
+			select {
+			case <-more:
+			case <-time.After(200 * time.Millisecond):
+			}
+			return h.certify(args, by)
+		}
+		done := make(chan error)
+		const many = 3 * server.EnrolAtOnce
+		for range many {
+			args := request(t)
+			go func() {
+				_, err := Enrol(soon(t), []string{h.address}, h.token, args)
+				done <- err
+			}()
+		}
+		for range many {
+			if err := <-done; err != nil {
+				t.Error(err)
 			}
 		}
-		switch {
-		case n == server.EnrolAtOnce:
-			isFull.Do(func() { close(full) })
-		case n > server.EnrolAtOnce:
-			isMore.Do(func() { close(more) })
+		if most.Load() != server.EnrolAtOnce {
+			t.Errorf("%d at once, want %d", most.Load(), server.EnrolAtOnce)
 		}
-		<-full // the limit is reached; any excess calls would arrive now
-		select {
-		case <-more:
-		case <-time.After(200 * time.Millisecond):
-		}
-		return h.certify(args, by)
-	}
-	done := make(chan error)
-	const many = 3 * server.EnrolAtOnce
-	for range many {
-		args := request(t)
-		go func() {
-			_, err := Enrol(soon(t), []string{h.address}, h.token, args)
-			done <- err
-		}()
-	}
-	for range many {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}
-	if most.Load() != server.EnrolAtOnce {
-		t.Errorf("%d at once, want %d", most.Load(), server.EnrolAtOnce)
-	}
+	})
 }
 
 // A node joins through any member with its new certificate, and can request only its
 // own admission.
 func TestJoinAdmitsOnlyTheCallingNode(t *testing.T) {
 	t.Parallel()
-	h, leader := newEnrolCluster(t), newEnrolCluster(t)
-	h.follow(t, leader)
-	join := func(own pki.Credentials, nodeID string) error {
-		c := NewClient(Options{Servers: []string{h.port.Addr().String()}, Credentials: &own})
-		defer c.Close()
-		return c.Join(soon(t), cluster.AdmitRequest{NodeID: nodeID, Address: "10.0.0.3:7700"})
-	}
-	if err := join(h.member(t, access.Node, "n3", "id-3"), "id-3"); err != nil {
-		t.Fatal(err)
-	}
-	if got := leader.admits; len(got) != 1 || got[0] != (cluster.AdmitRequest{NodeID: "id-3", Address: "10.0.0.3:7700"}) || len(h.admits) != 0 {
-		t.Errorf("the leader was asked to admit %v, the other %v", got, h.admits)
-	}
-	if err := join(h.member(t, access.Node, "n3", "id-3"), "id-4"); !errors.Is(err, store.ErrDenied) {
-		t.Errorf("for another node: %v", err)
-	}
-	if err := join(h.member(t, access.Admin, "ada", ""), ""); err == nil {
-		t.Error("a person became a member")
-	}
-	if len(leader.admits) != 1 {
-		t.Errorf("the leader was asked to admit %v", leader.admits)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		h, leader := newEnrolCluster(t), newEnrolCluster(t)
+		h.follow(t, leader)
+		join := func(own pki.Credentials, nodeID string) error {
+			c := NewClient(Options{Servers: []string{h.port.Addr().String()}, Credentials: &own})
+			defer c.Close()
+			return c.Join(soon(t), cluster.AdmitRequest{NodeID: nodeID, Address: "10.0.0.3:7700"})
+		}
+		if err := join(h.member(t, access.Node, "n3", "id-3"), "id-3"); err != nil {
+			t.Fatal(err)
+		}
+		if got := leader.admits; len(got) != 1 || got[0] != (cluster.AdmitRequest{NodeID: "id-3", Address: "10.0.0.3:7700"}) || len(h.admits) != 0 {
+			t.Errorf("the leader was asked to admit %v, the other %v", got, h.admits)
+		}
+		if err := join(h.member(t, access.Node, "n3", "id-3"), "id-4"); !errors.Is(err, store.ErrDenied) {
+			t.Errorf("for another node: %v", err)
+		}
+		if err := join(h.member(t, access.Admin, "ada", ""), ""); err == nil {
+			t.Error("a person became a member")
+		}
+		if len(leader.admits) != 1 {
+			t.Errorf("the leader was asked to admit %v", leader.admits)
+		}
+	})
 }

@@ -19,15 +19,17 @@ import (
 
 func TestExportIsRecordedBeforeTheResponse(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
-	c, _ := serveFake(t, f)
-	r, err := c.Export(soon(t), cluster.ExportRequest{Tenant: "acme"})
-	if err != nil || r.KID != "k1" || r.Index != 7 || string(r.Key) != `{"d":"PRIVATE"}` {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	if want := fmt.Sprintf("[acme  n1 unix/%d]", os.Geteuid()); fmt.Sprint(f.exports) != want {
-		t.Errorf("recorded %v, want %s", f.exports, want)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
+		c, _ := serveFake(t, f)
+		r, err := c.Export(soon(t), cluster.ExportRequest{Tenant: "acme"})
+		if err != nil || r.KID != "k1" || r.Index != 7 || string(r.Key) != `{"d":"PRIVATE"}` {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		if want := fmt.Sprintf("[acme  n1 unix/%d]", os.Geteuid()); fmt.Sprint(f.exports) != want {
+			t.Errorf("recorded %v, want %s", f.exports, want)
+		}
+	})
 }
 
 // Both ends zero their buffers after sending or receiving a private key.
@@ -59,19 +61,21 @@ func blank(b []byte) bool { return len(b) > 0 && bytes.Count(b, []byte{0}) == le
 // The response to a forwarded export has no field for a private key.
 func TestNoPrivateKeyTravelsBetweenNodes(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
-	c, _ := serveFake(t, f)
-	conn, _, err := c.connection(soon(t), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := wire.Do[cluster.ExportRequest, cluster.ExportRecord](soon(t), conn, "Peer.Export", nil, cluster.ExportRequest{Tenant: "acme"}); err == nil || !strings.Contains(err.Error(), "can't find service") {
-		t.Errorf("the socket serves what nodes ask of each other: %v", err)
-	}
-	b, err := json.Marshal(wire.Reply[cluster.ExportRecord]{Value: cluster.ExportRecord{KID: "k1", Index: 7}})
-	if err != nil || string(b) != `{"value":{"kid":"k1","index":7}}` {
-		t.Errorf("a leader answers %s, %v", b, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
+		c, _ := serveFake(t, f)
+		conn, _, err := c.connection(soon(t), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := wire.Do[cluster.ExportRequest, cluster.ExportRecord](soon(t), conn, "Peer.Export", nil, cluster.ExportRequest{Tenant: "acme"}); err == nil || !strings.Contains(err.Error(), "can't find service") {
+			t.Errorf("the socket serves what nodes ask of each other: %v", err)
+		}
+		b, err := json.Marshal(wire.Reply[cluster.ExportRecord]{Value: cluster.ExportRecord{KID: "k1", Index: 7}})
+		if err != nil || string(b) != `{"value":{"kid":"k1","index":7}}` {
+			t.Errorf("a leader answers %s, %v", b, err)
+		}
+	})
 }
 
 // If the key is retired between recording the export and responding, the error is

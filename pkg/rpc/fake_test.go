@@ -24,7 +24,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
-	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // patience is the timeout for every wait in these tests.
@@ -80,6 +79,7 @@ type fake struct {
 	apply       func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error)
 
 	remove    func(cluster.RemoveRequest) (*cluster.Removal, error) // if nil, removals succeed
+	backlog   *backlog                                              // if set, the node is behind img
 	departing atomic.Int32
 	departed  chan string // receives the argument of Depart
 }
@@ -87,11 +87,17 @@ type fake struct {
 func (f *fake) Name() string                                { return "n1" }
 func (f *fake) ID() string                                  { return "id-1" }
 func (f *fake) ClusterID() string                           { return "cluster-1" }
-func (f *fake) Image() *store.Image                         { return f.img }
 func (f *fake) Readable() error                             { return f.readableErr }
 func (f *fake) WaitPublished(context.Context, uint64) error { return f.files }
 func (f *fake) Stopping() bool                              { return f.stopping }
 func (f *fake) SinceContact() time.Duration                 { return cmp.Or(f.contact, 1500*time.Millisecond) }
+
+func (f *fake) Image() *store.Image {
+	if f.backlog != nil {
+		return f.backlog.image()
+	}
+	return f.img
+}
 
 func (f *fake) Progress() cluster.Progress {
 	f.mu.Lock()
@@ -226,7 +232,10 @@ func (f *fake) NotifyCommit(nodeID string) {
 	f.notified = append(f.notified, nodeID)
 }
 
-func (f *fake) WaitApplied(_ context.Context, index uint64) error {
+func (f *fake) WaitApplied(ctx context.Context, index uint64) error {
+	if f.backlog != nil {
+		return f.backlog.wait(ctx, index)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waited = index
@@ -394,41 +403,22 @@ func listen(t *testing.T, kind, address string) net.Listener {
 	return l
 }
 
+// dialRaw returns a function that connects on the test's network, without TLS.
+func dialRaw(t *testing.T, kind, address string) func() (net.Conn, error) {
+	sockets := network.For(t.TempDir())
+	return func() (net.Conn, error) { return sockets.DialContext(t.Context(), kind, address) }
+}
+
 // socketPath returns an unused path for a socket on the test's network.
 func socketPath(t *testing.T) string {
 	t.Helper()
-	dir := tempdir.Short(t)
-	sockets := network.For(t.TempDir())
-	t.Cleanup(network.Replace(dir, func(string) network.Network { return sockets }))
-	return filepath.Join(dir, "s")
+	return filepath.Join(simnet.ShortDir(t), "s")
 }
 
 func soon(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(simnet.Context(t), patience)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// timeOut runs a call that can only time out, and returns its error. It is for tests that
-// need real sockets; the others use [within] in simulated time. On a busy machine, the
-// deadline may interrupt an attempt. So the call is repeated with longer timeouts while
-// its outcome is unknown, or its error does not mention all of the causes.
-func timeOut(t *testing.T, call func(context.Context) error, causes ...string) (err error) {
-	for timeout := 300 * time.Millisecond; timeout < patience; timeout *= 2 {
-		err = call(within(t, timeout))
-		if errors.Is(err, store.ErrUnknown) {
-			continue
-		}
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
-			break
-		}
-		missing := func(cause string) bool { return !strings.Contains(e.Message+"\n"+e.Hint, cause) }
-		if !slices.ContainsFunc(causes, missing) {
-			break
-		}
-	}
-	return err
 }
 
 func within(t *testing.T, d time.Duration) context.Context {

@@ -31,47 +31,49 @@ func TestLeaveRespondsBeforeTheNodeExits(t *testing.T) {
 		{"only its certificate was revoked", []error{&wire.Goodbye{Err: store.Errorf(store.CodeDenied, "no")}}, store.ErrDenied},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var ids []string
-			f := &fake{leads: true, departed: make(chan string, 1)}
-			f.remove = func(args cluster.RemoveRequest) (*cluster.Removal, error) {
-				if args.Name != "id-1" || !args.Left || f.departing.Load() != 1 {
-					t.Errorf("removes %+v, while %d wait", args, f.departing.Load())
+			simnet.Run(t, func(t *testing.T) {
+				var ids []string
+				f := &fake{leads: true, departed: make(chan string, 1)}
+				f.remove = func(args cluster.RemoveRequest) (*cluster.Removal, error) {
+					if args.Name != "id-1" || !args.Left || f.departing.Load() != 1 {
+						t.Errorf("removes %+v, while %d wait", args, f.departing.Load())
+					}
+					ids = append(ids, args.RequestID)
+					err := tt.results[len(ids)-1]
+					return &cluster.Removal{Gone: cluster.Member{ID: "id-1", Name: "n1"}, Voters: 2, CanLose: 1}, err
 				}
-				ids = append(ids, args.RequestID)
-				err := tt.results[len(ids)-1]
-				return &cluster.Removal{Gone: cluster.Member{ID: "id-1", Name: "n1"}, Voters: 2, CanLose: 1}, err
-			}
-			c, _ := serveFake(t, f)
-			r, err := c.Leave(soon(t), cluster.LeaveRequest{})
-			if !errors.Is(err, tt.want) || err == nil && r.Removed.Name != "n1" {
-				t.Fatalf("%+v, %v", r, err)
-			}
-			for _, id := range ids {
-				if id == "" || id != ids[0] {
-					t.Errorf("asked under the ids %v", ids)
+				c, _ := serveFake(t, f)
+				r, err := c.Leave(soon(t), cluster.LeaveRequest{})
+				if !errors.Is(err, tt.want) || err == nil && r.Removed.Name != "n1" {
+					t.Fatalf("%+v, %v", r, err)
 				}
-			}
-			if len(ids) != len(tt.results) {
-				t.Errorf("asked %d times", len(ids))
-			}
-			if tt.want != nil {
-				if f.departing.Load() != 0 || len(f.departed) > 0 {
-					t.Error("the node left despite the error")
+				for _, id := range ids {
+					if id == "" || id != ids[0] {
+						t.Errorf("asked under the ids %v", ids)
+					}
 				}
-				return
-			}
-			if len(f.departed) > 0 {
-				t.Error("it was gone before its caller was")
-			}
-			c.Close()
-			select {
-			case by := <-f.departed:
-				if by == "" {
-					t.Error("Depart was not called")
+				if len(ids) != len(tt.results) {
+					t.Errorf("asked %d times", len(ids))
 				}
-			case <-soon(t).Done():
-				t.Error("it stays")
-			}
+				if tt.want != nil {
+					if f.departing.Load() != 0 || len(f.departed) > 0 {
+						t.Error("the node left despite the error")
+					}
+					return
+				}
+				if len(f.departed) > 0 {
+					t.Error("it was gone before its caller was")
+				}
+				c.Close()
+				select {
+				case by := <-f.departed:
+					if by == "" {
+						t.Error("Depart was not called")
+					}
+				case <-soon(t).Done():
+					t.Error("it stays")
+				}
+			})
 		})
 	}
 }
@@ -80,41 +82,45 @@ func TestLeaveRespondsBeforeTheNodeExits(t *testing.T) {
 // Left field.
 func TestCallerCannotMarkARemovalAsVoluntary(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, remove: func(args cluster.RemoveRequest) (*cluster.Removal, error) {
-		if args.Left || args.RequestID == "" || args.Members != 7 {
-			t.Errorf("removes %+v", args)
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, remove: func(args cluster.RemoveRequest) (*cluster.Removal, error) {
+			if args.Left || args.RequestID == "" || args.Members != 7 {
+				t.Errorf("removes %+v", args)
+			}
+			return &cluster.Removal{Gone: cluster.Member{Name: "n2"}}, nil
+		}}
+		c, _ := serveFake(t, f)
+		if _, err := c.Remove(soon(t), cluster.RemoveRequest{Name: "n2", Left: true, Members: 7}); err != nil {
+			t.Error(err)
 		}
-		return &cluster.Removal{Gone: cluster.Member{Name: "n2"}}, nil
-	}}
-	c, _ := serveFake(t, f)
-	if _, err := c.Remove(soon(t), cluster.RemoveRequest{Name: "n2", Left: true, Members: 7}); err != nil {
-		t.Error(err)
-	}
+	})
 }
 
 // A denied retry reveals nothing about the outcome of the first attempt.
 func TestRemoveRetryStillReportsAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
-	denied := store.Errorf(store.CodeDenied, "nothing was changed: the node that was asked is no member any more")
-	for _, tt := range []struct {
-		name    string
-		results []error // successive results of Remove
-		want    error
-	}{
-		{"denied at once", []error{denied}, store.ErrDenied},
-		{"denied behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), denied}, store.ErrUnknown},
-		{"refused behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), store.Errorf(store.CodeRefused, "there are 2 voters")}, store.ErrRefused},
-	} {
-		asked := 0
-		c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
-			asked++
-			return nil, tt.results[asked-1]
-		}})
-		_, err := c.Remove(soon(t), cluster.RemoveRequest{Name: "n2"})
-		if !errors.Is(err, tt.want) || asked != len(tt.results) {
-			t.Errorf("%s: asked %d times: %v, want %v", tt.name, asked, err, tt.want)
+	simnet.Run(t, func(t *testing.T) {
+		denied := store.Errorf(store.CodeDenied, "nothing was changed: the node that was asked is no member any more")
+		for _, tt := range []struct {
+			name    string
+			results []error // successive results of Remove
+			want    error
+		}{
+			{"denied at once", []error{denied}, store.ErrDenied},
+			{"denied behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), denied}, store.ErrUnknown},
+			{"refused behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), store.Errorf(store.CodeRefused, "there are 2 voters")}, store.ErrRefused},
+		} {
+			asked := 0
+			c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
+				asked++
+				return nil, tt.results[asked-1]
+			}})
+			_, err := c.Remove(soon(t), cluster.RemoveRequest{Name: "n2"})
+			if !errors.Is(err, tt.want) || asked != len(tt.results) {
+				t.Errorf("%s: asked %d times: %v, want %v", tt.name, asked, err, tt.want)
+			}
 		}
-	}
+	})
 }
 
 // An unknown outcome must not become "nothing was changed" because the retries find no
@@ -174,45 +180,51 @@ func TestRemoveReportsAPendingRemoval(t *testing.T) {
 // The status shows a pending removal even if the member has another problem.
 func TestStatusShowsAPendingRemoval(t *testing.T) {
 	t.Parallel()
-	tx := store.NewImage().Begin()
-	gone := mutation.Leaving{Leave: mutation.Leave{NodeID: "id-1", Name: "n1", Why: mutation.Removal("unix/0")}, At: 7}
-	if err := tx.PutSystem(applier.LeavingPath, mutation.LeavingNodes{Nodes: []mutation.Leaving{gone}}); err != nil {
-		t.Fatal(err)
-	}
-	img, _ := tx.Freeze(5, 1)
-	for reason, p := range map[string]cluster.Progress{"leaving": {}, "disk_full": {Degraded: true, Reason: "disk_full"}} {
-		p.Name, p.ID = "n1", "id-1"
-		c, _ := serveFake(t, &fake{leads: true, img: img, at: []cluster.Progress{p}})
-		st, err := c.Status(soon(t))
-		if err != nil || st.Nodes[0].Reason != reason || st.Nodes[0].Leaving == nil || *st.Nodes[0].Leaving != (cluster.Leaving{Why: "removed by unix/0", Since: 7}) {
-			t.Errorf("%s: %+v, %v", reason, st, err)
+	simnet.Run(t, func(t *testing.T) {
+		tx := store.NewImage().Begin()
+		gone := mutation.Leaving{Leave: mutation.Leave{NodeID: "id-1", Name: "n1", Why: mutation.Removal("unix/0")}, At: 7}
+		if err := tx.PutSystem(applier.LeavingPath, mutation.LeavingNodes{Nodes: []mutation.Leaving{gone}}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		img, _ := tx.Freeze(5, 1)
+		for reason, p := range map[string]cluster.Progress{"leaving": {}, "disk_full": {Degraded: true, Reason: "disk_full"}} {
+			p.Name, p.ID = "n1", "id-1"
+			c, _ := serveFake(t, &fake{leads: true, img: img, at: []cluster.Progress{p}})
+			st, err := c.Status(soon(t))
+			if err != nil || st.Nodes[0].Reason != reason || st.Nodes[0].Leaving == nil || *st.Nodes[0].Leaving != (cluster.Leaving{Why: "removed by unix/0", Since: 7}) {
+				t.Errorf("%s: %+v, %v", reason, st, err)
+			}
+		}
+	})
 }
 
 // The request carries the previous setting, so that a delayed attempt cannot overwrite
 // a newer one.
 func TestSetAutoremoveSendsThePreviousValue(t *testing.T) {
 	t.Parallel()
-	tx := store.NewImage().Begin()
-	is := mutation.Autoremove{After: store.Duration(time.Minute), MinVoters: 3}
-	if err := tx.PutSystem(applier.AutoremovePath, is); err != nil {
-		t.Fatal(err)
-	}
-	img, _ := tx.Freeze(5, 1)
-	f := &fake{leads: true, img: img}
-	c, _ := serveFake(t, f)
-	if _, err := c.SetAutoremove(soon(t), cluster.AutoremoveRequest{Set: &cluster.Autoremove{}}); err != nil || f.seenSet == nil || *f.seenSet != is {
-		t.Errorf("it has seen %+v, %v; want %+v", f.seenSet, err, is)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		tx := store.NewImage().Begin()
+		is := mutation.Autoremove{After: store.Duration(time.Minute), MinVoters: 3}
+		if err := tx.PutSystem(applier.AutoremovePath, is); err != nil {
+			t.Fatal(err)
+		}
+		img, _ := tx.Freeze(5, 1)
+		f := &fake{leads: true, img: img}
+		c, _ := serveFake(t, f)
+		if _, err := c.SetAutoremove(soon(t), cluster.AutoremoveRequest{Set: &cluster.Autoremove{}}); err != nil || f.seenSet == nil || *f.seenSet != is {
+			t.Errorf("it has seen %+v, %v; want %+v", f.seenSet, err, is)
+		}
+	})
 }
 
 // The user has confirmed one node, but the server's name now leads to another.
 func TestLeaveIsRefusedByAnotherNode(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true})
-	_, err := c.Leave(soon(t), cluster.LeaveRequest{Node: "n3"})
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), `reached node "n1" instead of "n3"`) {
-		t.Error(err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true})
+		_, err := c.Leave(soon(t), cluster.LeaveRequest{Node: "n3"})
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), `reached node "n1" instead of "n3"`) {
+			t.Error(err)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"errors"
-	"net"
 	netrpc "net/rpc"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // clusterWithoutStopped is the Cluster service of a version that ignores MirrorsRequest.Stopped.
@@ -22,33 +22,31 @@ func (clusterWithoutStopped) Mirrors(_ *wire.Call[struct{}], reply *wire.Reply[c
 
 func TestStoppedMirrorsOfAnOlderServerAreUnavailable(t *testing.T) {
 	t.Parallel()
-	older := netrpc.NewServer()
-	if err := older.RegisterName("Cluster", clusterWithoutStopped{}); err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("unix", socketPath(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			wire.ReadPreamble(conn)
-			go older.ServeCodec(wire.NewServerCodec(conn, someCaller()))
+	simnet.Run(t, func(t *testing.T) {
+		older := netrpc.NewServer()
+		if err := older.RegisterName("Cluster", clusterWithoutStopped{}); err != nil {
+			t.Fatal(err)
 		}
-	}()
+		l := listen(t, "unix", socketPath(t))
+		go func() {
+			for {
+				conn, err := l.Accept()
+				if err != nil {
+					return
+				}
+				wire.ReadPreamble(conn)
+				go older.ServeCodec(wire.NewServerCodec(conn, someCaller()))
+			}
+		}()
 
-	c := NewClient(Options{Servers: []string{"unix:" + l.Addr().String()}})
-	defer c.Close()
-	if list, err := c.Mirrors(soon(t)); err != nil || len(list.Items) != 1 {
-		t.Fatalf("Mirrors = %+v, %v, want one mirror", list, err)
-	}
-	list, err := c.ListMirrors(soon(t), cluster.MirrorsRequest{Stopped: true})
-	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "earlier version") {
-		t.Errorf("ListMirrors(stopped) = %+v, %v, want an error about the version", list, err)
-	}
+		c := NewClient(Options{Servers: []string{"unix:" + l.Addr().String()}})
+		defer c.Close()
+		if list, err := c.Mirrors(soon(t)); err != nil || len(list.Items) != 1 {
+			t.Fatalf("Mirrors = %+v, %v, want one mirror", list, err)
+		}
+		list, err := c.ListMirrors(soon(t), cluster.MirrorsRequest{Stopped: true})
+		if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "earlier version") {
+			t.Errorf("ListMirrors(stopped) = %+v, %v, want an error about the version", list, err)
+		}
+	})
 }

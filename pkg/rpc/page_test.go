@@ -13,16 +13,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestTokensAreListedInPages(t *testing.T) {
 	t.Parallel()
-	testTokenList(t, 25)
+	simnet.Run(t, func(t *testing.T) { testTokenList(t, 25) })
 }
 
 func TestTokensAreListedAtTheDocumentedLimits(t *testing.T) {
 	long.Test(t)
-	testTokenList(t, applier.MaxTokens)
+	simnet.Run(t, func(t *testing.T) { testTokenList(t, applier.MaxTokens) })
 }
 
 // testTokenList lists the maximum number of tokens, and mirror tokens with the maximum number of tenants.
@@ -76,42 +77,48 @@ func serveExpiringCerts(t *testing.T, count int) *Client {
 
 func TestLongCertificateListIsPagedAndCounted(t *testing.T) {
 	t.Parallel()
-	const count = 4000
-	c := serveExpiringCerts(t, count)
-	all, err := c.Certs(soon(t), cluster.ReadOptions{})
-	if err != nil || len(all.Items) != count {
-		t.Fatalf("want %d certificates: %v", count, err)
-	}
-	for i, cert := range all.Items {
-		if want := fmt.Sprintf("%032x", i); cert.Serial != want {
-			t.Fatalf("certificate %d is %s, want %s", i, cert.Serial, want)
+	simnet.Run(t, func(t *testing.T) {
+		const count = 4000
+		c := serveExpiringCerts(t, count)
+		all, err := c.Certs(soon(t), cluster.ReadOptions{})
+		if err != nil || len(all.Items) != count {
+			t.Fatalf("want %d certificates: %v", count, err)
 		}
-	}
+		for i, cert := range all.Items {
+			if want := fmt.Sprintf("%032x", i); cert.Serial != want {
+				t.Fatalf("certificate %d is %s, want %s", i, cert.Serial, want)
+			}
+		}
 
-	st, err := c.Status(soon(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := len(st.Ending) + st.EndingOmitted; n != count || st.Ending[0].Serial != all.Items[count-1].Serial {
-		t.Errorf("the status counts %d expiring certificates, want %d, starting with the first to expire", n, count)
-	}
+		st, err := c.Status(soon(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := len(st.Ending) + st.EndingOmitted; n != count || st.Ending[0].Serial != all.Items[count-1].Serial {
+			t.Errorf("the status counts %d expiring certificates, want %d, starting with the first to expire", n, count)
+		}
+	})
 }
 
 // A command of 0.4.0 ignores Continue, so "cert revoke" would miss the certificates on later pages.
 func TestListIsNotPagedForEarlierVersions(t *testing.T) {
 	t.Parallel()
-	const count = 2000 // more than a page, and less than a message
-	earlier := &server.Method[cluster.ReadOptions, *cluster.CertList]{Name: server.ClusterCerts.Name}
-	all, err := callRetrying(soon(t), serveExpiringCerts(t, count), earlier, cluster.ReadOptions{})
-	if err != nil || len(all.Items) != count {
-		t.Errorf("want all %d certificates: %v", count, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		const count = 2000 // more than a page, and less than a message
+		earlier := &server.Method[cluster.ReadOptions, *cluster.CertList]{Name: server.ClusterCerts.Name}
+		all, err := callRetrying(soon(t), serveExpiringCerts(t, count), earlier, cluster.ReadOptions{})
+		if err != nil || len(all.Items) != count {
+			t.Errorf("want all %d certificates: %v", count, err)
+		}
+	})
 }
 
 func TestStatusCountsForgottenRevocations(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, map[string]string{"system/revoked.json": `{"evicted":7}`})})
-	if st, err := c.Status(soon(t)); err != nil || st.RevocationsEvicted != 7 {
-		t.Errorf("got %+v, %v; want 7 evicted revocations", st, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, map[string]string{"system/revoked.json": `{"evicted":7}`})})
+		if st, err := c.Status(soon(t)); err != nil || st.RevocationsEvicted != 7 {
+			t.Errorf("got %+v, %v; want 7 evicted revocations", st, err)
+		}
+	})
 }

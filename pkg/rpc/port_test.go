@@ -3,10 +3,12 @@ package rpc
 import (
 	"crypto/tls"
 	"net"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -48,6 +50,7 @@ func member(t *testing.T, ca *pki.Authority, role access.Role, name string, gene
 // port is a TLS listener that serves a fake node.
 type port struct {
 	address string
+	host    string // on the simulated network
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -70,13 +73,17 @@ func openPort(t *testing.T, f *fake, own pki.Credentials, change func(*tls.Confi
 	if change != nil {
 		change(cfg)
 	}
-	l := listen(t, "tcp", "127.0.0.1:0")
+	dir := t.TempDir()
+	l, err := network.For(dir).Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
 
 	accepted := map[string]*handover{wire.ProtocolRPC: newHandover(l.Addr()), wire.ProtocolStream: newHandover(l.Addr())}
 	f.port, f.streams = accepted[wire.ProtocolRPC], accepted[wire.ProtocolStream]
 	serveFake(t, f)
 
-	p := &port{address: l.Addr().String()}
+	p := &port{address: l.Addr().String(), host: filepath.Base(dir)}
 	var done sync.WaitGroup
 	done.Go(func() {
 		for {
@@ -147,39 +154,16 @@ func (p *port) cut() {
 	p.conns = nil
 }
 
-// unusedAddress returns an address on which nothing listens. An open connection occupies its port until
-// the test ends, so that the system does not assign the port to another test's server.
+// unusedAddress returns an address on which nothing listens. The simulated network never assigns its port again.
 func unusedAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-
-	dialed, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { dialed.Close() })
-	accepted, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { accepted.Close() })
+	l := listen(t, "tcp", "127.0.0.1:0")
+	l.Close()
 	return l.Addr().String()
 }
 
 func clientOf(t *testing.T, own *pki.Credentials, servers ...string) *Client {
-	c := newPatientClient(Options{Servers: servers, Credentials: own})
+	c := NewClient(Options{Servers: servers, Credentials: own})
 	t.Cleanup(func() { c.Close() })
-	return c
-}
-
-// newPatientClient returns a client that skips the rounds with a short connect timeout. On a busy machine, a
-// handshake may exceed that timeout. The server then counts as unreachable, and another's denial ends the call.
-func newPatientClient(o Options) *Client {
-	c := NewClient(o)
-	c.round = 3 // firstDialTimeout has grown to dialTimeout by then
 	return c
 }

@@ -88,157 +88,163 @@ func TestEveryMethodIsAuditedOrReadOnly(t *testing.T) {
 
 func TestWritesAreAuditedWithTheirResult(t *testing.T) {
 	t.Parallel()
-	f := &fake{}
-	n := &fakeAuditLog{}
-	f.record = n
-	c, _ := serveFake(t, f)
-	answer := func(a mutation.Answer) func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return func(context.Context, *mutation.Request) (*mutation.Answer, error) { return &a, nil }
-	}
-	refuse := func(err *store.Error) func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, err }
-	}
-	for _, w := range []struct {
-		caseName string
-		req      mutation.Request
-		write    func(context.Context, *mutation.Request) (*mutation.Answer, error)
-		want     audit.Event
-	}{
-		{"a tenant", mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}, answer(mutation.Answer{Name: "tenant/acme", Index: 7, Revision: 3}),
-			audit.Event{Type: "tenant.create", Target: "tenant/acme", Index: 7, Revision: 3, Result: "ok"}},
-		{"a client whose name the leader made", mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme"}, answer(mutation.Answer{Name: "client/acme/x1", Index: 8, Revision: 4}),
-			audit.Event{Type: "client.create", Target: "client/acme/x1", Index: 8, Revision: 4, Result: "ok"}},
-		{"one that was done before", mutation.Request{Op: mutation.OpScopeDelete, Tenant: "acme", Name: "a:b"}, answer(mutation.Answer{Index: 5, Revision: 2, Replayed: true}),
-			audit.Event{Type: "scope.delete", Target: "scope/acme/a:b", Index: 5, Revision: 2, Result: "replayed"}},
-		{"nothing to do", mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}, answer(mutation.Answer{Outcome: mutation.Unchanged}),
-			audit.Event{Type: "key.rotate", Target: "keyset/acme", Result: "unchanged"}},
-		{"a dry run", mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: "k1"}, answer(mutation.Answer{DryRun: true}),
-			audit.Event{Type: "key.revoke", Target: "key/acme/k1", Result: "dry_run", Message: "k1"}},
-		{"a revoked key", mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: "k1", Reason: "leaked"}, answer(mutation.Answer{Name: "keyset/acme"}),
-			audit.Event{Type: "key.revoke", Target: "keyset/acme", Result: "ok", Message: "k1: leaked"}},
-		{"denied", mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeDenied, "reader/x may not")),
-			audit.Event{Type: "client.delete", Target: "client/acme/web", Result: "denied", Message: "reader/x may not"}},
-		{"a conflict", mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeConflict, "it is at revision 9").WithHint("read it")),
-			audit.Event{Type: "client.update", Target: "client/acme/web", Result: "conflict", Message: "it is at revision 9"}},
-		{"invalid", mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web"},
-			refuse(store.Invalid("the client", []store.Field{{Path: "scopes[1]", Message: "is hunter2"}, {Path: "name", Message: "too long"}})),
-			audit.Event{Type: "client.update", Target: "client/acme/web", Result: "invalid", Message: "scopes[1], name"}},
-		{"an operation that nobody knows", mutation.Request{Op: "sys.epoch", Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeInvalid, "unknown operation")),
-			audit.Event{Type: "sys.epoch", Target: "sys/acme/web", Result: "invalid"}},
-	} {
-		f.write = w.write
-		w.req.ID = "req-" + w.caseName
-		c.Write(soon(t), &w.req)
-		w.want.Actor, w.want.Source, w.want.RequestID = "unix/"+uid(), "unix", w.req.ID
-		if w.want.Type != "sys.epoch" {
-			w.want.TenantUID = history.UnknownTenant // the fake's state has no tenant acme
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{}
+		n := &fakeAuditLog{}
+		f.record = n
+		c, _ := serveFake(t, f)
+		answer := func(a mutation.Answer) func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return func(context.Context, *mutation.Request) (*mutation.Answer, error) { return &a, nil }
 		}
-		if got := n.last(); got != w.want {
-			t.Errorf("%s:\ngot  %+v\nwant %+v", w.caseName, got, w.want)
+		refuse := func(err *store.Error) func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, err }
 		}
-	}
-	if n.count() != 10 || len(n.asked) != 10 {
-		t.Errorf("%d lines and %d calls of Ask, want 10", n.count(), len(n.asked))
-	}
+		for _, w := range []struct {
+			caseName string
+			req      mutation.Request
+			write    func(context.Context, *mutation.Request) (*mutation.Answer, error)
+			want     audit.Event
+		}{
+			{"a tenant", mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}, answer(mutation.Answer{Name: "tenant/acme", Index: 7, Revision: 3}),
+				audit.Event{Type: "tenant.create", Target: "tenant/acme", Index: 7, Revision: 3, Result: "ok"}},
+			{"a client whose name the leader made", mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme"}, answer(mutation.Answer{Name: "client/acme/x1", Index: 8, Revision: 4}),
+				audit.Event{Type: "client.create", Target: "client/acme/x1", Index: 8, Revision: 4, Result: "ok"}},
+			{"one that was done before", mutation.Request{Op: mutation.OpScopeDelete, Tenant: "acme", Name: "a:b"}, answer(mutation.Answer{Index: 5, Revision: 2, Replayed: true}),
+				audit.Event{Type: "scope.delete", Target: "scope/acme/a:b", Index: 5, Revision: 2, Result: "replayed"}},
+			{"nothing to do", mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}, answer(mutation.Answer{Outcome: mutation.Unchanged}),
+				audit.Event{Type: "key.rotate", Target: "keyset/acme", Result: "unchanged"}},
+			{"a dry run", mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: "k1"}, answer(mutation.Answer{DryRun: true}),
+				audit.Event{Type: "key.revoke", Target: "key/acme/k1", Result: "dry_run", Message: "k1"}},
+			{"a revoked key", mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: "k1", Reason: "leaked"}, answer(mutation.Answer{Name: "keyset/acme"}),
+				audit.Event{Type: "key.revoke", Target: "keyset/acme", Result: "ok", Message: "k1: leaked"}},
+			{"denied", mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeDenied, "reader/x may not")),
+				audit.Event{Type: "client.delete", Target: "client/acme/web", Result: "denied", Message: "reader/x may not"}},
+			{"a conflict", mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeConflict, "it is at revision 9").WithHint("read it")),
+				audit.Event{Type: "client.update", Target: "client/acme/web", Result: "conflict", Message: "it is at revision 9"}},
+			{"invalid", mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web"},
+				refuse(store.Invalid("the client", []store.Field{{Path: "scopes[1]", Message: "is hunter2"}, {Path: "name", Message: "too long"}})),
+				audit.Event{Type: "client.update", Target: "client/acme/web", Result: "invalid", Message: "scopes[1], name"}},
+			{"an operation that nobody knows", mutation.Request{Op: "sys.epoch", Tenant: "acme", Name: "web"}, refuse(store.Errorf(store.CodeInvalid, "unknown operation")),
+				audit.Event{Type: "sys.epoch", Target: "sys/acme/web", Result: "invalid"}},
+		} {
+			f.write = w.write
+			w.req.ID = "req-" + w.caseName
+			c.Write(soon(t), &w.req)
+			w.want.Actor, w.want.Source, w.want.RequestID = "unix/"+uid(), "unix", w.req.ID
+			if w.want.Type != "sys.epoch" {
+				w.want.TenantUID = history.UnknownTenant // the fake's state has no tenant acme
+			}
+			if got := n.last(); got != w.want {
+				t.Errorf("%s:\ngot  %+v\nwant %+v", w.caseName, got, w.want)
+			}
+		}
+		if n.count() != 10 || len(n.asked) != 10 {
+			t.Errorf("%d lines and %d calls of Ask, want 10", n.count(), len(n.asked))
+		}
+	})
 }
 
 func TestExportsAndMembershipChangesAreAudited(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, private: []byte(`{"d":"secret"}`), self: &cluster.SelfCheck{}}
-	n := &fakeAuditLog{}
-	f.record = n
-	c, _ := serveFake(t, f)
-	ctx := soon(t)
-	for _, w := range []struct {
-		call         func() error
-		typ, target  string
-		result, more string
-		index        uint64
-	}{
-		{func() error { _, err := c.Export(ctx, cluster.ExportRequest{Tenant: "acme"}); return err }, "key.export", "key/acme/k1", "ok", "", 7},
-		{func() error { _, err := c.Remove(ctx, cluster.RemoveRequest{Name: "n2"}); return err }, "member.remove", "node/n2", "ok", "", 0},
-		{func() error { _, err := c.Enrol(ctx, cluster.EnrolRequest{Name: "n3"}); return err }, "member.enrol", "node/n3", "ok", "", 0},
-		{func() error { return c.Admit(ctx, cluster.AdmitRequest{NodeID: "id-3"}) }, "member.admit", "node/n3", "ok", "", 0},
-		{func() error { _, err := c.Check(ctx, cluster.CheckRequest{Repair: true}); return err }, "check.repair", "cluster", "ok", "", 0},
-		{func() error { _, err := c.Snapshot(ctx, io.Discard); return err }, "snapshot.save", "cluster", "ok", "", 0},
-	} {
-		before := n.count()
-		if err := w.call(); err != nil {
-			t.Errorf("%s: %v", w.typ, err)
-		}
-		if e := n.last(); n.count() != before+1 || e.Type != w.typ || e.Target != w.target || e.Result != w.result || e.Index != w.index || e.Source != "unix" {
-			t.Errorf("%s: %d lines, %+v", w.typ, n.count()-before, e)
-		}
-	}
-	for _, w := range []struct {
-		call func() error
-		want audit.Event
-	}{
-		{func() error { return err2(c.Revoke(ctx, cluster.RevokeRequest{Serial: "0a"})) }, audit.Event{Type: "cert.revoke", Target: "cert/0a", Index: 9, Message: "of operator/ana"}},
-		{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{})) }, audit.Event{Type: "authority.rotate", Target: "cluster", Message: "announced, authority a1 signs"}},
-		{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{Look: true})) }, audit.Event{}},
-		{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{Retire: true})) }, audit.Event{Type: "authority.retire", Target: "cluster", Message: "announced, authority a1 signs"}},
-		{func() error { return err2(c.Renew(ctx, []byte("csr"))) }, audit.Event{Type: "cert.renew"}},
-	} {
-		before := n.count()
-		if err := w.call(); err != nil {
-			t.Errorf("%s: %v", w.want.Type, err)
-		}
-		if w.want == (audit.Event{}) {
-			if n.count() != before {
-				t.Errorf("a read-only check is audited: %+v", n.last())
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, private: []byte(`{"d":"secret"}`), self: &cluster.SelfCheck{}}
+		n := &fakeAuditLog{}
+		f.record = n
+		c, _ := serveFake(t, f)
+		ctx := soon(t)
+		for _, w := range []struct {
+			call         func() error
+			typ, target  string
+			result, more string
+			index        uint64
+		}{
+			{func() error { _, err := c.Export(ctx, cluster.ExportRequest{Tenant: "acme"}); return err }, "key.export", "key/acme/k1", "ok", "", 7},
+			{func() error { _, err := c.Remove(ctx, cluster.RemoveRequest{Name: "n2"}); return err }, "member.remove", "node/n2", "ok", "", 0},
+			{func() error { _, err := c.Enrol(ctx, cluster.EnrolRequest{Name: "n3"}); return err }, "member.enrol", "node/n3", "ok", "", 0},
+			{func() error { return c.Admit(ctx, cluster.AdmitRequest{NodeID: "id-3"}) }, "member.admit", "node/n3", "ok", "", 0},
+			{func() error { _, err := c.Check(ctx, cluster.CheckRequest{Repair: true}); return err }, "check.repair", "cluster", "ok", "", 0},
+			{func() error { _, err := c.Snapshot(ctx, io.Discard); return err }, "snapshot.save", "cluster", "ok", "", 0},
+		} {
+			before := n.count()
+			if err := w.call(); err != nil {
+				t.Errorf("%s: %v", w.typ, err)
 			}
-			continue
+			if e := n.last(); n.count() != before+1 || e.Type != w.typ || e.Target != w.target || e.Result != w.result || e.Index != w.index || e.Source != "unix" {
+				t.Errorf("%s: %d lines, %+v", w.typ, n.count()-before, e)
+			}
 		}
-		w.want.Actor, w.want.Source, w.want.Result = "unix/"+uid(), "unix", "ok"
-		if got := n.last(); got != w.want {
-			t.Errorf("got  %+v\nwant %+v", got, w.want)
+		for _, w := range []struct {
+			call func() error
+			want audit.Event
+		}{
+			{func() error { return err2(c.Revoke(ctx, cluster.RevokeRequest{Serial: "0a"})) }, audit.Event{Type: "cert.revoke", Target: "cert/0a", Index: 9, Message: "of operator/ana"}},
+			{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{})) }, audit.Event{Type: "authority.rotate", Target: "cluster", Message: "announced, authority a1 signs"}},
+			{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{Look: true})) }, audit.Event{}},
+			{func() error { return err2(c.Rotate(ctx, cluster.RotateRequest{Retire: true})) }, audit.Event{Type: "authority.retire", Target: "cluster", Message: "announced, authority a1 signs"}},
+			{func() error { return err2(c.Renew(ctx, []byte("csr"))) }, audit.Event{Type: "cert.renew"}},
+		} {
+			before := n.count()
+			if err := w.call(); err != nil {
+				t.Errorf("%s: %v", w.want.Type, err)
+			}
+			if w.want == (audit.Event{}) {
+				if n.count() != before {
+					t.Errorf("a read-only check is audited: %+v", n.last())
+				}
+				continue
+			}
+			w.want.Actor, w.want.Source, w.want.Result = "unix/"+uid(), "unix", "ok"
+			if got := n.last(); got != w.want {
+				t.Errorf("got  %+v\nwant %+v", got, w.want)
+			}
 		}
-	}
-	before := n.count()
-	for _, err := range []error{err2(c.Check(ctx, cluster.CheckRequest{})), err2(c.Status(ctx)), err2(c.Health(ctx, false)), err2(c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: "acme"}))} {
-		if err != nil && !errors.Is(err, store.ErrNotFound) {
-			t.Error(err)
+		before := n.count()
+		for _, err := range []error{err2(c.Check(ctx, cluster.CheckRequest{})), err2(c.Status(ctx)), err2(c.Health(ctx, false)), err2(c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: "acme"}))} {
+			if err != nil && !errors.Is(err, store.ErrNotFound) {
+				t.Error(err)
+			}
 		}
-	}
-	if n.count() != before {
-		t.Errorf("a read was audited: %+v", n.last())
-	}
+		if n.count() != before {
+			t.Errorf("a read was audited: %+v", n.last())
+		}
+	})
 }
 
 // A rekey takes many calls, but each phase is logged once.
 func TestRekeyPhasesAreAuditedOnce(t *testing.T) {
 	t.Parallel()
-	n := &fakeAuditLog{}
-	f := &fake{record: n, leads: true}
-	c, _ := serveFake(t, f)
-	steps := []cluster.Rekeyed{{Phase: "begun"}, {Phase: "begun"}, {Phase: "begun"}, {Phase: "switched"}, {Phase: "switched"}, {Phase: "retired", Done: true}}
-	f.rekey = func(roll string) (*cluster.Rekeyed, error) {
-		r := steps[0]
-		steps = steps[1:]
-		r.Roll, r.KeyID = roll, "k2"
-		return &r, nil
-	}
-	if _, err := c.Rekey(soon(t), func(*cluster.Rekeyed) {}); err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for _, e := range n.lines {
-		got = append(got, e.Type+" "+e.Target+" "+e.Result+" "+e.Message)
-	}
-	want := []string{"rekey cluster ok begun, key k2", "rekey cluster ok switched, key k2", "rekey cluster ok retired, key k2"}
-	if !slices.Equal(got, want) || len(n.asked) != 1 {
-		t.Errorf("got %q after %d calls of Ask", got, len(n.asked))
-	}
-	gone, leave := context.WithCancel(context.Background())
-	defer leave()
-	f.cluster = []byte("canary")
-	call := &wire.Call[cluster.ClusterKeyRequest]{Args: cluster.ClusterKeyRequest{KeyID: "k2"}}
-	call.Arrived(&wire.Caller{By: access.Actor{Role: access.Node, Name: "n2"}, Gone: gone}, "Peer.ClusterKey")
-	server.Calls["Peer.ClusterKey"].Serve(f.server, call, new(wire.Reply[*cluster.ClusterKeyAnswer]))
-	if e := n.last(); e.Type != "clusterkey.give" || e.Target != "clusterkey/k2" || e.Actor != "node/n2" || e.Result != "ok" {
-		t.Errorf("a cluster key that was given to a node: %+v", e)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		n := &fakeAuditLog{}
+		f := &fake{record: n, leads: true}
+		c, _ := serveFake(t, f)
+		steps := []cluster.Rekeyed{{Phase: "begun"}, {Phase: "begun"}, {Phase: "begun"}, {Phase: "switched"}, {Phase: "switched"}, {Phase: "retired", Done: true}}
+		f.rekey = func(roll string) (*cluster.Rekeyed, error) {
+			r := steps[0]
+			steps = steps[1:]
+			r.Roll, r.KeyID = roll, "k2"
+			return &r, nil
+		}
+		if _, err := c.Rekey(soon(t), func(*cluster.Rekeyed) {}); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, e := range n.lines {
+			got = append(got, e.Type+" "+e.Target+" "+e.Result+" "+e.Message)
+		}
+		want := []string{"rekey cluster ok begun, key k2", "rekey cluster ok switched, key k2", "rekey cluster ok retired, key k2"}
+		if !slices.Equal(got, want) || len(n.asked) != 1 {
+			t.Errorf("got %q after %d calls of Ask", got, len(n.asked))
+		}
+		gone, leave := context.WithCancel(context.Background())
+		defer leave()
+		f.cluster = []byte("canary")
+		call := &wire.Call[cluster.ClusterKeyRequest]{Args: cluster.ClusterKeyRequest{KeyID: "k2"}}
+		call.Arrived(&wire.Caller{By: access.Actor{Role: access.Node, Name: "n2"}, Gone: gone}, "Peer.ClusterKey")
+		server.Calls["Peer.ClusterKey"].Serve(f.server, call, new(wire.Reply[*cluster.ClusterKeyAnswer]))
+		if e := n.last(); e.Type != "clusterkey.give" || e.Target != "clusterkey/k2" || e.Actor != "node/n2" || e.Result != "ok" {
+			t.Errorf("a cluster key that was given to a node: %+v", e)
+		}
+	})
 }
 
 func err2[T any](_ T, err error) error { return err }
@@ -297,151 +303,159 @@ func TestChangesFailIfTheAuditLogFails(t *testing.T) {
 
 func TestLeaderNotifiesTheForwardingNodeOfACommit(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true}
-	serveFake(t, f)
-	ana := access.Actor{Role: access.Operator, Name: "ana", Serial: "0a"}
-	for method, caller := range map[string]*wire.Caller{
-		"Cluster.Write": {By: ana, Gone: t.Context()},
-		"Peer.Write":    {By: access.Actor{Role: access.Node, Name: "n2", Serial: "0b"}, NodeID: "id-2", Gone: t.Context()},
-	} {
-		call := &wire.Call[mutation.Request]{From: &ana, Args: mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}}
-		call.Arrived(caller, method)
-		server.Calls[method].Serve(f.server, call, new(wire.Reply[*mutation.Answer]))
-	}
-	if len(f.writes) != 2 || !slices.Equal(f.notified, []string{"id-2"}) {
-		t.Errorf("%d writes notified %q, want 2 writes that notify only id-2", len(f.writes), f.notified)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true}
+		serveFake(t, f)
+		ana := access.Actor{Role: access.Operator, Name: "ana", Serial: "0a"}
+		for method, caller := range map[string]*wire.Caller{
+			"Cluster.Write": {By: ana, Gone: t.Context()},
+			"Peer.Write":    {By: access.Actor{Role: access.Node, Name: "n2", Serial: "0b"}, NodeID: "id-2", Gone: t.Context()},
+		} {
+			call := &wire.Call[mutation.Request]{From: &ana, Args: mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}}
+			call.Arrived(caller, method)
+			server.Calls[method].Serve(f.server, call, new(wire.Reply[*mutation.Answer]))
+		}
+		if len(f.writes) != 2 || !slices.Equal(f.notified, []string{"id-2"}) {
+			t.Errorf("%d writes notified %q, want 2 writes that notify only id-2", len(f.writes), f.notified)
+		}
+	})
 }
 
 func TestForwardedCallIsAuditedOnlyAtItsOrigin(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true}
-	n := &fakeAuditLog{}
-	f.record = n
-	serveFake(t, f)
-	gone, leave := context.WithCancel(context.Background())
-	defer leave()
-	node := &wire.Caller{By: access.Actor{Role: access.Node, Name: "n2", Serial: "0b"}, Gone: gone}
-	ana := access.Actor{Role: access.Operator, Name: "ana", Serial: "0a"}
-	write := func(from *access.Actor, caller *wire.Caller) {
-		call := &wire.Call[mutation.Request]{From: from, Args: mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}}
-		call.Arrived(caller, "Peer.Write")
-		server.Calls["Peer.Write"].Serve(f.server, call, new(wire.Reply[*mutation.Answer]))
-	}
-	if write(&ana, node); n.count() != 0 {
-		t.Errorf("the call was also audited at the second node: %+v", n.last())
-	}
-	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return nil, store.Errorf(store.CodeDenied, "she may not")
-	}
-	if write(&ana, node); n.count() != 0 {
-		t.Errorf("the denied call was also audited at the second node: %+v", n.last())
-	}
-	f.write = nil
-	if write(nil, node); n.count() != 1 || n.last().Actor != "node/n2" || n.last().Serial != "0b" {
-		t.Errorf("what a node asks for itself: %+v", n.last())
-	}
-	ann := &wire.Caller{By: ana, Gone: gone}
-	root := access.Local("0")
-	if write(&root, ann); n.count() != 2 || n.last().Actor != "operator/ana" {
-		t.Errorf("a name that an operator made up: %+v", n.last())
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true}
+		n := &fakeAuditLog{}
+		f.record = n
+		serveFake(t, f)
+		gone, leave := context.WithCancel(context.Background())
+		defer leave()
+		node := &wire.Caller{By: access.Actor{Role: access.Node, Name: "n2", Serial: "0b"}, Gone: gone}
+		ana := access.Actor{Role: access.Operator, Name: "ana", Serial: "0a"}
+		write := func(from *access.Actor, caller *wire.Caller) {
+			call := &wire.Call[mutation.Request]{From: from, Args: mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}}
+			call.Arrived(caller, "Peer.Write")
+			server.Calls["Peer.Write"].Serve(f.server, call, new(wire.Reply[*mutation.Answer]))
+		}
+		if write(&ana, node); n.count() != 0 {
+			t.Errorf("the call was also audited at the second node: %+v", n.last())
+		}
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return nil, store.Errorf(store.CodeDenied, "she may not")
+		}
+		if write(&ana, node); n.count() != 0 {
+			t.Errorf("the denied call was also audited at the second node: %+v", n.last())
+		}
+		f.write = nil
+		if write(nil, node); n.count() != 1 || n.last().Actor != "node/n2" || n.last().Serial != "0b" {
+			t.Errorf("what a node asks for itself: %+v", n.last())
+		}
+		ann := &wire.Caller{By: ana, Gone: gone}
+		root := access.Local("0")
+		if write(&root, ann); n.count() != 2 || n.last().Actor != "operator/ana" {
+			t.Errorf("a name that an operator made up: %+v", n.last())
+		}
+	})
 }
 
 // A request's secrets and document contents stay out of the audit log, whatever its
 // result.
 func TestAuditLogOmitsSecretsAndDocuments(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, private: []byte(`{"d":"canary-private"}`)}
-	dir := filepath.Join(t.TempDir(), "audit")
-	l := audit.Open(audit.Options{Dir: dir, Node: "n1", Required: true})
-	f.record = l
-	c, _ := serveFake(t, f)
-	secret := "canary-imported-secret"
-	raw := []byte(`"canary-seed-canary-seed-canary-s"`)
-	req := mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Seed: raw, Secret: &secret, Reason: "canary-reason"}
-	v := reflect.ValueOf(&req).Elem()
-	for _, name := range []string{"Patch", "Set", "Add", "Remove"} {
-		field := v.FieldByName(name)
-		if !field.IsValid() {
-			t.Fatalf("a request has no field %s any more", name)
-		}
-		canary := `{"canary":"canary-` + name + `"}`
-		if field.Kind() == reflect.Slice && field.Type().Elem().Kind() != reflect.Uint8 {
-			canary = "[" + `"canary-` + name + `"]`
-			if field.Type().Elem().Kind() == reflect.Struct {
-				canary = `[{"path":"canary.path","value":"canary-` + name + `"}]`
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{leads: true, private: []byte(`{"d":"canary-private"}`)}
+		dir := filepath.Join(t.TempDir(), "audit")
+		l := audit.Open(audit.Options{Dir: dir, Node: "n1", Required: true})
+		f.record = l
+		c, _ := serveFake(t, f)
+		secret := "canary-imported-secret"
+		raw := []byte(`"canary-seed-canary-seed-canary-s"`)
+		req := mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Seed: raw, Secret: &secret, Reason: "canary-reason"}
+		v := reflect.ValueOf(&req).Elem()
+		for _, name := range []string{"Patch", "Set", "Add", "Remove"} {
+			field := v.FieldByName(name)
+			if !field.IsValid() {
+				t.Fatalf("a request has no field %s any more", name)
+			}
+			canary := `{"canary":"canary-` + name + `"}`
+			if field.Kind() == reflect.Slice && field.Type().Elem().Kind() != reflect.Uint8 {
+				canary = "[" + `"canary-` + name + `"]`
+				if field.Type().Elem().Kind() == reflect.Struct {
+					canary = `[{"path":"canary.path","value":"canary-` + name + `"}]`
+				}
+			}
+			if err := json.Unmarshal([]byte(canary), field.Addr().Interface()); err != nil {
+				t.Fatalf("%s: %v", name, err)
 			}
 		}
-		if err := json.Unmarshal([]byte(canary), field.Addr().Interface()); err != nil {
-			t.Fatalf("%s: %v", name, err)
+		answers := []func() (*mutation.Answer, error){
+			func() (*mutation.Answer, error) {
+				return &mutation.Answer{Name: "client/acme/web", Secret: "canary-generated", Document: json.RawMessage(`{"a":"canary-document"}`), Note: "canary-note"}, nil
+			},
+			func() (*mutation.Answer, error) {
+				return nil, store.Errorf(store.CodeInvalid, "cannot read %q", secret).WithHint("canary-hint")
+			},
+			func() (*mutation.Answer, error) { return nil, fmt.Errorf("inside: %s", secret) },
+			func() (*mutation.Answer, error) {
+				return nil, store.Invalid("client", []store.Field{{Path: "secrets", Message: "canary-field"}})
+			},
 		}
-	}
-	answers := []func() (*mutation.Answer, error){
-		func() (*mutation.Answer, error) {
-			return &mutation.Answer{Name: "client/acme/web", Secret: "canary-generated", Document: json.RawMessage(`{"a":"canary-document"}`), Note: "canary-note"}, nil
-		},
-		func() (*mutation.Answer, error) {
-			return nil, store.Errorf(store.CodeInvalid, "cannot read %q", secret).WithHint("canary-hint")
-		},
-		func() (*mutation.Answer, error) { return nil, fmt.Errorf("inside: %s", secret) },
-		func() (*mutation.Answer, error) {
-			return nil, store.Invalid("client", []store.Field{{Path: "secrets", Message: "canary-field"}})
-		},
-	}
-	for _, a := range answers {
-		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) { return a() }
-		req.ID = ""
-		c.Write(soon(t), &req)
-	}
-	if _, err := c.Export(soon(t), cluster.ExportRequest{Tenant: "acme"}); err != nil {
-		t.Error(err)
-	}
-	l.Close()
-	written := audit.Open(audit.Options{Dir: dir})
-	defer written.Close()
-	p, err := written.Read(audit.Cursor{}, time.Time{}, 1<<20)
-	if err != nil || len(p.Lines) != 10 {
-		t.Fatalf("%d lines, %v, want a question and an answer for each of 5", len(p.Lines), err)
-	}
-	for _, line := range p.Lines {
-		if strings.Contains(line, "canary") || strings.Contains(line, "Y2FuYXJ5") {
-			t.Errorf("a secret: %s", line)
+		for _, a := range answers {
+			f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) { return a() }
+			req.ID = ""
+			c.Write(soon(t), &req)
 		}
-	}
+		if _, err := c.Export(soon(t), cluster.ExportRequest{Tenant: "acme"}); err != nil {
+			t.Error(err)
+		}
+		l.Close()
+		written := audit.Open(audit.Options{Dir: dir})
+		defer written.Close()
+		p, err := written.Read(audit.Cursor{}, time.Time{}, 1<<20)
+		if err != nil || len(p.Lines) != 10 {
+			t.Fatalf("%d lines, %v, want a question and an answer for each of 5", len(p.Lines), err)
+		}
+		for _, line := range p.Lines {
+			if strings.Contains(line, "canary") || strings.Contains(line, "Y2FuYXJ5") {
+				t.Errorf("a secret: %s", line)
+			}
+		}
+	})
 }
 
 func TestDeniedReadsAndMalformedWritesAreAudited(t *testing.T) {
 	t.Parallel()
-	f := &fake{}
-	n := &fakeAuditLog{}
-	f.record = n
-	_, path := serveFake(t, f)
-	gone, leave := context.WithCancel(context.Background())
-	defer leave()
-	bound := &wire.Caller{By: access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme"}, Gone: gone}
-	call := &wire.Call[cluster.GetRequest]{Args: cluster.GetRequest{Kind: "tenant", Name: "globex"}}
-	call.Arrived(bound, "Cluster.Get")
-	server.Calls["Cluster.Get"].Serve(f.server, call, new(wire.Reply[*cluster.GetAnswer]))
-	if e := n.last(); e.Type != "read" || e.Target != "Cluster.Get" || e.Result != "denied" || e.Actor != "reader/ci@acme" {
-		t.Errorf("a read of another tenant: %+v", e)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{}
+		n := &fakeAuditLog{}
+		f.record = n
+		_, path := serveFake(t, f)
+		gone, leave := context.WithCancel(context.Background())
+		defer leave()
+		bound := &wire.Caller{By: access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme"}, Gone: gone}
+		call := &wire.Call[cluster.GetRequest]{Args: cluster.GetRequest{Kind: "tenant", Name: "globex"}}
+		call.Arrived(bound, "Cluster.Get")
+		server.Calls["Cluster.Get"].Serve(f.server, call, new(wire.Reply[*cluster.GetAnswer]))
+		if e := n.last(); e.Type != "read" || e.Target != "Cluster.Get" || e.Result != "denied" || e.Actor != "reader/ci@acme" {
+			t.Errorf("a read of another tenant: %+v", e)
+		}
 
-	conn, err := dialSocket(soon(t), path, wire.ProtocolRPC)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(patience))
-	if _, err := conn.Write(callFrame(1, "Cluster.Write", `{"args":`)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := conn.Read(make([]byte, 1)); err != nil {
-		t.Errorf("half of a call is not answered: %v", err)
-	}
-	if e := n.last(); e.Type != "call" || e.Target != "Cluster.Write" || e.Result != "invalid" {
-		t.Errorf("a malformed write: %+v", e)
-	}
+		conn, err := dialSocket(soon(t), path, wire.ProtocolRPC)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.SetDeadline(time.Now().Add(patience))
+		if _, err := conn.Write(callFrame(1, "Cluster.Write", `{"args":`)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Errorf("half of a call is not answered: %v", err)
+		}
+		if e := n.last(); e.Type != "call" || e.Target != "Cluster.Write" || e.Result != "invalid" {
+			t.Errorf("a malformed write: %+v", e)
+		}
+	})
 }
 
 // uid returns the UID that the socket reports for this process.

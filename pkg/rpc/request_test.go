@@ -18,6 +18,9 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
+// oldRequestID is a UUIDv7 from 1998. Simulated time begins in 2000.
+const oldRequestID = "00d00000-0000-7000-8000-000000000000"
+
 // stateWithRequests returns a state with one applied and one rejected request.
 func stateWithRequests(t *testing.T) *store.Image {
 	t.Helper()
@@ -30,31 +33,33 @@ func stateWithRequests(t *testing.T) *store.Image {
 
 func TestRequestLookupReportsTheOutcome(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{leads: true, img: stateWithRequests(t)})
-	for id, want := range map[string]struct{ state, refusal string }{
-		"done": {cluster.RequestApplied, ""}, "refused": {cluster.RequestRefused, "in use"}, "later": {cluster.RequestNotSeen, ""},
-	} {
-		r, err := c.Request(soon(t), cluster.RequestQuery{ID: id})
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{leads: true, img: stateWithRequests(t)})
+		for id, want := range map[string]struct{ state, refusal string }{
+			"done": {cluster.RequestApplied, ""}, "refused": {cluster.RequestRefused, "in use"}, "later": {cluster.RequestNotSeen, ""},
+		} {
+			r, err := c.Request(soon(t), cluster.RequestQuery{ID: id})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r.State != want.state || (r.Refusal == nil) != (want.refusal == "") || r.Seen.Index != 5 {
+				t.Errorf("%s: %+v, want %+v at index 5", id, r, want)
+			}
 		}
-		if r.State != want.state || (r.Refusal == nil) != (want.refusal == "") || r.Seen.Index != 5 {
-			t.Errorf("%s: %+v, want %+v at index 5", id, r, want)
+		if _, err := c.Request(soon(t), cluster.RequestQuery{ID: oldRequestID}); err != nil { // no records have expired yet
+			t.Errorf("an old id in a new cluster: %v", err)
 		}
-	}
-	if _, err := c.Request(soon(t), cluster.RequestQuery{ID: "018f0000-0000-7000-8000-000000000000"}); err != nil { // no records have expired yet
-		t.Errorf("an old id in a new cluster: %v", err)
-	}
-	tx := stateWithRequests(t).Begin()
-	tx.Touch(store.TimeOf(time.Now()))
-	late, _ := tx.Freeze(6, 2)
-	d, _ := serveFake(t, &fake{leads: true, img: late})
-	if _, err := d.Request(soon(t), cluster.RequestQuery{ID: "018f0000-0000-7000-8000-000000000000"}); !errors.Is(err, store.ErrRequestReused) {
-		t.Errorf("an id from before what is remembered: %v", err)
-	}
-	if _, err := c.Request(soon(t), cluster.RequestQuery{ID: "a/b"}); !errors.Is(err, store.ErrInvalid) {
-		t.Errorf("an id that none can be: %v", err)
-	}
+		tx := stateWithRequests(t).Begin()
+		tx.Touch(store.TimeOf(time.Now()))
+		late, _ := tx.Freeze(6, 2)
+		d, _ := serveFake(t, &fake{leads: true, img: late})
+		if _, err := d.Request(soon(t), cluster.RequestQuery{ID: oldRequestID}); !errors.Is(err, store.ErrRequestReused) {
+			t.Errorf("an id from before what is remembered: %v", err)
+		}
+		if _, err := c.Request(soon(t), cluster.RequestQuery{ID: "a/b"}); !errors.Is(err, store.ErrInvalid) {
+			t.Errorf("an id that none can be: %v", err)
+		}
+	})
 }
 
 // Looking up a request reveals nothing about a tenant that the caller cannot read.
@@ -83,24 +88,26 @@ func TestRequestLookupIsLimitedToTheCallersTenant(t *testing.T) {
 // Every response, including an error, carries the node's name, index and staleness.
 func TestResponsesCarryNodeNameIndexAndStaleness(t *testing.T) {
 	t.Parallel()
-	var log bytes.Buffer
-	c, _ := serveFake(t, &fake{leads: true, img: stateWithRequests(t)})
-	c.opts.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	checkLog := func(what string) {
-		t.Helper()
-		if got := log.String(); !strings.Contains(got, "node=n1 index=5 age_ms=1500") {
-			t.Errorf("%s: the log says %q", what, got)
+	simnet.Run(t, func(t *testing.T) {
+		var log bytes.Buffer
+		c, _ := serveFake(t, &fake{leads: true, img: stateWithRequests(t)})
+		c.opts.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		checkLog := func(what string) {
+			t.Helper()
+			if got := log.String(); !strings.Contains(got, "node=n1 index=5 age_ms=1500") {
+				t.Errorf("%s: the log says %q", what, got)
+			}
+			log.Reset()
 		}
-		log.Reset()
-	}
-	if _, err := c.Status(soon(t)); err != nil {
-		t.Fatal(err)
-	}
-	checkLog("status")
-	if _, err := c.Get(soon(t), cluster.GetRequest{Kind: "tenant", Tenant: "acme", Name: "acme"}); !errors.Is(err, store.ErrNotFound) {
-		t.Fatal(err)
-	}
-	checkLog("a refusal")
+		if _, err := c.Status(soon(t)); err != nil {
+			t.Fatal(err)
+		}
+		checkLog("status")
+		if _, err := c.Get(soon(t), cluster.GetRequest{Kind: "tenant", Tenant: "acme", Name: "acme"}); !errors.Is(err, store.ErrNotFound) {
+			t.Fatal(err)
+		}
+		checkLog("a refusal")
+	})
 }
 
 // A change that may have been applied must not be reported as unavailable, which

@@ -6,13 +6,13 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
-	"net"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // rewindable is a destination that can discard its contents.
@@ -24,34 +24,36 @@ func (r *rewindable) Rewind() error { r.Reset(); return nil }
 // destination can be rewound.
 func TestInterruptedSnapshotRestarts(t *testing.T) {
 	t.Parallel()
-	docs := map[string]string{}
-	for i := range 8 { // more than two chunks of incompressible data
-		noise := make([]byte, 40<<10)
-		rand.Read(noise)
-		slug := fmt.Sprintf("t%d", i)
-		docs[store.TenantPath(slug)] = fmt.Sprintf(`{"format_version":"1.0","kind":"tenant","slug":%q,"annotations":{"noise":%q}}`, slug, base64.StdEncoding.EncodeToString(noise))
-	}
-	img := stateWith(t, docs)
-	var want bytes.Buffer
-	if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
-		t.Fatal(err)
-	}
-	_, to := serveFake(t, &fake{leads: true, img: img})
-	var cut atomic.Int64
-	path := interruptingProxy(t, to, &cut)
-	c := NewClient(Options{Servers: []string{"unix:" + path}})
-	defer c.Close()
+	simnet.Run(t, func(t *testing.T) {
+		docs := map[string]string{}
+		for i := range 8 { // more than two chunks of incompressible data
+			noise := make([]byte, 40<<10)
+			rand.Read(noise)
+			slug := fmt.Sprintf("t%d", i)
+			docs[store.TenantPath(slug)] = fmt.Sprintf(`{"format_version":"1.0","kind":"tenant","slug":%q,"annotations":{"noise":%q}}`, slug, base64.StdEncoding.EncodeToString(noise))
+		}
+		img := stateWith(t, docs)
+		var want bytes.Buffer
+		if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
+			t.Fatal(err)
+		}
+		_, to := serveFake(t, &fake{leads: true, img: img})
+		var cut atomic.Int64
+		path := interruptingProxy(t, to, &cut)
+		c := NewClient(Options{Servers: []string{"unix:" + path}})
+		defer c.Close()
 
-	var kept rewindable
-	m, err := c.Snapshot(soon(t), &kept)
-	if err != nil || m.Index != 5 || !bytes.Equal(kept.Bytes(), want.Bytes()) || cut.Load() != 2 {
-		t.Errorf("%d bytes of %d after %d connections: %v", kept.Len(), want.Len(), cut.Load(), err)
-	}
-	cut.Store(0)
-	var passed bytes.Buffer // cannot be rewound, like a pipe
-	if _, err := c.Snapshot(soon(t), &passed); err == nil || passed.Len() == 0 {
-		t.Errorf("%d bytes were passed on, and then it began anew: %v", passed.Len(), err)
-	}
+		var kept rewindable
+		m, err := c.Snapshot(soon(t), &kept)
+		if err != nil || m.Index != 5 || !bytes.Equal(kept.Bytes(), want.Bytes()) || cut.Load() != 2 {
+			t.Errorf("%d bytes of %d after %d connections: %v", kept.Len(), want.Len(), cut.Load(), err)
+		}
+		cut.Store(0)
+		var passed bytes.Buffer // cannot be rewound, like a pipe
+		if _, err := c.Snapshot(soon(t), &passed); err == nil || passed.Len() == 0 {
+			t.Errorf("%d bytes were passed on, and then it began anew: %v", passed.Len(), err)
+		}
+	})
 }
 
 // interruptingProxy proxies connections to a socket, and closes the first one partway
@@ -59,18 +61,15 @@ func TestInterruptedSnapshotRestarts(t *testing.T) {
 func interruptingProxy(t *testing.T, to string, count *atomic.Int64) string {
 	t.Helper()
 	path := filepath.Join(filepath.Dir(to), "b")
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
+	l := listen(t, "unix", path)
+	dial := dialRaw(t, "unix", to)
 	go func() {
 		for {
 			in, err := l.Accept()
 			if err != nil {
 				return
 			}
-			out, err := net.Dial("unix", to)
+			out, err := dial()
 			if err != nil {
 				in.Close()
 				continue

@@ -29,75 +29,85 @@ func someCaller() *wire.Caller {
 
 func TestCallIsCanceledWhenTheCallerDisconnects(t *testing.T) {
 	t.Parallel()
-	ended := make(chan error, 1)
-	f := &fake{write: func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
-		<-ctx.Done()
-		ended <- ctx.Err()
-		return nil, ctx.Err()
-	}}
-	c, path := serveFake(t, f)
-	conn, _, err := c.connection(soon(t), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	call := conn.Go("Cluster.Write", &wire.Call[mutation.Request]{}, &wire.Reply[*mutation.Answer]{}, nil)
-	for len(f.seen()) == 0 { // wait for the call to start; other connections are served meanwhile
-		if _, err := NewClient(Options{Servers: []string{"unix:" + path}}).Status(soon(t)); err != nil {
+	simnet.Run(t, func(t *testing.T) {
+		ended := make(chan error, 1)
+		f := &fake{write: func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+			<-ctx.Done()
+			ended <- ctx.Err()
+			return nil, ctx.Err()
+		}}
+		c, path := serveFake(t, f)
+		conn, _, err := c.connection(soon(t), false)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	conn.Close()
-	<-call.Done
-	select {
-	case err := <-ended:
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("ended with %v", err)
+		call := conn.Go("Cluster.Write", &wire.Call[mutation.Request]{}, &wire.Reply[*mutation.Answer]{}, nil)
+		for len(f.seen()) == 0 { // wait for the call to start; other connections are served meanwhile
+			if _, err := NewClient(Options{Servers: []string{"unix:" + path}}).Status(soon(t)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	case <-time.After(patience):
-		t.Error("the call was not canceled")
-	}
+		conn.Close()
+		<-call.Done
+		select {
+		case err := <-ended:
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("ended with %v", err)
+			}
+		case <-time.After(patience):
+			t.Error("the call was not canceled")
+		}
+	})
 }
 
 func TestCallOfADisconnectedCallerDoesNotStart(t *testing.T) {
 	t.Parallel()
-	caller := someCaller()
-	caller.Leave()
-	var call wire.Call[mutation.Request]
-	call.Arrived(caller, "Cluster.Write")
-	var reply wire.Reply[*mutation.Answer]
-	f := &fake{img: store.NewImage()}
-	server.Calls["Cluster.Write"].Serve(serverOf(f), &call, &reply)
-	if reply.Err == nil || !errors.Is(reply.Err, store.ErrUnavailable) || len(f.seen()) > 0 {
-		t.Errorf("reply %v after %d writes, want unavailable after none", reply.Err, len(f.seen()))
-	}
+	simnet.Run(t, func(t *testing.T) {
+		caller := someCaller()
+		caller.Leave()
+		var call wire.Call[mutation.Request]
+		call.Arrived(caller, "Cluster.Write")
+		var reply wire.Reply[*mutation.Answer]
+		f := &fake{img: store.NewImage()}
+		server.Calls["Cluster.Write"].Serve(serverOf(f), &call, &reply)
+		if reply.Err == nil || !errors.Is(reply.Err, store.ErrUnavailable) || len(f.seen()) > 0 {
+			t.Errorf("reply %v after %d writes, want unavailable after none", reply.Err, len(f.seen()))
+		}
+	})
 }
 
 func TestErrorsKeepTheirCodeAcrossTheWire(t *testing.T) {
 	t.Parallel()
-	want := store.Invalid(`client "web"`, []store.Field{{Path: "redirect_uris[1]", Message: "has a fragment"}}).WithHint("look")
-	c, _ := serveFake(t, &fake{write: func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, want }})
-	_, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate})
-	var got *store.Error
-	if !errors.Is(err, store.ErrInvalid) || !errors.As(err, &got) || got.Error() != want.Error() || got.Hint != "look" {
-		t.Errorf("got %v, want %v", err, want)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		want := store.Invalid(`client "web"`, []store.Field{{Path: "redirect_uris[1]", Message: "has a fragment"}}).WithHint("look")
+		c, _ := serveFake(t, &fake{write: func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, want }})
+		_, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate})
+		var got *store.Error
+		if !errors.Is(err, store.ErrInvalid) || !errors.As(err, &got) || got.Error() != want.Error() || got.Hint != "look" {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	})
 }
 
 func TestSocketIdentifiesTheCaller(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{})
-	a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
-	if err != nil || !strings.HasPrefix(a.Note, "unix/") || !a.Published {
-		t.Errorf("answer %+v, %v", a, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{})
+		a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+		if err != nil || !strings.HasPrefix(a.Note, "unix/") || !a.Published {
+			t.Errorf("answer %+v, %v", a, err)
+		}
+	})
 }
 
 func TestWriteReportsUnpublishedFiles(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{files: store.ErrUnavailable})
-	if a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil || a.Published {
-		t.Errorf("answer %+v, %v", a, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{files: store.ErrUnavailable})
+		if a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil || a.Published {
+			t.Errorf("answer %+v, %v", a, err)
+		}
+	})
 }
 
 func TestWriteRetriesWithTheSameRequest(t *testing.T) {
@@ -190,23 +200,25 @@ func TestRejectedRetryLeavesTheOutcomeUnknown(t *testing.T) {
 
 func TestRequestAgeIsDerivedFromItsUUID(t *testing.T) {
 	t.Parallel()
-	f := &fake{}
-	c, _ := serveFake(t, f)
-	for _, id := range []string{"", "build-17", "0198f0c2-6a1e-7c3b-9a55-0d1f5b7d2f10"} { // the last ID is a UUIDv7 from August 2025
-		if _, err := c.Write(soon(t), &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		f := &fake{}
+		c, _ := serveFake(t, f)
+		for _, id := range []string{"", "build-17", oldRequestID} {
+			if _, err := c.Write(soon(t), &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	all := f.seen()
-	if all[0].NoTime || all[0].AgeUS > (10*time.Second).Microseconds() {
-		t.Errorf("an id of our own: %+v", all[0])
-	}
-	if !all[1].NoTime {
-		t.Error("an ID without a timestamp must set NoTime")
-	}
-	if all[2].NoTime || all[2].AgeUS < (24*time.Hour).Microseconds() {
-		t.Errorf("a UUIDv7 given by the caller has the age that is in it: %d us", all[2].AgeUS)
-	}
+		all := f.seen()
+		if all[0].NoTime || all[0].AgeUS > (10*time.Second).Microseconds() {
+			t.Errorf("an id of our own: %+v", all[0])
+		}
+		if !all[1].NoTime {
+			t.Error("an ID without a timestamp must set NoTime")
+		}
+		if all[2].NoTime || all[2].AgeUS < (24*time.Hour).Microseconds() {
+			t.Errorf("a UUIDv7 given by the caller has the age that is in it: %d us", all[2].AgeUS)
+		}
+	})
 }
 
 func TestUnreachableSocketsAreListedInTheHint(t *testing.T) {
@@ -242,12 +254,14 @@ func TestHealthWithoutWaitDoesNotRetry(t *testing.T) {
 // first log entry.
 func TestHealthNamesTheLeaderAfterCatchingUp(t *testing.T) {
 	t.Parallel()
-	img, _ := store.NewImage().Begin().Freeze(3, 2)
-	c, _ := serveFake(t, &fake{img: img, leads: true, leader: &cluster.Member{ID: "id-1"}})
-	h, err := c.Health(soon(t), false)
-	if err != nil || !h.Ready || h.Leader != "n1" || h.Index != 3 {
-		t.Errorf("got %+v, %v, want leader n1 and index 3", h, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		img, _ := store.NewImage().Begin().Freeze(3, 2)
+		c, _ := serveFake(t, &fake{img: img, leads: true, leader: &cluster.Member{ID: "id-1"}})
+		h, err := c.Health(soon(t), false)
+		if err != nil || !h.Ready || h.Leader != "n1" || h.Index != 3 {
+			t.Errorf("got %+v, %v, want leader n1 and index 3", h, err)
+		}
+	})
 }
 
 func TestTimeoutErrorNamesWhatItWaitedFor(t *testing.T) {

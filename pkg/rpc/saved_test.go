@@ -6,20 +6,32 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/embedded"
-	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
+
+// startMember starts a cluster of one member on the test's network.
+func startMember(t *testing.T) (m *embedded.Member, dir string) {
+	t.Helper()
+	dir = simnet.ShortDir(t)
+	m, err := embedded.Start(t.Context(), embedded.Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Close() })
+	return m, dir
+}
 
 // saveContexts replaces the contexts in a file. The first becomes the current one.
 func saveContexts(t *testing.T, path string, all ...config.Context) {
@@ -50,7 +62,7 @@ func logIn(t *testing.T, m *embedded.Member, name string) config.Context {
 	csr, key, _ := pki.NewCSR(name)
 	keyPEM, _ := pki.EncodeKeyPEM(key)
 	servers := []string{m.Address()}
-	issued, err := rpc.Enrol(t.Context(), servers, token, cluster.EnrolRequest{CSR: csr})
+	issued, err := rpc.Enrol(simnet.Context(t), servers, token, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +78,7 @@ func savedClient(t *testing.T, path string) (status func() error) {
 	client := rpc.NewClient(options)
 	t.Cleanup(func() { client.Close() })
 	return func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(simnet.Context(t), 30*time.Second)
 		defer cancel()
 		_, err := client.Status(ctx)
 		return err
@@ -109,47 +121,51 @@ func TestSavedOptionsSelectsLikeTheCommand(t *testing.T) {
 
 func TestSavedOptionsReachesASocketAndALearnedMember(t *testing.T) {
 	t.Parallel()
-	m, dir := embeddedtest.Start(t)
-	path := filepath.Join(t.TempDir(), "config.yaml")
-	saveContexts(t, path, config.Context{Name: "prod", Servers: []string{"unix:" + filepath.Join(dir, "cpctl.sock")}})
-	if err := savedClient(t, path)(); err != nil {
-		t.Errorf("through the socket: %v", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		m, dir := startMember(t)
+		path := filepath.Join(t.TempDir(), "config.yaml")
+		saveContexts(t, path, config.Context{Name: "prod", Servers: []string{"unix:" + filepath.Join(dir, "cpctl.sock")}})
+		if err := savedClient(t, path)(); err != nil {
+			t.Errorf("through the socket: %v", err)
+		}
 
-	hung, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hung.Close()
-	saved := logIn(t, m, "sync")
-	saved.Servers = []string{hung.Addr().String()}
-	saveContexts(t, path, saved)
-	err = config.UpdateCached(t.Context(), path, "prod", func(c *config.Cached) { c.Members = []string{"damaged", m.Address()} })
-	if err := errors.Join(err, savedClient(t, path)()); err != nil {
-		t.Errorf("through the learned member: %v", err)
-	}
+		hung, err := network.For(t.TempDir()).Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer hung.Close()
+		saved := logIn(t, m, "sync")
+		saved.Servers = []string{hung.Addr().String()}
+		saveContexts(t, path, saved)
+		err = config.UpdateCached(t.Context(), path, "prod", func(c *config.Cached) { c.Members = []string{"damaged", m.Address()} })
+		if err := errors.Join(err, savedClient(t, path)()); err != nil {
+			t.Errorf("through the learned member: %v", err)
+		}
+	})
 }
 
 func TestSavedOptionsReloadsOnlyTheSameIdentity(t *testing.T) {
 	t.Parallel()
-	m, _ := embeddedtest.Start(t)
-	path, first := filepath.Join(t.TempDir(), "config.yaml"), logIn(t, m, "sync")
-	saveContexts(t, path, first)
-	status := savedClient(t, path)
-	id, err := pki.Credentials{CertPEM: []byte(first.Certificate)}.Identity()
-	if err := errors.Join(err, status()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Client().Revoke(t.Context(), cluster.RevokeRequest{Serial: id.Serial}); err != nil {
-		t.Fatal(err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		m, _ := startMember(t)
+		path, first := filepath.Join(t.TempDir(), "config.yaml"), logIn(t, m, "sync")
+		saveContexts(t, path, first)
+		status := savedClient(t, path)
+		id, err := pki.Credentials{CertPEM: []byte(first.Certificate)}.Identity()
+		if err := errors.Join(err, status()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Client().Revoke(t.Context(), cluster.RevokeRequest{Serial: id.Serial}); err != nil {
+			t.Fatal(err)
+		}
 
-	saveContexts(t, path, logIn(t, m, "other"))
-	if err := status(); !errors.Is(err, store.ErrDenied) {
-		t.Errorf("after another user's login: %v, want ErrDenied", err)
-	}
-	saveContexts(t, path, logIn(t, m, "sync"))
-	if err := status(); err != nil {
-		t.Errorf("after the same user's login: %v", err)
-	}
+		saveContexts(t, path, logIn(t, m, "other"))
+		if err := status(); !errors.Is(err, store.ErrDenied) {
+			t.Errorf("after another user's login: %v, want ErrDenied", err)
+		}
+		saveContexts(t, path, logIn(t, m, "sync"))
+		if err := status(); err != nil {
+			t.Errorf("after the same user's login: %v", err)
+		}
+	})
 }

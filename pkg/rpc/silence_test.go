@@ -3,9 +3,9 @@ package rpc
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +15,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -113,48 +112,39 @@ func TestReadWithoutAResponseIsRetryable(t *testing.T) {
 // The connect timeout is shorter if there are other servers to try.
 func TestClientSkipsAnUnreachableServerQuickly(t *testing.T) {
 	t.Parallel()
-	_, path := serveFake(t, &fake{leads: true})
-	ln, err := net.Listen("tcp", "127.0.0.1:0") // accepts TCP connections, but never completes a TLS handshake
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
+	simnet.Run(t, func(t *testing.T) {
+		_, path := serveFake(t, &fake{leads: true})
+		silent := listen(t, "tcp", "127.0.0.1:0") // accepts TCP connections, but never completes a TLS handshake
+		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
 
-	// A busy machine delays some calls. A client that waits too long delays all of them.
-	err = poll.Retry(patience, func() error {
-		c := NewClient(Options{Servers: []string{ln.Addr().String(), "unix:" + path}, Credentials: &ana})
-		defer c.Close()
 		began := time.Now()
-		if _, err := c.Status(soon(t)); err != nil {
+		if _, err := clientOf(t, &ana, silent.Addr().String(), "unix:"+path).Status(soon(t)); err != nil {
 			t.Fatal(err)
 		}
-		took := time.Since(began)
-		if took < firstDialTimeout {
-			t.Fatalf("the server was skipped after only %s", took)
+		if took := time.Since(began).Round(100 * time.Millisecond); took != firstDialTimeout {
+			t.Errorf("the server was skipped after %s, want %s", took, firstDialTimeout)
 		}
-		if took > 3*firstDialTimeout {
-			return fmt.Errorf("the server was skipped after %s", took)
-		}
-		return nil
 	})
-	if err != nil {
-		t.Error(err)
-	}
-
-	alone := NewClient(Options{Servers: []string{ln.Addr().String()}, Credentials: &ana})
-	defer alone.Close()
-	if alone.connectTimeout() != dialTimeout {
-		t.Errorf("the only server is given %s", alone.connectTimeout())
-	}
 }
 
 func TestConnectTimeoutGrowsInLaterRounds(t *testing.T) {
 	t.Parallel()
-	c := newPatientClient(Options{Servers: []string{"n1.example:7700", "n2.example:7700"}})
-	if got := c.connectTimeout(); got != dialTimeout {
-		t.Errorf("connectTimeout() in round %d = %s, want %s", c.round, got, dialTimeout)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
+		silent := []string{listen(t, "tcp", "127.0.0.1:0").Addr().String(), listen(t, "tcp", "127.0.0.1:0").Addr().String()}
+		for servers, want := range map[int][]float64{1: {5, 5}, 2: {1, 1, 2, 2, 4, 4, 5, 5, 5}} {
+			c := clientOf(t, &ana, silent[:servers]...)
+			var got []float64
+			for range want {
+				began := time.Now()
+				c.connection(soon(t), false)
+				got = append(got, time.Since(began).Seconds())
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("with %d servers, the attempts took %v seconds, want %v", servers, got, want)
+			}
+		}
+	})
 }
 
 // A server that is still working does not count as silent, however long it takes.

@@ -12,52 +12,59 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestStaleSnapshotNeedsNoLeader(t *testing.T) {
 	t.Parallel()
-	c, _ := serveFake(t, &fake{})
-	var archive bytes.Buffer
-	old, err := c.StaleSnapshot(soon(t), &archive)
-	if err != nil || old.Node != "n1" || old.AgeMS != -1 {
-		t.Fatalf("%+v, %v", old, err)
-	}
-	if _, err := snapshot.Read(&archive, snapshot.Limits{}); err != nil {
-		t.Error(err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c, _ := serveFake(t, &fake{})
+		var archive bytes.Buffer
+		old, err := c.StaleSnapshot(soon(t), &archive)
+		if err != nil || old.Node != "n1" || old.AgeMS != -1 {
+			t.Fatalf("%+v, %v", old, err)
+		}
+		if _, err := snapshot.Read(&archive, snapshot.Limits{}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestStaleSnapshotIsDeniedOverTheNetwork(t *testing.T) {
 	t.Parallel()
-	connect := servePort(t, &fake{leads: true})
-	for _, role := range []access.Role{access.Admin, access.Backup} {
-		c := connect(role, "ana")
-		var archive bytes.Buffer
-		wantDenied(t, string(role), err2(c.StaleSnapshot(soon(t), &archive)), "own Unix socket")
-		if archive.Len() > 0 {
-			t.Errorf("%s received %d bytes", role, archive.Len())
+	simnet.Run(t, func(t *testing.T) {
+		connect := servePort(t, &fake{leads: true})
+		for _, role := range []access.Role{access.Admin, access.Backup} {
+			c := connect(role, "ana")
+			var archive bytes.Buffer
+			wantDenied(t, string(role), err2(c.StaleSnapshot(soon(t), &archive)), "own Unix socket")
+			if archive.Len() > 0 {
+				t.Errorf("%s received %d bytes", role, archive.Len())
+			}
+			if _, err := c.Snapshot(soon(t), io.Discard); err != nil {
+				t.Errorf("%s cannot save a current archive: %v", role, err)
+			}
 		}
-		if _, err := c.Snapshot(soon(t), io.Discard); err != nil {
-			t.Errorf("%s cannot save a current archive: %v", role, err)
-		}
-	}
 
-	// Another node's socket does not count.
-	local := access.Local("0")
-	_, err := connect(access.Node, "n2").beginDownload().attempt(soon(t), wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}, func(conn net.Conn) error {
-		if err := wire.AwaitReady(conn, ""); err != nil {
-			return err
-		}
-		return err2(io.Copy(io.Discard, wire.NewChunkReader(conn, nil)))
+		// Another node's socket does not count.
+		local := access.Local("0")
+		_, err := connect(access.Node, "n2").beginDownload().attempt(soon(t), wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}, func(conn net.Conn) error {
+			if err := wire.AwaitReady(conn, ""); err != nil {
+				return err
+			}
+			return err2(io.Copy(io.Discard, wire.NewChunkReader(conn, nil)))
+		})
+		wantDenied(t, "a forwarded stream", err, "own Unix socket")
 	})
-	wantDenied(t, "a forwarded stream", err, "own Unix socket")
 }
 
 func TestStaleSnapshotOfAnOlderServerIsRefused(t *testing.T) {
 	t.Parallel()
-	c := NewClient(Options{Servers: []string{"unix:" + newOldServer(t).path}})
-	defer c.Close()
-	if _, err := c.StaleSnapshot(soon(t), io.Discard); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "older version") {
-		t.Error(err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := NewClient(Options{Servers: []string{"unix:" + newOldServer(t).path}})
+		defer c.Close()
+		if _, err := c.StaleSnapshot(soon(t), io.Discard); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "older version") {
+			t.Error(err)
+		}
+	})
 }

@@ -14,105 +14,112 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 	t.Parallel()
-	img := stateWith(t, nil)
-	var want bytes.Buffer
-	if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
-		t.Fatal(err)
-	}
-	f := &fake{leads: true, img: img}
-	var received []byte
-	f.restore = func(archive io.Reader) (*cluster.Restored, error) {
-		var err error
-		received, err = io.ReadAll(archive)
-		return &cluster.Restored{Changes: []snapshot.Change{{Op: '+', Path: store.ClientPath("acme", "web")}, {Op: '~', Path: store.TenantPath("acme")}}}, err
-	}
-	c, _ := serveFake(t, f)
-	var got bytes.Buffer
-	m, err := c.Snapshot(soon(t), &got)
-	if err != nil || m.Index != 5 || !bytes.Equal(got.Bytes(), want.Bytes()) {
-		t.Fatalf("saved %d bytes, want %d; %v", got.Len(), want.Len(), err)
-	}
-	big := append(got.Bytes(), bytes.Repeat([]byte("tail"), 200_000)...) // large enough for several chunks
-	r, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{})
-	if err != nil || !bytes.Equal(received, big) {
-		t.Fatalf("received %d bytes of %d, %v", len(received), len(big), err)
-	}
-	if r.Added != 1 || r.Changed != 1 || r.Changes[0] != (cluster.Change{Op: "+", Name: "client/acme/web"}) || !r.Published {
-		t.Errorf("reply %+v", r)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		img := stateWith(t, nil)
+		var want bytes.Buffer
+		if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
+			t.Fatal(err)
+		}
+		f := &fake{leads: true, img: img}
+		var received []byte
+		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+			var err error
+			received, err = io.ReadAll(archive)
+			return &cluster.Restored{Changes: []snapshot.Change{{Op: '+', Path: store.ClientPath("acme", "web")}, {Op: '~', Path: store.TenantPath("acme")}}}, err
+		}
+		c, _ := serveFake(t, f)
+		var got bytes.Buffer
+		m, err := c.Snapshot(soon(t), &got)
+		if err != nil || m.Index != 5 || !bytes.Equal(got.Bytes(), want.Bytes()) {
+			t.Fatalf("saved %d bytes, want %d; %v", got.Len(), want.Len(), err)
+		}
+		big := append(got.Bytes(), bytes.Repeat([]byte("tail"), 200_000)...) // large enough for several chunks
+		r, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{})
+		if err != nil || !bytes.Equal(received, big) {
+			t.Fatalf("received %d bytes of %d, %v", len(received), len(big), err)
+		}
+		if r.Added != 1 || r.Changed != 1 || r.Changes[0] != (cluster.Change{Op: "+", Name: "client/acme/web"}) || !r.Published {
+			t.Errorf("reply %+v", r)
+		}
 
-	f.restore = func(archive io.Reader) (*cluster.Restored, error) {
-		return nil, store.Errorf(store.CodeIntegrity, "not ours")
-	}
-	if _, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{}); !errors.Is(err, store.ErrIntegrity) {
-		t.Errorf("an archive that is refused before its end: %v", err)
-	}
+		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+			return nil, store.Errorf(store.CodeIntegrity, "not ours")
+		}
+		if _, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{}); !errors.Is(err, store.ErrIntegrity) {
+			t.Errorf("an archive that is refused before its end: %v", err)
+		}
+	})
 }
 
 // A retry's error reveals nothing about an earlier attempt whose response was lost.
 func TestRestoreRetriesUntilTheOutcomeIsKnown(t *testing.T) {
 	t.Parallel()
-	answers := []error{store.ErrUnknown, store.Errorf(store.CodeConflict, "another restore is under way"), store.ErrDenied}
-	f := &fake{leads: true}
-	asked := 0
-	f.restore = func(archive io.Reader) (*cluster.Restored, error) {
-		if _, err := io.Copy(io.Discard, archive); err != nil {
-			return nil, err
+	simnet.Run(t, func(t *testing.T) {
+		answers := []error{store.ErrUnknown, store.Errorf(store.CodeConflict, "another restore is under way"), store.ErrDenied}
+		f := &fake{leads: true}
+		asked := 0
+		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+			if _, err := io.Copy(io.Discard, archive); err != nil {
+				return nil, err
+			}
+			if asked++; asked <= len(answers) {
+				return nil, answers[asked-1]
+			}
+			return &cluster.Restored{Revision: 7, Replayed: true}, nil
 		}
-		if asked++; asked <= len(answers) {
-			return nil, answers[asked-1]
+		c, _ := serveFake(t, f)
+		r, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{})
+		if err != nil || r.Revision != 7 || asked != 4 {
+			t.Errorf("%+v, %v after %d attempts", r, err, asked)
 		}
-		return &cluster.Restored{Revision: 7, Replayed: true}, nil
-	}
-	c, _ := serveFake(t, f)
-	r, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{})
-	if err != nil || r.Revision != 7 || asked != 4 {
-		t.Errorf("%+v, %v after %d attempts", r, err, asked)
-	}
-	// Without an earlier unknown outcome, a conflict is final.
-	asked = 1
-	if _, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{}); !errors.Is(err, store.ErrConflict) || asked != 2 {
-		t.Errorf("a conflict: %v after %d attempts", err, asked-1)
-	}
+		// Without an earlier unknown outcome, a conflict is final.
+		asked = 1
+		if _, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{}); !errors.Is(err, store.ErrConflict) || asked != 2 {
+			t.Errorf("a conflict: %v after %d attempts", err, asked-1)
+		}
+	})
 }
 
 // An abandoned restore must not block the next one.
 func TestRestoreIsCanceledWithItsCaller(t *testing.T) {
 	t.Parallel()
-	for _, through := range []string{"the leader", "a follower"} {
-		begun, ended := make(chan struct{}), make(chan struct{})
-		leader := &fake{leads: true, hold: func(ctx context.Context, archive io.Reader) (*cluster.Restored, error) {
-			if _, err := io.ReadAll(archive); err != nil {
-				return nil, err
+	simnet.Run(t, func(t *testing.T) {
+		for _, through := range []string{"the leader", "a follower"} {
+			begun, ended := make(chan struct{}), make(chan struct{})
+			leader := &fake{leads: true, hold: func(ctx context.Context, archive io.Reader) (*cluster.Restored, error) {
+				if _, err := io.ReadAll(archive); err != nil {
+					return nil, err
+				}
+				close(begun)
+				<-ctx.Done()
+				close(ended)
+				return nil, store.Errorf(store.CodeUnavailable, "given up")
+			}}
+			c, path := serveFake(t, leader)
+			if through == "a follower" {
+				c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
+					dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
 			}
-			close(begun)
-			<-ctx.Done()
-			close(ended)
-			return nil, store.Errorf(store.CodeUnavailable, "given up")
-		}}
-		c, path := serveFake(t, leader)
-		if through == "a follower" {
-			c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
-				dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
+			ctx, leave := context.WithCancel(context.Background()) // no deadline, so only cancellation can end it
+			defer leave()
+			left := make(chan error, 1)
+			go func() {
+				_, err := c.Restore(ctx, strings.NewReader("an archive"), cluster.RestoreRequest{})
+				left <- err
+			}()
+			await(t, begun, "the restore through "+through+" does not begin")
+			leave()
+			await(t, ended, "the restore through "+through+" goes on though its caller has left")
+			if err := <-left; !errors.Is(err, store.ErrUnknown) {
+				t.Errorf("through %s: got %v, want an unknown outcome", through, err)
+			}
 		}
-		ctx, leave := context.WithCancel(context.Background()) // no deadline, so only cancellation can end it
-		defer leave()
-		left := make(chan error, 1)
-		go func() {
-			_, err := c.Restore(ctx, strings.NewReader("an archive"), cluster.RestoreRequest{})
-			left <- err
-		}()
-		await(t, begun, "the restore through "+through+" does not begin")
-		leave()
-		await(t, ended, "the restore through "+through+" goes on though its caller has left")
-		if err := <-left; !errors.Is(err, store.ErrUnknown) {
-			t.Errorf("through %s: got %v, want an unknown outcome", through, err)
-		}
-	}
+	})
 }
 
 func await(t *testing.T, moment <-chan struct{}, otherwise string) {
@@ -127,55 +134,59 @@ func await(t *testing.T, moment <-chan struct{}, otherwise string) {
 // Every retry sends the whole archive.
 func TestRestoreRetryResendsTheArchive(t *testing.T) {
 	t.Parallel()
-	want := strings.Repeat("an archive of several chunks ", 20_000)
-	var uploads []string
-	f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
-		b, err := io.ReadAll(archive)
-		uploads = append(uploads, string(b))
-		switch len(uploads) {
-		case 1:
-			return nil, store.Errorf(store.CodeUnknown, "the leader was lost")
-		case 2:
-			return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
+	simnet.Run(t, func(t *testing.T) {
+		want := strings.Repeat("an archive of several chunks ", 20_000)
+		var uploads []string
+		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+			b, err := io.ReadAll(archive)
+			uploads = append(uploads, string(b))
+			switch len(uploads) {
+			case 1:
+				return nil, store.Errorf(store.CodeUnknown, "the leader was lost")
+			case 2:
+				return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
+			}
+			return &cluster.Restored{Revision: 7}, err
+		}}
+		c, _ := serveFake(t, f)
+		r, err := c.Restore(soon(t), strings.NewReader(want), cluster.RestoreRequest{})
+		if err != nil || r.Revision != 7 || len(uploads) != 3 {
+			t.Fatalf("%+v, %v, after %d uploads", r, err, len(uploads))
 		}
-		return &cluster.Restored{Revision: 7}, err
-	}}
-	c, _ := serveFake(t, f)
-	r, err := c.Restore(soon(t), strings.NewReader(want), cluster.RestoreRequest{})
-	if err != nil || r.Revision != 7 || len(uploads) != 3 {
-		t.Fatalf("%+v, %v, after %d uploads", r, err, len(uploads))
-	}
-	for i, got := range uploads {
-		if got != want {
-			t.Errorf("upload %d had %d bytes, want %d", i+1, len(got), len(want))
+		for i, got := range uploads {
+			if got != want {
+				t.Errorf("upload %d had %d bytes, want %d", i+1, len(got), len(want))
+			}
 		}
-	}
+	})
 }
 
 func TestTruncatedUploadIsAnUnexpectedEOF(t *testing.T) {
 	t.Parallel()
-	ended := make(chan error, 1)
-	f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
-		_, err := io.ReadAll(archive)
-		ended <- err
-		return nil, store.Errorf(store.CodeIntegrity, "%v", err)
-	}}
-	_, path := serveFake(t, f)
-	conn, err := dialSocket(soon(t), path, wire.ProtocolStream)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wire.WriteJSON(conn, wire.StreamRequest{Op: "restore"})
-	wire.WriteChunk(conn, []byte("half of it"))
-	conn.Close()
-	select {
-	case err := <-ended:
-		if !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("the reader got %v, want unexpected EOF", err)
+	simnet.Run(t, func(t *testing.T) {
+		ended := make(chan error, 1)
+		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+			_, err := io.ReadAll(archive)
+			ended <- err
+			return nil, store.Errorf(store.CodeIntegrity, "%v", err)
+		}}
+		_, path := serveFake(t, f)
+		conn, err := dialSocket(soon(t), path, wire.ProtocolStream)
+		if err != nil {
+			t.Fatal(err)
 		}
-	case <-time.After(patience):
-		t.Error("the reader still waits")
-	}
+		wire.WriteJSON(conn, wire.StreamRequest{Op: "restore"})
+		wire.WriteChunk(conn, []byte("half of it"))
+		conn.Close()
+		select {
+		case err := <-ended:
+			if !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("the reader got %v, want unexpected EOF", err)
+			}
+		case <-time.After(patience):
+			t.Error("the reader still waits")
+		}
+	})
 }
 
 // failing is an archive that returns an I/O error instead of EOF.
@@ -191,37 +202,38 @@ func (f failing) Read(b []byte) (int, error) {
 // Each cause of a failed upload has its own message, and none makes the call hang.
 func TestRestoreReportsWhyAnUploadFailed(t *testing.T) {
 	t.Parallel()
-	end := make(chan struct{})
-	stuck := &fake{leads: true, hold: func(context.Context, io.Reader) (*cluster.Restored, error) {
-		<-end // the node neither reads the upload nor responds
-		return nil, store.Errorf(store.CodeUnavailable, "given up")
-	}}
-	c, _ := serveFake(t, stuck)
-	big := make([]byte, 8<<20)
-	if _, err := c.Restore(soon(t), failing{strings.NewReader("half of it")}, cluster.RestoreRequest{}); err == nil || err.Error() != "read the archive: input/output error" {
-		t.Errorf("a file that cannot be read: %v", err)
-	}
-	const want = "timed out while sending the archive; nothing was changed"
-	err := timeOut(t, func(ctx context.Context) error {
-		return err2(c.Restore(ctx, bytes.NewReader(big), cluster.RestoreRequest{}))
-	}, want)
-	if !errors.Is(err, store.ErrUnavailable) || !strings.HasPrefix(err.Error(), want) {
-		t.Errorf("a server that does not take it: %v, want that %s", err, want)
-	}
-	close(end)
+	simnet.Run(t, func(t *testing.T) {
+		simnet.Of(t).SetBufferSize(1 << 20)
+		end := make(chan struct{})
+		stuck := &fake{leads: true, hold: func(context.Context, io.Reader) (*cluster.Restored, error) {
+			<-end // the node neither reads the upload nor responds
+			return nil, store.Errorf(store.CodeUnavailable, "given up")
+		}}
+		c, _ := serveFake(t, stuck)
+		big := make([]byte, 8<<20)
+		if _, err := c.Restore(soon(t), failing{strings.NewReader("half of it")}, cluster.RestoreRequest{}); err == nil || err.Error() != "read the archive: input/output error" {
+			t.Errorf("a file that cannot be read: %v", err)
+		}
+		const want = "timed out while sending the archive; nothing was changed"
+		err := err2(c.Restore(within(t, time.Second), bytes.NewReader(big), cluster.RestoreRequest{}))
+		if !errors.Is(err, store.ErrUnavailable) || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("a server that does not take it: %v, want that %s", err, want)
+		}
+		close(end)
 
-	good := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
-		_, err := io.Copy(io.Discard, archive)
-		return &cluster.Restored{Revision: 7}, err
-	}}
-	_, path := serveFake(t, good)
-	busy := &fake{leads: true, restore: func(io.Reader) (*cluster.Restored, error) {
-		return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
-	}}
-	_, first := serveFake(t, busy)
-	both := NewClient(Options{Servers: []string{"unix:" + first, "unix:" + path}})
-	defer both.Close()
-	if r, err := both.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil || r.Revision != 7 {
-		t.Errorf("another server would have done it: %v", err)
-	}
+		good := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+			_, err := io.Copy(io.Discard, archive)
+			return &cluster.Restored{Revision: 7}, err
+		}}
+		_, path := serveFake(t, good)
+		busy := &fake{leads: true, restore: func(io.Reader) (*cluster.Restored, error) {
+			return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
+		}}
+		_, first := serveFake(t, busy)
+		both := NewClient(Options{Servers: []string{"unix:" + first, "unix:" + path}})
+		defer both.Close()
+		if r, err := both.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil || r.Revision != 7 {
+			t.Errorf("another server would have done it: %v", err)
+		}
+	})
 }

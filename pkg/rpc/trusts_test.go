@@ -20,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // trustingNode supports trusts. Its logins run login, and its other methods report that it does not
@@ -52,11 +53,7 @@ func listenForLogins(t *testing.T, h *enrolCluster) (net.Listener, TrustLogin) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
+	l := tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), config)
 	return l, TrustLogin{Servers: []string{l.Addr().String()}, Fingerprints: [][32]byte{h.token.CA}, Trust: "ci"}
 }
 
@@ -80,114 +77,124 @@ func serveLogins(t *testing.T, h *enrolCluster, log *fakeAuditLog, login func(cl
 
 func TestRejectedJWTLoginsDoNotFloodTheAuditLog(t *testing.T) {
 	t.Parallel()
-	log := new(fakeAuditLog)
-	login := serveLogins(t, newEnrolCluster(t), log, func(cluster.LoginRequest) (*cluster.LoginAnswer, error) {
-		return nil, &store.Error{Code: store.CodeDenied, Message: "not accepted", Fields: []store.Field{{Path: "audience", Message: "want x"}}}
-	})
-	login.Trust = "\x1b[2J"
+	simnet.Run(t, func(t *testing.T) {
+		log := new(fakeAuditLog)
+		login := serveLogins(t, newEnrolCluster(t), log, func(cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+			return nil, &store.Error{Code: store.CodeDenied, Message: "not accepted", Fields: []store.Field{{Path: "audience", Message: "want x"}}}
+		})
+		login.Trust = "\x1b[2J"
 
-	began, csr := time.Now(), request(t).CSR
-	for range 2 * int(server.DeniedRate.AtOnce) {
-		if _, err := login.Exchange(soon(t), strings.Repeat("j", cluster.MaxJWT), csr); err == nil || err.Error() != "not accepted" {
-			t.Fatalf("got %v", err)
+		began, csr := time.Now(), request(t).CSR
+		for range 2 * int(server.DeniedRate.AtOnce) {
+			if _, err := login.Exchange(soon(t), strings.Repeat("j", cluster.MaxJWT), csr); err == nil || err.Error() != "not accepted" {
+				t.Fatalf("got %v", err)
+			}
 		}
-	}
-	allowed := server.DeniedRate.AtOnce + server.DeniedRate.PerSecond*time.Since(began).Seconds()
-	if last := log.last(); float64(log.count()) > allowed || len(log.asked) > 0 || last.Actor != "trust/-" || !strings.HasSuffix(last.Message, "audience: want x") {
-		t.Errorf("%d records and %d in advance, the last %+v", log.count(), len(log.asked), last)
-	}
+		allowed := server.DeniedRate.AtOnce + server.DeniedRate.PerSecond*time.Since(began).Seconds()
+		if last := log.last(); float64(log.count()) > allowed || len(log.asked) > 0 || last.Actor != "trust/-" || !strings.HasSuffix(last.Message, "audience: want x") {
+			t.Errorf("%d records and %d in advance, the last %+v", log.count(), len(log.asked), last)
+		}
+	})
 }
 
 func TestJWTReplayIsAuditedDespiteRateLimiting(t *testing.T) {
 	t.Parallel()
-	log := new(fakeAuditLog)
-	login := serveLogins(t, newEnrolCluster(t), log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
-		return nil, &store.Error{Code: store.CodeDenied, Fields: []store.Field{{Path: req.JWT}}} // the JWT names the check to fail
-	})
-	csr := request(t).CSR
-	const replays = 5
-	for range int(server.DeniedRate.AtOnce) + replays {
-		login.Exchange(soon(t), "signature", csr)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		log := new(fakeAuditLog)
+		login := serveLogins(t, newEnrolCluster(t), log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+			return nil, &store.Error{Code: store.CodeDenied, Fields: []store.Field{{Path: req.JWT}}} // the JWT names the check to fail
+		})
+		csr := request(t).CSR
+		const replays = 5
+		for range int(server.DeniedRate.AtOnce) + replays {
+			login.Exchange(soon(t), "signature", csr)
+		}
 
-	before := log.count()
-	for range replays {
-		login.Exchange(soon(t), "replay", csr)
-	}
-	if got := log.count() - before; got != replays {
-		t.Errorf("%d of %d replays were recorded", got, replays)
-	}
+		before := log.count()
+		for range replays {
+			login.Exchange(soon(t), "replay", csr)
+		}
+		if got := log.count() - before; got != replays {
+			t.Errorf("%d of %d replays were recorded", got, replays)
+		}
+	})
 }
 
 func TestJWTLoginFailsIfTheRequiredAuditLogFails(t *testing.T) {
 	t.Parallel()
-	h := newEnrolCluster(t)
-	log := &fakeAuditLog{fail: store.Errorf(store.CodeRefused, "the audit log is full")}
-	login := serveLogins(t, h, log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
-		e, err := h.certify(cluster.EnrolRequest{CSR: req.CSR}, access.Actor{})
-		return &cluster.LoginAnswer{Enrolment: e}, err
+	simnet.Run(t, func(t *testing.T) {
+		h := newEnrolCluster(t)
+		log := &fakeAuditLog{fail: store.Errorf(store.CodeRefused, "the audit log is full")}
+		login := serveLogins(t, h, log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+			e, err := h.certify(cluster.EnrolRequest{CSR: req.CSR}, access.Actor{})
+			return &cluster.LoginAnswer{Enrolment: e}, err
+		})
+		if e, err := login.Exchange(soon(t), "jwt", request(t).CSR); e != nil || !errors.Is(err, store.ErrRefused) {
+			t.Errorf("got %v, %v", e, err)
+		}
 	})
-	if e, err := login.Exchange(soon(t), "jwt", request(t).CSR); e != nil || !errors.Is(err, store.ErrRefused) {
-		t.Errorf("got %v, %v", e, err)
-	}
 }
 
 func TestTrustCallsToOlderNodesSuggestAnUpgrade(t *testing.T) {
 	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
 
-	// An earlier version sees a login as a request with neither a token nor a CSR.
-	l, login := listenForLogins(t, newEnrolCluster(t))
-	go func() {
-		if conn, err := l.Accept(); err == nil {
-			defer conn.Close()
-			wire.ReadJSON(conn, 8<<10, new(struct{}))
-			wire.WriteJSON(conn, wire.Reply[*cluster.Enrolment]{Err: store.Errorf(store.CodeInvalid, "invalid certificate request")})
+		// An earlier version sees a login as a request with neither a token nor a CSR.
+		l, login := listenForLogins(t, newEnrolCluster(t))
+		go func() {
+			if conn, err := l.Accept(); err == nil {
+				defer conn.Close()
+				wire.ReadJSON(conn, 8<<10, new(struct{}))
+				wire.WriteJSON(conn, wire.Reply[*cluster.Enrolment]{Err: store.Errorf(store.CodeInvalid, "invalid certificate request")})
+			}
+		}()
+		_, atOlderServer := login.Describe(soon(t))
+
+		leader := netrpc.NewServer()
+		if err := leader.RegisterName("Peer", peerWithoutPolicy{}); err != nil {
+			t.Fatal(err)
 		}
-	}()
-	_, atOlderServer := login.Describe(soon(t))
-
-	leader := netrpc.NewServer()
-	if err := leader.RegisterName("Peer", peerWithoutPolicy{}); err != nil {
-		t.Fatal(err)
-	}
-	f := &fake{img: store.NewImage(), leader: &cluster.Member{ID: "id-2", Name: "n2"}}
-	f.dial = func(cluster.Member, string) (net.Conn, error) {
-		near, far := net.Pipe()
-		t.Cleanup(func() { near.Close() })
-		go leader.ServeCodec(wire.NewServerCodec(far, someCaller()))
-		return near, nil
-	}
-	s, err := server.New(trustingNode{fake: f}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin := server.Caller{Actor: access.Local("0")}
-	_, atOlderLeader := server.ClusterCreateTrust.Do(soon(t), s, admin, mutation.Trust{})
-
-	for _, err := range []error{atOlderServer, atOlderLeader} {
-		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "runs an earlier version") {
-			t.Errorf("got %v", err)
+		f := &fake{img: store.NewImage(), leader: &cluster.Member{ID: "id-2", Name: "n2"}}
+		f.dial = func(cluster.Member, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			t.Cleanup(func() { near.Close() })
+			go leader.ServeCodec(wire.NewServerCodec(far, someCaller()))
+			return near, nil
 		}
-	}
+		s, err := server.New(trustingNode{fake: f}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		admin := server.Caller{Actor: access.Local("0")}
+		_, atOlderLeader := server.ClusterCreateTrust.Do(soon(t), s, admin, mutation.Trust{})
+
+		for _, err := range []error{atOlderServer, atOlderLeader} {
+			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "runs an earlier version") {
+				t.Errorf("got %v", err)
+			}
+		}
+	})
 }
 
 // An ampersand takes one byte in the state, and six in a message.
 func TestTrustsAreListedInPages(t *testing.T) {
 	t.Parallel()
-	const count = 1000 // the documented limit
-	docs := map[string]string{}
-	for i := range count {
-		name := fmt.Sprint("ci", i)
-		docs[applier.TrustPath(name)] = string(store.Encode(&mutation.TrustRecord{Trust: mutation.Trust{Name: name, JWKS: strings.Repeat("&", 1<<10)}}))
-	}
-	c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, docs)})
-	all, err := c.Trusts(soon(t), cluster.TrustsRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(all.Items) != count {
-		t.Errorf("got %d trusts, want %d", len(all.Items), count)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		const count = 1000 // the documented limit
+		docs := map[string]string{}
+		for i := range count {
+			name := fmt.Sprint("ci", i)
+			docs[applier.TrustPath(name)] = string(store.Encode(&mutation.TrustRecord{Trust: mutation.Trust{Name: name, JWKS: strings.Repeat("&", 1<<10)}}))
+		}
+		c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, docs)})
+		all, err := c.Trusts(soon(t), cluster.TrustsRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(all.Items) != count {
+			t.Errorf("got %d trusts, want %d", len(all.Items), count)
+		}
+	})
 }
 
 func TestDryRunLoginReportsUnavailableIssuerKeys(t *testing.T) {

@@ -14,33 +14,32 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // Retrying a port that does not speak TLS would not help.
 func TestNonTLSPortFailsImmediately(t *testing.T) {
 	t.Parallel()
-	web, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer web.Close()
-	go func() {
-		for {
-			conn, err := web.Accept()
-			if err != nil {
-				return
+	simnet.Run(t, func(t *testing.T) {
+		web := listen(t, "tcp", "127.0.0.1:0")
+		go func() {
+			for {
+				conn, err := web.Accept()
+				if err != nil {
+					return
+				}
+				go func() {
+					defer conn.Close()
+					io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n")
+					io.Copy(io.Discard, conn) // otherwise a TCP reset discards the response
+				}()
 			}
-			go func() {
-				defer conn.Close()
-				io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n")
-				io.Copy(io.Discard, conn) // otherwise a TCP reset discards the response
-			}()
-		}
-	}()
-	ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
-	_, err = clientOf(t, &ana, web.Addr().String()).Status(soon(t))
-	wantDenied(t, "status", err, "is not a cpctl node: it does not use TLS", "cpctl context show")
+		}()
+		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
+		_, err := clientOf(t, &ana, web.Addr().String()).Status(soon(t))
+		wantDenied(t, "status", err, "is not a cpctl node: it does not use TLS", "cpctl context show")
+	})
 }
 
 // An unknown host is a permanent error, unless another server may still come up.

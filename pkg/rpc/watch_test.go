@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 var errEnough = errors.New("enough")
@@ -29,8 +29,7 @@ type watched struct {
 }
 
 func newWatched(t *testing.T) watched {
-	t.Parallel()
-	m, _ := embeddedtest.Start(t)
+	m, _ := startMember(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return watched{m.Client(), t, ctx}
@@ -60,66 +59,75 @@ func (w watched) next(args cluster.WatchRequest) (objects []string, cursor strin
 }
 
 func TestWatchResumesAfterEachRevision(t *testing.T) {
-	w := newWatched(t)
-	w.write(mutation.OpTenantCreate, "", "acme", "")
-	objects, cursor := w.next(cluster.WatchRequest{})
-	if len(objects) > 0 {
-		t.Errorf("a watch without a cursor began with %v, want no changes", objects)
-	}
-
-	w.write(mutation.OpScopeCreate, "acme", "a", "")
-	w.write(mutation.OpTenantCreate, "", "other", "")
-	w.write(mutation.OpScopeCreate, "acme", "b", "")
-	for _, want := range []string{"scope/acme/a", "scope/acme/b"} {
-		objects, cursor = w.next(cluster.WatchRequest{Cursor: cursor, Filter: cluster.HistoryFilter{Tenant: "acme"}})
-		if !slices.Equal(objects, []string{want}) {
-			t.Errorf("got %v, want %s", objects, want)
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		w := newWatched(t)
+		w.write(mutation.OpTenantCreate, "", "acme", "")
+		objects, cursor := w.next(cluster.WatchRequest{})
+		if len(objects) > 0 {
+			t.Errorf("a watch without a cursor began with %v, want no changes", objects)
 		}
-	}
+
+		w.write(mutation.OpScopeCreate, "acme", "a", "")
+		w.write(mutation.OpTenantCreate, "", "other", "")
+		w.write(mutation.OpScopeCreate, "acme", "b", "")
+		for _, want := range []string{"scope/acme/a", "scope/acme/b"} {
+			objects, cursor = w.next(cluster.WatchRequest{Cursor: cursor, Filter: cluster.HistoryFilter{Tenant: "acme"}})
+			if !slices.Equal(objects, []string{want}) {
+				t.Errorf("got %v, want %s", objects, want)
+			}
+		}
+	})
 }
 
 func TestWatchDeliversARevisionOfSeveralPagesAtOnce(t *testing.T) {
-	w := newWatched(t)
-	w.write(mutation.OpTenantCreate, "", "acme", "")
-	const clients = 20
-	for i := range clients {
-		w.write(mutation.OpClientCreate, "acme", fmt.Sprint("c", i), fmt.Sprintf(`{"grant_types": ["client_credentials"], "settings": {"note": %q}}`, strings.Repeat("x", 40<<10)))
-	}
-	_, cursor := w.next(cluster.WatchRequest{})
-	w.write(mutation.OpTenantDelete, "", "acme", "")
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		w := newWatched(t)
+		w.write(mutation.OpTenantCreate, "", "acme", "")
+		const clients = 20
+		for i := range clients {
+			w.write(mutation.OpClientCreate, "acme", fmt.Sprint("c", i), fmt.Sprintf(`{"grant_types": ["client_credentials"], "settings": {"note": %q}}`, strings.Repeat("x", 40<<10)))
+		}
+		_, cursor := w.next(cluster.WatchRequest{})
+		w.write(mutation.OpTenantDelete, "", "acme", "")
 
-	after, _ := cluster.ParseCursor(cursor)
-	if page, err := w.History(w.ctx, cluster.HistoryRequest{Query: cluster.HistoryQuery{After: after}}); err != nil || page.Skip == 0 {
-		t.Fatalf("the deletion fits into one page, or History failed: %v", err)
-	}
-	objects, _ := w.next(cluster.WatchRequest{Cursor: cursor})
-	objects = slices.DeleteFunc(objects, func(name string) bool { return !strings.HasPrefix(name, "client/") })
-	if len(objects) != clients {
-		t.Errorf("the first call has %d clients, want %d", len(objects), clients)
-	}
+		after, _ := cluster.ParseCursor(cursor)
+		if page, err := w.History(w.ctx, cluster.HistoryRequest{Query: cluster.HistoryQuery{After: after}}); err != nil || page.Skip == 0 {
+			t.Fatalf("the deletion fits into one page, or History failed: %v", err)
+		}
+		objects, _ := w.next(cluster.WatchRequest{Cursor: cursor})
+		objects = slices.DeleteFunc(objects, func(name string) bool { return !strings.HasPrefix(name, "client/") })
+		if len(objects) != clients {
+			t.Errorf("the first call has %d clients, want %d", len(objects), clients)
+		}
+	})
 }
 
 func TestWatchEndsWithAnError(t *testing.T) {
-	w := newWatched(t)
-	w.write(mutation.OpTenantCreate, "", "acme", "")
-	w.write(mutation.OpTenantCreate, "", "beta", "")
-	for cursor, want := range map[string]error{
-		"1-0123456789abcdef":  rpc.ErrHistoryGap, // from another cluster
-		"99-0123456789abcdef": rpc.ErrHistoryGap, // from before a recovery
-		"yesterday":           store.ErrInvalid,
-	} {
-		err := w.Watch(w.ctx, cluster.WatchRequest{Cursor: cursor}, func([]cluster.HistoryChange, string) error { return errEnough })
-		if !errors.Is(err, want) {
-			t.Errorf("Watch from %s = %v, want %v", cursor, err, want)
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		w := newWatched(t)
+		w.write(mutation.OpTenantCreate, "", "acme", "")
+		w.write(mutation.OpTenantCreate, "", "beta", "")
+		for cursor, want := range map[string]error{
+			"1-0123456789abcdef":  rpc.ErrHistoryGap, // from another cluster
+			"99-0123456789abcdef": rpc.ErrHistoryGap, // from before a recovery
+			"yesterday":           store.ErrInvalid,
+		} {
+			err := w.Watch(w.ctx, cluster.WatchRequest{Cursor: cursor}, func([]cluster.HistoryChange, string) error { return errEnough })
+			if !errors.Is(err, want) {
+				t.Errorf("Watch from %s = %v, want %v", cursor, err, want)
+			}
 		}
-	}
 
-	ctx, cancel := context.WithCancel(w.ctx)
-	defer cancel()
-	err := w.Watch(ctx, cluster.WatchRequest{}, func([]cluster.HistoryChange, string) error { cancel(); return nil })
-	if err != context.Canceled {
-		t.Errorf("Watch = %v, want context.Canceled", err)
-	}
+		ctx, cancel := context.WithCancel(w.ctx)
+		defer cancel()
+		err := w.Watch(ctx, cluster.WatchRequest{}, func([]cluster.HistoryChange, string) error { cancel(); return nil })
+		if err != context.Canceled {
+			t.Errorf("Watch = %v, want context.Canceled", err)
+		}
+	})
 }
 
 // lines passes each write to a channel.
@@ -128,26 +136,29 @@ type lines chan string
 func (l lines) Write(b []byte) (int, error) { l <- string(b); return len(b), nil }
 
 func TestWatchExampleReloadsAfterAGap(t *testing.T) {
-	w := newWatched(t)
-	w.write(mutation.OpTenantCreate, "", "acme", "")
-	ctx, cancel := context.WithCancel(w.ctx)
-	out, done := make(lines, 100), make(chan error)
-	go func() { done <- printChanges(ctx, w.Client, "99-0123456789abcdef", out) }()
-	want := func(line string) {
-		select {
-		case got := <-out:
-			if got != line {
-				t.Errorf("got %q, want %q", got, line)
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		w := newWatched(t)
+		w.write(mutation.OpTenantCreate, "", "acme", "")
+		ctx, cancel := context.WithCancel(w.ctx)
+		out, done := make(lines, 100), make(chan error)
+		go func() { done <- printChanges(ctx, w.Client, "99-0123456789abcdef", out) }()
+		want := func(line string) {
+			select {
+			case got := <-out:
+				if got != line {
+					t.Errorf("got %q, want %q", got, line)
+				}
+			case err := <-done:
+				t.Fatal(err)
 			}
-		case err := <-done:
-			t.Fatal(err)
 		}
-	}
-	want("loaded 7 objects\n")
-	w.write(mutation.OpClientCreate, "acme", "batch", `{"grant_types": ["client_credentials"]}`)
-	want("client/acme/batch changed by client.create\n")
-	cancel()
-	<-done
+		want("loaded 7 objects\n")
+		w.write(mutation.OpClientCreate, "acme", "batch", `{"grant_types": ["client_credentials"]}`)
+		want("client/acme/batch changed by client.create\n")
+		cancel()
+		<-done
+	})
 }
 
 func TestClientWithoutServersReturnsAnError(t *testing.T) {

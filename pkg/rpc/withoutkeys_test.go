@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // oldServer is a server from a release that cannot restore without keys. It reports
@@ -23,11 +24,7 @@ type oldServer struct {
 func newOldServer(t *testing.T) *oldServer {
 	t.Helper()
 	e := &oldServer{path: socketPath(t), asked: make(chan string, 9), taken: make(chan string, 9)}
-	l, err := net.Listen("unix", e.path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
+	l := listen(t, "unix", e.path)
 	go func() {
 		for {
 			conn, err := l.Accept()
@@ -63,55 +60,59 @@ func (e *oldServer) serve(conn net.Conn) {
 
 func TestOlderServerRejectsARestoreWithoutKeys(t *testing.T) {
 	t.Parallel()
-	archive := strings.Repeat("an archive of several chunks ", 40_000) // larger than a socket buffer
-	for _, through := range []string{"the server itself", "a follower of this release"} {
-		old := newOldServer(t)
-		c := NewClient(Options{Servers: []string{"unix:" + old.path}})
-		defer c.Close()
-		if through != "the server itself" {
-			c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
-				dial: func(_ cluster.Member, protocol string) (net.Conn, error) {
-					return dialSocket(soon(t), old.path, protocol)
-				}})
+	simnet.Run(t, func(t *testing.T) {
+		archive := strings.Repeat("an archive of several chunks ", 40_000) // larger than a socket buffer
+		for _, through := range []string{"the server itself", "a follower of this release"} {
+			old := newOldServer(t)
+			c := NewClient(Options{Servers: []string{"unix:" + old.path}})
+			defer c.Close()
+			if through != "the server itself" {
+				c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
+					dial: func(_ cluster.Member, protocol string) (net.Conn, error) {
+						return dialSocket(soon(t), old.path, protocol)
+					}})
+			}
+			_, err := c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{WithoutKeys: true})
+			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "nothing was changed") {
+				t.Errorf("through %s: %v, want a refusal", through, err)
+			}
+			if got := <-old.asked; got != wire.StreamRestoreWithoutKeys || len(old.taken) > 0 {
+				t.Errorf("through %s: it was asked for %q, and took %d archives", through, got, len(old.taken))
+			}
+			if _, err := c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{}); err != nil || <-old.taken != archive {
+				t.Errorf("through %s: a whole restore: %v", through, err)
+			}
 		}
-		_, err := c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{WithoutKeys: true})
-		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "nothing was changed") {
-			t.Errorf("through %s: %v, want a refusal", through, err)
-		}
-		if got := <-old.asked; got != wire.StreamRestoreWithoutKeys || len(old.taken) > 0 {
-			t.Errorf("through %s: it was asked for %q, and took %d archives", through, got, len(old.taken))
-		}
-		if _, err := c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{}); err != nil || <-old.taken != archive {
-			t.Errorf("through %s: a whole restore: %v", through, err)
-		}
-	}
+	})
 }
 
 func TestRestoreWithoutKeysIsForwardedToTheLeader(t *testing.T) {
 	t.Parallel()
-	var got []cluster.RestoreRequest
-	leader := &fake{leads: true, asked: func(args cluster.RestoreRequest) { got = append(got, args) }, restore: func(archive io.Reader) (*cluster.Restored, error) {
-		_, err := io.Copy(io.Discard, archive)
-		return &cluster.Restored{NewKeys: 3}, err
-	}}
-	direct, path := serveFake(t, leader)
-	passed, _ := serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
-		dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
-	for _, c := range []*Client{direct, passed} {
-		r, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{WithoutKeys: true})
-		if err != nil || r.NewKeysets != 3 {
-			t.Errorf("%+v, %v", r, err)
+	simnet.Run(t, func(t *testing.T) {
+		var got []cluster.RestoreRequest
+		leader := &fake{leads: true, asked: func(args cluster.RestoreRequest) { got = append(got, args) }, restore: func(archive io.Reader) (*cluster.Restored, error) {
+			_, err := io.Copy(io.Discard, archive)
+			return &cluster.Restored{NewKeys: 3}, err
+		}}
+		direct, path := serveFake(t, leader)
+		passed, _ := serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
+			dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
+		for _, c := range []*Client{direct, passed} {
+			r, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{WithoutKeys: true})
+			if err != nil || r.NewKeysets != 3 {
+				t.Errorf("%+v, %v", r, err)
+			}
+			if _, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil {
+				t.Error(err)
+			}
 		}
-		if _, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil {
-			t.Error(err)
+		for i, args := range got {
+			if args.WithoutKeys != (i%2 == 0) {
+				t.Errorf("restore %d came without keys: %v", i, args.WithoutKeys)
+			}
 		}
-	}
-	for i, args := range got {
-		if args.WithoutKeys != (i%2 == 0) {
-			t.Errorf("restore %d came without keys: %v", i, args.WithoutKeys)
+		if len(got) != 4 {
+			t.Errorf("%d restores, want 4", len(got))
 		}
-	}
-	if len(got) != 4 {
-		t.Errorf("%d restores, want 4", len(got))
-	}
+	})
 }

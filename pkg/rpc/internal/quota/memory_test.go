@@ -40,67 +40,69 @@ func pipeOf(t *testing.T, who *Quota) (wire.ServerCodec, net.Conn) {
 
 func TestCallsOverTheMemoryQuotaAreNotRead(t *testing.T) {
 	t.Parallel()
-	g := NewCallers()
-	ana, _, err := g.Add(person("ana"), wire.ProtocolRPC, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, client := pipeOf(t, ana)
-	body := `{"args":{}}`
-	most := memoryPerIdentity / int(memoryFor(len(frameOf(0, "Cluster.List", body))-4, wire.PageBytes))
-	read := make(chan uint64, most+2)
-	go func() {
-		for {
-			var head rpc.Request
-			if c.ReadRequestHeader(&head) != nil {
-				close(read)
-				return
+	synctest.Test(t, func(t *testing.T) {
+		g := NewCallers()
+		ana, _, err := g.Add(person("ana"), wire.ProtocolRPC, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, client := pipeOf(t, ana)
+		body := `{"args":{}}`
+		most := memoryPerIdentity / int(memoryFor(len(frameOf(0, "Cluster.List", body))-4, wire.PageBytes))
+		read := make(chan uint64, most+2)
+		go func() {
+			for {
+				var head rpc.Request
+				if c.ReadRequestHeader(&head) != nil {
+					close(read)
+					return
+				}
+				read <- head.Seq
 			}
-			read <- head.Seq
-		}
-	}()
-	go func() {
-		for n := range most + 1 {
-			client.Write(frameOf(uint64(n), "Cluster.List", body))
-		}
-	}()
-	for range most {
-		<-read
-	}
-	select {
-	case n := <-read:
-		t.Errorf("call %d was read with no room for it", n)
-	case <-time.After(50 * time.Millisecond):
-	}
-	other, _, err := g.Add(person("bob"), wire.ProtocolRPC, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	size, err := other.Take(t.Context(), 0, 0)
-	if err != nil {
-		t.Errorf("another person: %v", err)
-	}
-	other.Give(size)
-	go c.WriteResponse(&rpc.Response{Seq: 0}, struct{}{})
-	go func() {
-		for b := make([]byte, 4096); ; {
-			if _, err := client.Read(b); err != nil {
-				return
+		}()
+		go func() {
+			for n := range most + 1 {
+				client.Write(frameOf(uint64(n), "Cluster.List", body))
 			}
+		}()
+		for range most {
+			<-read
 		}
-	}()
-	if n := <-read; n != uint64(most) {
-		t.Errorf("then call %d was read, want %d", n, most)
-	}
-	for n := range most {
-		c.WriteResponse(&rpc.Response{Seq: uint64(n + 1)}, struct{}{})
-	}
-	client.Close()
-	for range read {
-	}
-	if !ana.memory.TryTake(memoryPerIdentity) || !g.memory.TryTake(totalMemory) {
-		t.Error("memory is still reserved at the end")
-	}
+		select {
+		case n := <-read:
+			t.Errorf("call %d was read with no room for it", n)
+		case <-time.After(50 * time.Millisecond):
+		}
+		other, _, err := g.Add(person("bob"), wire.ProtocolRPC, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		size, err := other.Take(t.Context(), 0, 0)
+		if err != nil {
+			t.Errorf("another person: %v", err)
+		}
+		other.Give(size)
+		go c.WriteResponse(&rpc.Response{Seq: 0}, struct{}{})
+		go func() {
+			for b := make([]byte, 4096); ; {
+				if _, err := client.Read(b); err != nil {
+					return
+				}
+			}
+		}()
+		if n := <-read; n != uint64(most) {
+			t.Errorf("then call %d was read, want %d", n, most)
+		}
+		for n := range most {
+			c.WriteResponse(&rpc.Response{Seq: uint64(n + 1)}, struct{}{})
+		}
+		client.Close()
+		for range read {
+		}
+		if !ana.memory.TryTake(memoryPerIdentity) || !g.memory.TryTake(totalMemory) {
+			t.Error("memory is still reserved at the end")
+		}
+	})
 }
 
 func TestDuplicateSequenceNumberIsRejected(t *testing.T) {

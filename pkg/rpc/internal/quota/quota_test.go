@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -78,30 +79,32 @@ func TestSocketConnectionsAreLimitedPerUser(t *testing.T) {
 
 func TestNewNodeConnectionEvictsTheOldest(t *testing.T) {
 	t.Parallel()
-	g := NewCallers()
-	near, far := net.Pipe()
-	defer far.Close()
-	node := access.Actor{Role: access.Node, Name: "n2"}
-	if _, _, err := g.Add(node, wire.ProtocolRPC, near); err != nil {
-		t.Fatal(err)
-	}
-	for n := range 2 * maxConnsPerNode {
-		a, b := net.Pipe()
-		defer a.Close()
-		defer b.Close()
-		if _, _, err := g.Add(node, wire.ProtocolRPC, a); err != nil {
-			t.Fatalf("connection %d: %v", n+2, err)
+	synctest.Test(t, func(t *testing.T) {
+		g := NewCallers()
+		near, far := net.Pipe()
+		defer far.Close()
+		node := access.Actor{Role: access.Node, Name: "n2"}
+		if _, _, err := g.Add(node, wire.ProtocolRPC, near); err != nil {
+			t.Fatal(err)
 		}
-	}
-	far.SetDeadline(time.Now().Add(30 * time.Second))
-	if _, err := far.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the oldest connection: %v, want it closed", err)
-	}
-	n := 0
-	g.nodes.Each("node/n2 "+wire.ProtocolRPC, func(net.Conn) { n++ })
-	if n != maxConnsPerNode {
-		t.Errorf("%d connections, want %d", n, maxConnsPerNode)
-	}
+		for n := range 2 * maxConnsPerNode {
+			a, b := net.Pipe()
+			defer a.Close()
+			defer b.Close()
+			if _, _, err := g.Add(node, wire.ProtocolRPC, a); err != nil {
+				t.Fatalf("connection %d: %v", n+2, err)
+			}
+		}
+		far.SetDeadline(time.Now().Add(30 * time.Second))
+		if _, err := far.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("the oldest connection: %v, want it closed", err)
+		}
+		n := 0
+		g.nodes.Each("node/n2 "+wire.ProtocolRPC, func(net.Conn) { n++ })
+		if n != maxConnsPerNode {
+			t.Errorf("%d connections, want %d", n, maxConnsPerNode)
+		}
+	})
 }
 
 func TestOneTrustOrTenantCannotUseAllConnections(t *testing.T) {

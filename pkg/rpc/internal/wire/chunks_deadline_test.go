@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -20,14 +21,16 @@ func (c *timedConn) SetReadDeadline(t time.Time) error { c.deadline = t; return 
 // Without a deadline for each chunk, a peer that sends nothing would hold a
 // stream open for an hour.
 func TestEachChunkHasADeadline(t *testing.T) {
-	c := &timedConn{}
-	if err := WriteChunk(&c.data, []byte("chunk")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := readChunk(DeadlineConn{Conn: c}, 10, nil); err != nil {
-		t.Fatal(err)
-	}
-	if left := time.Until(c.deadline); left <= 0 || left > StreamStall {
-		t.Errorf("the chunk has %s to arrive, want %s", left, StreamStall)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := &timedConn{}
+		if err := WriteChunk(&c.data, []byte("chunk")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readChunk(DeadlineConn{Conn: c}, 10, nil); err != nil {
+			t.Fatal(err)
+		}
+		if left := time.Until(c.deadline); left <= 0 || left > StreamStall {
+			t.Errorf("the chunk has %s to arrive, want %s", left, StreamStall)
+		}
+	})
 }

@@ -230,9 +230,9 @@ func (s *stream) findLiveServer(ctx context.Context) error {
 			}
 			if wire.IsSilence(err) {
 				s.failures.record(ctx, server, err)
-				if !deadlinePassed(ctx) {
-					c.reportWait(began, server, err, conn != nil)
-				}
+			}
+			if !deadlinePassed(ctx) {
+				c.reportWait(began, server, err, conn != nil)
 			}
 		}
 

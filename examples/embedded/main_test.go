@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -26,6 +25,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -73,7 +73,7 @@ func newTerminal(t *testing.T) *terminal {
 	}
 
 	pairs := []string{publicURL, publicURL}
-	host := fmt.Sprintf("127.%d.%d.1", 64+rand.IntN(128), rand.IntN(256)) // no other test takes its ports
+	host := loopback.Host() // no other test takes its ports
 	for _, port := range []string{"7700", "7701", "7702", "8080", "8081", "8082"} {
 		free, err := net.Listen("tcp", host+":0")
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,30 +16,21 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider/node"
+	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-func freeAddress(t *testing.T, host string) string {
-	t.Helper()
-	l, err := net.Listen("tcp", host+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 // TestLoginThroughAMirror runs the commands in the package comment.
 func TestLoginThroughAMirror(t *testing.T) {
-	nodeAddress := freeAddress(t, "127.0.0.1")
+	nodeAddress := live.ReserveAddress(t)
 	n, err := node.Start("--listen", nodeAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { n.Remove() })
 	text := strings.NewReplacer(
-		"127.0.0.1:8080", freeAddress(t, "127.0.0.1"),
-		"127.0.0.1:8081", freeAddress(t, "127.0.0.1"),
+		"127.0.0.1:8080", live.ReserveAddress(t),
+		"127.0.0.1:8081", live.ReserveAddress(t),
 		"$PWD", n.Dir,
 		"//\t", "",
 	).Replace(fileText(t, "main.go"))

@@ -5,12 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // If the port is in use, no cluster is created, so the next start can still use
 // --join.
 func TestBootstrapCreatesNothingIfThePortIsInUse(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	taken, err := net.Listen("tcp", loopback.Host()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

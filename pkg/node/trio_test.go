@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -33,6 +32,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -67,6 +67,7 @@ type trio struct {
 	behind     time.Duration // Config.behind: time until a member counts as lagging
 	standstill time.Duration // Config.standstill: time until a leader with a hung log steps back
 	clock      atomic.Int64  // offset of every node's clock, in nanoseconds
+	hosts      sync.Map      // node name -> string, its IP address unless where has one
 	free       sync.Map      // node name -> uint64, free disk space; plenty if absent
 	off        sync.Map      // node name -> time.Duration, an extra offset for its clock
 	says       sync.Map      // node name -> func(*Progress), which edits the progress that it reports
@@ -299,17 +300,8 @@ func (c *trio) listen(name string) string {
 	if at, ok := c.where[name]; ok {
 		return at
 	}
-	return c.loopback(name) + ":0"
-}
-
-// loopback returns a loopback address for this node alone. A node keeps its first
-// port, and on 127.0.0.1 another process could take that port while the node is
-// stopped.
-func (c *trio) loopback(name string) string {
-	h := fnv.New32a()
-	fmt.Fprint(h, os.Getpid(), c.t.Name(), name)
-	sum := h.Sum32()
-	return fmt.Sprintf("127.%d.%d.%d", 64+sum%128, sum>>8%256, 1+sum>>16%254)
+	host, _ := c.hosts.LoadOrStore(name, loopback.Host())
+	return host.(string) + ":0"
 }
 
 func (c *trio) stepped(n *Node, at string) error {

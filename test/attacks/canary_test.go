@@ -14,7 +14,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +30,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // canaries holds secrets and the places in which to search for them. Text that is known to be
@@ -256,12 +256,7 @@ func foundTapped(t *testing.T) (*target, []*tap) {
 	c := &target{Cluster: live.New(t), t: t, address: map[string]string{}}
 	var taps []*tap
 	for i := range 3 {
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.7:0", 200+i, os.Getpid()%250))
-		if err != nil {
-			t.Fatal(err)
-		}
-		listen := ln.Addr().String()
-		ln.Close()
+		listen := loopback.FreeAddress(t)
 		p := newTap(t, listen)
 		taps = append(taps, p)
 		n := c.Add("--listen", listen, "--advertise", p.address(), "--log-level", "debug", "--snapshot-threshold", "8", "--snapshot-interval", "1s")

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // patience is the timeout for every wait. It allows for a busy machine, and only a
@@ -52,7 +52,7 @@ type process struct {
 
 func newFleet(e *testscript.Env) *fleet {
 	f := &fleet{t: e.T().(testing.TB), dir: e.WorkDir, vars: e.Vars, nodes: map[string]*process{}}
-	f.host = fmt.Sprintf("127.62.%d.%d", rand.IntN(256), 1+rand.IntN(254))
+	f.host = loopback.Host()
 	e.Defer(f.end)
 	return f
 }

@@ -5,8 +5,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"sync"
@@ -17,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // want runs a command, logs its output, and checks its exit code and that the
@@ -171,10 +170,6 @@ func TestRemovedNodeExitsAtEveryStart(t *testing.T) {
 	}
 }
 
-func randomAddress() string {
-	return fmt.Sprintf("127.%d.%d.%d:0", 64+rand.IntN(128), rand.IntN(256), 1+rand.IntN(254))
-}
-
 // All nodes restart at new addresses. It is enough to tell one of them where
 // the others are.
 func TestClusterRestartsAtNewAddresses(t *testing.T) {
@@ -190,7 +185,7 @@ func TestClusterRestartsAtNewAddresses(t *testing.T) {
 	var there []string
 	for i := len(c.Nodes) - 1; i >= 0; i-- {
 		n := c.Nodes[i]
-		n.Flags = append(n.Flags, "--listen", randomAddress())
+		n.Flags = append(n.Flags, "--listen", loopback.Host()+":0")
 		if i == 0 {
 			n.Flags = append(n.Flags, "--join", strings.Join(there, ","))
 		}

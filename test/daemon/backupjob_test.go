@@ -23,6 +23,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/issuer"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -200,7 +201,7 @@ const s3Secret = "YOUR_SECRET"
 // the manual's rclone.conf, with that server as its endpoint.
 func startS3(t *testing.T, rclone string) (config string) {
 	const bucket = "acme-backups"
-	dir, address := t.TempDir(), freeAddress(t)
+	dir, address := t.TempDir(), loopback.FreeAddress(t)
 	if err := os.Mkdir(filepath.Join(dir, bucket), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -4,10 +4,7 @@ package daemon
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -139,22 +137,10 @@ func containers(t *testing.T, volumes string) (all []*container) {
 		}
 		args = slices.DeleteFunc(args, func(a string) bool { return a == "--advertise" || a == "127.0.0.1:7700" })
 		environ := live.Environ(volumes, "CPCTL_DATA_DIR="+filepath.Join(volumes, name),
-			"CPCTL_LISTEN="+freeAddress(t), "CPCTL_HTTP="+freeAddress(t))
+			"CPCTL_LISTEN="+loopback.FreeAddress(t), "CPCTL_HTTP="+loopback.FreeAddress(t))
 		all = append(all, &container{name: name, args: args, environ: environ, health: health[1:]})
 	}
 	return all
-}
-
-// freeAddress returns an unused loopback address. It picks a random host, because on
-// 127.0.0.1 another test could take the port while the server is down.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", fmt.Sprintf("127.63.%d.%d:0", rand.IntN(256), 1+rand.IntN(254)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func (c *container) start(t *testing.T) {
@@ -248,7 +234,7 @@ func TestComposeMirrorPublishesFilesForTheAuthServer(t *testing.T) {
 		t.Error("the mirror has no health check")
 	}
 	mirror := prepare("mirror", services["mirror"].Command...)
-	mirror.environ = append(mirror.environ, "CPCTL_HTTP="+freeAddress(t)) // the container image sets this variable
+	mirror.environ = append(mirror.environ, "CPCTL_HTTP="+loopback.FreeAddress(t)) // the container image sets this variable
 	mirror.start(t)
 	defer mirror.kill(t)
 	if err := poll.Retry(live.Patience, func() error { return checkServerVolume(filepath.Join(c.Dir, "volume-published")) }); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // Prometheus scrapes three nodes. When the leader is killed, the alert about a lost member
@@ -48,7 +49,7 @@ func TestAlertFiresForAKilledLeader(t *testing.T) {
 		}
 	}
 
-	address := freeAddress(t)
+	address := loopback.FreeAddress(t)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // The configurations for docs/reference/registration.md run in real proxies, in front of three nodes and two
@@ -52,13 +53,13 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 			followers := c.Followers()
 			followers[0].Kill()
 			snippet = strings.NewReplacer(
-				"10.0.0.1:7790", freeAddress(t), "10.0.0.2:7790", followers[1].HTTP("public HTTP"), "10.0.0.3:7790", leader.HTTP("public HTTP"),
-				"10.0.1.1:8080", freeAddress(t), "10.0.1.2:8080", provider.Listener.Addr().String(),
+				"10.0.0.1:7790", loopback.FreeAddress(t), "10.0.0.2:7790", followers[1].HTTP("public HTTP"), "10.0.0.3:7790", leader.HTTP("public HTTP"),
+				"10.0.1.1:8080", loopback.FreeAddress(t), "10.0.1.2:8080", provider.Listener.Addr().String(),
 			).Replace(snippet)
 			const registration = `{"redirect_uris": ["https://app.example/cb"]}`
 
 			// With the first documented configuration, the nodes receive only registration requests.
-			address := freeAddress(t)
+			address := loopback.FreeAddress(t)
 			startProxy(t, command(t, program, snippet, address), address)
 			for _, r := range []struct{ path, body string }{
 				{"/jwks.json", ""}, {"/.well-known/openid-configuration", ""}, {"/.well-known/oauth-authorization-server/t/acme", ""},
@@ -78,7 +79,7 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 			}
 
 			// With the second configuration, the nodes also serve the metadata and the keys.
-			address = freeAddress(t)
+			address = loopback.FreeAddress(t)
 			startProxy(t, command(t, program, strings.Replace(snippet, patterns[1], patterns[2], 1), address), address)
 
 			// Reads succeed from the start, and registrations once the proxy has noticed the failure.

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/issuer"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -185,7 +186,7 @@ func TestKubernetesGateHasTheVersionOfTheNodes(t *testing.T) {
 func TestKubernetesGateLogsInWithItsTrust(t *testing.T) {
 	t.Parallel()
 	pod, c := readManifest(t, "gate.yaml", "Deployment").Spec.Template.Spec, clusterForMirror(t)
-	spec, address, probeAddress := pod.Containers[0], freeAddress(t), freeAddress(t)
+	spec, address, probeAddress := pod.Containers[0], loopback.FreeAddress(t), loopback.FreeAddress(t)
 	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "Gates"), pod, spec)
 	api := httptest.NewServer(http.NotFoundHandler())
 	defer api.Close()
@@ -228,7 +229,7 @@ func TestKubernetesSidecarPublishesFilesForTheAuthServer(t *testing.T) {
 	c := clusterForMirror(t)
 	mounts := mountVolumes(t, c, createKubernetesTrust(t, c, "Deploy"), pod, sidecar)
 
-	probeAddress := freeAddress(t)
+	probeAddress := loopback.FreeAddress(t)
 	mirror := &container{
 		name:    "mirror",
 		args:    mapArgs(t, sidecar.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:7780", probeAddress),

@@ -2,11 +2,11 @@ package live
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"runtime"
 	"testing"
 
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -64,7 +64,7 @@ func newIn(t testing.TB, dir string) *Cluster {
 // Add adds a node without starting it. Nodes are named n1, n2 and so on.
 func (c *Cluster) Add(flags ...string) *Node {
 	name := fmt.Sprintf("n%d", len(c.Nodes)+1)
-	n := &Node{Name: name, Dir: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Flags: flags, t: c.t, address: loopback(), simulator: c.simulator}
+	n := &Node{Name: name, Dir: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Flags: flags, t: c.t, address: loopback.Host() + ":0", simulator: c.simulator}
 	if !c.Simulated() {
 		n.thread = launches()
 	}
@@ -73,13 +73,6 @@ func (c *Cluster) Add(flags ...string) *Node {
 	}
 	c.Nodes = append(c.Nodes, n)
 	return n
-}
-
-// loopback returns a random loopback address with port 0. A node keeps its port
-// across restarts, and on 127.0.0.1 another process could take that port while
-// the node is down.
-func loopback() string {
-	return fmt.Sprintf("127.%d.%d.%d:0", 64+rand.IntN(128), rand.IntN(256), 1+rand.IntN(254))
 }
 
 // Found starts the added nodes one by one, and waits until all are voters. The

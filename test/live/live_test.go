@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -46,7 +47,7 @@ func TestNodeUsesItsDirectoryEnvironmentAndWrapper(t *testing.T) {
 	}
 
 	// A second node on the same directory exits with an error.
-	second := &Node{Name: n.Name, Dir: n.Dir, Log: filepath.Join(c.Dir, "second.log"), t: t, address: loopback(), thread: launches()}
+	second := &Node{Name: n.Name, Dir: n.Dir, Log: filepath.Join(c.Dir, "second.log"), t: t, address: loopback.Host() + ":0", thread: launches()}
 	second.Start()
 	second.Ends(1)
 	second.close()

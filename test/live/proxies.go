@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // proxies is the backend for machines without network namespaces. Each node
@@ -30,12 +32,12 @@ func (s *proxies) String() string { return "a proxy per link" }
 func (s *proxies) join(n *Node) error {
 	// Reserve a port for the node. It stays free after the listener is closed,
 	// because the IP address is random.
-	free, err := net.Listen("tcp", loopback())
+	free, err := net.Listen("tcp", loopback.Host()+":0")
 	if err != nil {
 		return err
 	}
 	address := free.Addr().String()
-	listener, err := net.Listen("tcp", loopback())
+	listener, err := net.Listen("tcp", loopback.Host()+":0")
 	if err = errors.Join(err, free.Close()); err != nil {
 		return err
 	}

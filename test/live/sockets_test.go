@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // Two connections share a source port. socketInode tells them apart by their
@@ -15,7 +17,7 @@ import (
 func TestSocketInodeMatchesBothAddresses(t *testing.T) {
 	var port int
 	for range 2 {
-		listener, err := net.Listen("tcp", loopback())
+		listener, err := net.Listen("tcp", loopback.Host()+":0")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -200,7 +201,7 @@ func TestDevGatePassesTheTokenForAnExchange(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
 	defer api.Close()
 	const grant = "urn:ietf:params:oauth:grant-type:token-exchange"
-	host := fmt.Sprintf("127.61.%d.%d", rand.IntN(256), 1+rand.IntN(254)) // the gate needs the next port too
+	host := loopback.Host() // the gate needs the next port too
 	const resource = "http://localhost:18081/mcp"
 	dir := t.TempDir()
 	manifests := writeFile(t, dir, "acme.yaml", `

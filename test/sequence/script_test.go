@@ -4,7 +4,6 @@ package sequence
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // prelude starts a cluster like that of the test.
@@ -140,7 +140,7 @@ func TestPrintedScriptReproducesTheCommandSequence(t *testing.T) {
 	}
 
 	c.must(os.Symlink(live.Self(), filepath.Join(c.Dir, "cpctl")))
-	host := fmt.Sprintf("127.%d.%d.1", 64+rand.IntN(128), rand.IntN(256)) // the script has fixed ports
+	host := loopback.Host() // the script has fixed ports
 	var stderr strings.Builder
 	bash := exec.Command("bash", "-c", script)
 	bash.Env, bash.Stderr = live.Environ(c.Dir, "PATH="+c.Dir+":"+os.Getenv("PATH"), "H="+host), &stderr

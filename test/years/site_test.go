@@ -4,7 +4,6 @@ package years
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 const (
@@ -38,7 +38,7 @@ func newSite(t *testing.T) *site {
 	if !long.Named() {
 		t.Skip("it runs with: bash .ci/run years")
 	}
-	s := &site{t: t, dir: t.TempDir(), host: fmt.Sprintf("127.200.%d.%d", rand.IntN(256), 1+rand.IntN(254)), running: map[string]*exec.Cmd{}}
+	s := &site{t: t, dir: t.TempDir(), host: loopback.Host(), running: map[string]*exec.Cmd{}}
 	build := exec.Command("go", "build", "-overlay=test/years/testdata/overlay.json", "-ldflags=-w -checklinkname=0", "-o", s.dir, ".", "./cmd/cpctl-provider")
 	build.Dir, build.Stderr = "../..", t.Output()
 	s.check(build.Run())

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // Cluster is a set of nodes under measurement.
@@ -120,8 +121,7 @@ func (c *Cluster) Join(args ...string) (*Node, error) {
 	i := c.joined
 	n := &Node{Name: fmt.Sprintf("n%d", i), Dir: filepath.Join(c.Base, fmt.Sprintf("n%d", i)), profiles: c.Base}
 	n.Files = n.Dir
-	pid := os.Getpid() // gives concurrent benchmarks distinct addresses
-	n.args = append([]string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", fmt.Sprintf("127.%d.%d.%d:0", 64+pid%128, pid>>7%256, i)}, c.Args...)
+	n.args = append([]string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", loopback.Host() + ":0"}, c.Args...)
 	n.args = append(n.args, args...)
 	if c.Files != "" {
 		n.Files = filepath.Join(c.Files, n.Name)

@@ -2,8 +2,6 @@
 package redistest
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -84,8 +82,6 @@ func (s *Server) Restart(t testing.TB) {
 		return err == nil
 	})
 }
-
-func randomHost() string { return fmt.Sprintf("127.64.%d.%d", rand.IntN(256), 1+rand.IntN(254)) }
 
 func (s *Server) options() *redis.Options {
 	return &redis.Options{Network: "unix", Addr: s.Socket, Password: s.password, MaxRetries: -1, DialerRetries: 1}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 const masterName = "main"
@@ -27,20 +28,15 @@ func StartGroup(t testing.TB, password string) *Group {
 	t.Helper()
 	g := &Group{}
 	listen := func(mode string, settings ...string) *Server {
-		// No other test takes the port of a stopped server on a random host.
-		l, err := net.Listen("tcp", randomHost()+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.Close()
-		host, port, _ := net.SplitHostPort(l.Addr().String())
+		address := loopback.FreeAddress(t)
+		host, port, _ := net.SplitHostPort(address)
 		announce := "replica-announce-ip "
 		if mode != "" {
 			announce = "sentinel announce-ip "
 		}
 		settings = append(settings, "bind "+host, "port "+port, announce+host, "protected-mode no", fmt.Sprintf("requirepass %q", password))
 		s := start(t, mode, settings)
-		s.Address, s.password = l.Addr().String(), password
+		s.Address, s.password = address, password
 		return s
 	}
 

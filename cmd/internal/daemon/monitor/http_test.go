@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // node is a fake node that returns the responses a test sets.
@@ -133,7 +134,7 @@ func TestIdleConnectionsAreBounded(t *testing.T) {
 
 // A port that is in use must not prevent the node from running.
 func TestMonitorRetriesUntilItsPortIsFree(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	taken, err := net.Listen("tcp", loopback.Host()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,8 @@ type Env = cli.Env
 // Cluster is the set of client methods that the commands use.
 type Cluster = cli.Cluster
 
-// System returns the environment of this process.
+// System returns the environment of this process. In it, the commands that write a data directory, such
+// as "node" and "mirror", set the umask to 077. In any other environment, they leave the umask unchanged.
 func System() *Env { return cli.System() }
 
 // Main runs one command line and returns its exit code. The first SIGINT, SIGTERM or

@@ -41,6 +41,9 @@ type Env struct {
 	// lookupEnv tells an empty variable from an unset one; may be nil.
 	lookupEnv func(string) (string, bool)
 
+	// ownsUmask allows commands to change the umask of the process. See [RestrictUmask].
+	ownsUmask bool
+
 	// ReadSecret reads a line from the terminal without echo.
 	ReadSecret func() ([]byte, error)
 
@@ -117,6 +120,7 @@ func System() *Env {
 		Root:        os.Geteuid() == 0,
 		Getenv:      os.Getenv,
 		lookupEnv:   os.LookupEnv,
+		ownsUmask:   true,
 		ReadSecret:  func() ([]byte, error) { return readSecret(os.Stdin) },
 		Background:  GiveWay,
 		OutLost:     stdoutLostReason,

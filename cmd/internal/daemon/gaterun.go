@@ -125,7 +125,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	}
 	running, stopMirror := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopMirror()
-	manager := setUpProcess(running, config.Log)
+	manager := setUpProcess(running, env, config.Log)
 	for _, warning := range warnings {
 		config.Log.Warn(warning)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
@@ -141,8 +140,8 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 }
 
 // setUpProcess prepares the process for running a mirror until ctx is done.
-func setUpProcess(ctx context.Context, log *slog.Logger) *sdnotify.Manager {
-	unix.Umask(0o077)
+func setUpProcess(ctx context.Context, env *cli.Env, log *slog.Logger) *sdnotify.Manager {
+	cli.RestrictUmask(env)
 	slog.SetDefault(log)
 	go returnMemory(ctx, mirrorMemoryInterval)
 	if err := relaxTimers(); err != nil {
@@ -160,7 +159,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
-	manager := setUpProcess(running, config.Log)
+	manager := setUpProcess(running, env, config.Log)
 
 	config.Ready = func(s mirror.Status) {
 		fmt.Fprintf(env.Out, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())

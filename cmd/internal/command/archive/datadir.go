@@ -7,8 +7,6 @@ import (
 	"context"
 	"fmt"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
@@ -74,7 +72,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 		do = o.Check
 	}
 
-	unix.Umask(0o077)
+	cli.RestrictUmask(e)
 	r, err := do()
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -136,7 +135,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 		}
 	}
 
-	unix.Umask(0o077)
+	cli.RestrictUmask(e)
 	r, err := s.Recover(e.CurrentTime())
 	if err != nil {
 		return err

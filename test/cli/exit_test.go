@@ -19,31 +19,46 @@ import (
 
 // status implements the script command
 //
-//	status CODE program args...
+//	status [-stderr PATTERN] CODE program args...
 //
 // It runs the program and expects exit code CODE. Later script lines can check stdout
 // and stderr.
 //
 // On a busy machine, a short --timeout may expire before the command gets anywhere. So if
-// such a command times out with another code, it is repeated with longer timeouts.
+// such a command times out with another code, or its stderr does not match PATTERN, it is
+// repeated with longer timeouts.
 func status(ts *testscript.TestScript, neg bool, args []string) {
+	pattern := ""
+	if len(args) > 2 && args[0] == "-stderr" {
+		pattern, args = args[1], args[2:]
+	}
 	if neg || len(args) < 2 {
-		ts.Fatalf("usage: status CODE program args...")
+		ts.Fatalf("usage: status [-stderr PATTERN] CODE program args...")
 	}
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
+	wantStderr, err := regexp.Compile("(?m)" + pattern)
+	ts.Check(err)
 
-	const unknown, unavailable = 9, 10 // the exit codes of a timeout
 	for {
 		got := exitCode(ts, ts.Exec(args[1], args[2:]...))
-		if got == want {
+		if got == want && wantStderr.MatchString(ts.ReadFile("stderr")) {
 			return
 		}
-		timedOut := got == unknown || got == unavailable
-		if !timedOut || !doubleTimeout(args) {
+		if timedOut(got) && doubleTimeout(args) {
+			continue
+		}
+		if got != want {
 			ts.Fatalf("exit %d, want %d", got, want)
 		}
+		ts.Fatalf("no match for %#q found in stderr", pattern)
 	}
+}
+
+// timedOut reports whether a timeout can have caused an exit code.
+func timedOut(code int) bool {
+	const unknown, unavailable = 9, 10
+	return code == unknown || code == unavailable
 }
 
 // doubleTimeout doubles the value of --timeout in args. It returns false if there is none,
@@ -80,7 +95,7 @@ var plainError = regexp.MustCompile(`^(cluster: [^\n]+\n)?cpctl: [^\n]*[^\n.]\n(
 
 // refused implements the script command
 //
-//	refused CODE cpctl args...
+//	refused [-stderr PATTERN] CODE cpctl args...
 //
 // It is like status, and also checks the format of the error: stdout is empty, and
 // stderr has one error and no usage text.

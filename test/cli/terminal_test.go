@@ -25,7 +25,7 @@ import (
 // TYPED and Enter; with -noecho, it first waits for echo to be off. If TYPED has control
 // keys, such as ^C, it types them and adds no Enter. An empty TYPED types nothing. The terminal's
 // output becomes the script's stderr. CODE is an exit code, or the signal that ends the
-// command, such as SIGINT.
+// command, such as SIGINT. Like [status], it repeats a command whose --timeout was too short.
 func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	option := ""
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
@@ -34,6 +34,10 @@ func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 {
 		ts.Fatalf("usage: terminal [-out|-narrow|-noecho] CODE TYPED program args...")
 	}
+	runOnTerminal(ts, option, args)
+}
+
+func runOnTerminal(ts *testscript.TestScript, option string, args []string) {
 	columns := uint16(200) // wide enough that messages do not wrap
 	if option == "-narrow" {
 		columns = 80
@@ -81,6 +85,10 @@ func terminal(ts *testscript.TestScript, neg bool, args []string) {
 	shown.Wait()
 	if state, err := unix.IoctlGetTermios(int(screen.Fd()), unix.TCGETS); err != nil || state.Lflag&unix.ECHO == 0 {
 		ts.Fatalf("the terminal's echo is off after the command (error: %v)", err)
+	}
+	if code != args[0] && timedOut(cmd.ProcessState.ExitCode()) && doubleTimeout(args) {
+		runOnTerminal(ts, option, args)
+		return
 	}
 	ts.Stdout().Write([]byte(stdout.String()))
 	ts.Stderr().Write([]byte(strings.ReplaceAll(text.String(), "\r\n", "\n")))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -15,6 +16,7 @@ import (
 // The key file lags behind the revocation, as it does on a mirror.
 func TestTokenRequestWaitsForTheKeyAfterARevocation(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{"job": confidential(nil)})
+	x.start(provider.Options{DisableUseReports: true}) // reports need a real socket
 	keyID := func() any { return header(t, x.ok(x.machineToken("job")).get("access_token"))["kid"] }
 	path := filepath.Join(testNode.KeyDir(), x.slug+".jwk")
 	for _, isDeleted := range []bool{false, true} {
@@ -31,10 +33,12 @@ func TestTokenRequestWaitsForTheKeyAfterARevocation(t *testing.T) {
 		if !isDeleted {
 			os.WriteFile(path, oldFile, 0o600)
 		}
-		time.AfterFunc(100*time.Millisecond, func() { os.Rename(path+".new", path) })
-		if keyID() == revoked {
-			t.Error("the revoked key signed a token")
-		}
+		synctest.Test(t, func(t *testing.T) {
+			time.AfterFunc(100*time.Millisecond, func() { os.Rename(path+".new", path) })
+			if keyID() == revoked {
+				t.Error("the revoked key signed a token")
+			}
+		})
 	}
 }
 
@@ -44,7 +48,10 @@ func TestServiceGetsNoTokenWithoutAKeyFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer x.export()
-	x.equal("the error", x.machineToken("job").get("error"), "temporarily_unavailable")
+	x.start(provider.Options{DisableUseReports: true})
+	synctest.Test(t, func(*testing.T) {
+		x.equal("the error", x.machineToken("job").get("error"), "temporarily_unavailable")
+	})
 }
 
 func TestNewNeedsExactlyOneSourceOfKeys(t *testing.T) {

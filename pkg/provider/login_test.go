@@ -9,7 +9,7 @@ import (
 )
 
 func TestUserinfoHasOnlyClaimsOfAllowedScopes(t *testing.T) {
-	x := newTenant(t, "--confidential", "--scope", "openid", "--scope", "profile")
+	x := newTenantWithAlg(t, "RS256", "--confidential", "--scope", "openid", "--scope", "profile")
 	app, p := x.app("openid", "profile", "email")
 	token := x.login(app)
 	id, err := p.Verifier(&oidc.Config{ClientID: "shop"}).Verify(t.Context(), token.Extra("id_token").(string))
@@ -33,7 +33,7 @@ func TestUserinfoHasOnlyClaimsOfAllowedScopes(t *testing.T) {
 }
 
 func TestConfigurationChangesApplyToTheNextRequest(t *testing.T) {
-	x := newTenant(t, "--confidential", offline)
+	x := newTenantWithAlg(t, "RS256", "--confidential", offline)
 	app, p := x.app("openid", "offline_access")
 	first := x.login(app)
 	verify := func(token *oauth2.Token) error {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
+	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/node"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -49,6 +51,7 @@ func (b *breakable) Get(ctx context.Context, key string) ([]byte, error) {
 func TestMain(m *testing.M) {
 	node.Main()
 	long.TempInMemory()
+	long.CollectLessOften()
 	os.Exit(run(m))
 }
 
@@ -77,6 +80,25 @@ func run(m *testing.M) int {
 	web = httptest.NewServer(shared)
 	defer web.Close()
 	return m.Run()
+}
+
+var dialNode = cmd.System().Dial
+
+// runCpctl is like [node.Node.Cpctl] for testNode, but saves the time for starting a process.
+func runCpctl(args ...string) (string, error) {
+	vars := map[string]string{"HOME": testNode.Dir, "CPCTL_SERVER": testNode.Server(), "CPCTL_TIMEOUT": "2m"}
+	var stdout, stderr strings.Builder
+	env := &cmd.Env{
+		In:     strings.NewReader(""),
+		Out:    &stdout,
+		Err:    &stderr,
+		Getenv: func(name string) string { return vars[name] },
+		Dial:   dialNode,
+	}
+	if code := cmd.Run(context.Background(), env, args); code != 0 {
+		return "", fmt.Errorf("cpctl %s: exit %d\n%s", strings.Join(args, " "), code, &stderr)
+	}
+	return strings.TrimSpace(stdout.String()), nil
 }
 
 // user is the subject that the login page signs in. The colon tests the parsing of
@@ -108,14 +130,20 @@ const callback = "https://shop.example/cb"
 // offline holds the flags for a client that may get refresh tokens.
 const offline = "--scope openid --scope offline_access --grant-type authorization_code --grant-type refresh_token"
 
-// newTenant creates a tenant, and the client "shop" with the given flags.
+// newTenant creates a tenant, and the client "shop" with the given flags. The tenant signs with ES256,
+// because generating an RSA key takes longer than most tests.
 func newTenant(t *testing.T, flags ...string) *tenant {
+	t.Helper()
+	return newTenantWithAlg(t, "ES256", flags...)
+}
+
+func newTenantWithAlg(t *testing.T, alg string, flags ...string) *tenant {
 	t.Helper()
 	slug := strings.Trim(strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name())), "-")
 	slug = slug[max(0, len(slug)-40):]
 	slug = "t-" + strings.Trim(slug, "-")
 	x := &tenant{t: t, slug: slug, issuer: web.URL + "/" + slug}
-	x.cpctl("tenant", "create", slug, "--issuer", x.issuer)
+	x.cpctl("tenant", "create", slug, "--issuer", x.issuer, "--set", "key_policy.alg="+alg)
 	x.createKeys()
 	x.create("shop", flags...)
 	return x
@@ -127,15 +155,13 @@ func (x *tenant) createKeys() {
 	x.t.Helper()
 	x.cpctl("key", "rotate", "-t", x.slug)
 	x.export()
-	x.t.Cleanup(func() { testNode.Cpctl("tenant", "delete", x.slug, "--yes") }) // some tests have deleted it
+	x.t.Cleanup(func() { runCpctl("tenant", "delete", x.slug, "--yes") }) // some tests have deleted it
 }
 
 // export exports the active keys to the provider's key directory.
 func (x *tenant) export() {
 	x.t.Helper()
-	if err := testNode.ExportKeys(); err != nil {
-		x.t.Fatal(err)
-	}
+	x.cpctl("key", "export", "--all", "--out-dir", testNode.KeyDir())
 }
 
 func (x *tenant) create(id string, flags ...string) {
@@ -156,7 +182,7 @@ func (x *tenant) create(id string, flags ...string) {
 
 func (x *tenant) cpctl(args ...string) string {
 	x.t.Helper()
-	out, err := testNode.Cpctl(args...)
+	out, err := runCpctl(args...)
 	if err != nil {
 		x.t.Fatal(err)
 	}

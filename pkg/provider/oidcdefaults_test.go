@@ -199,7 +199,7 @@ func TestLoginPageIsUnderTheIssuerURL(t *testing.T) {
 // By default, zitadel/oidc serves the same metadata for all issuers, and its JWKS has
 // no Cache-Control.
 func TestMetadataAndKeysArePerTenant(t *testing.T) {
-	x := newTenant(t, "--public")
+	x := newTenantWithAlg(t, "RS256", "--public")
 	x.cpctl("scope", "create", "orders", "-t", x.slug)
 	var m struct {
 		Issuer    string   `json:"issuer"`
@@ -246,7 +246,7 @@ func TestRecreatedClientInheritsNoGrants(t *testing.T) {
 // would accept them. It also cannot parse an opaque token whose subject has a colon,
 // or a JWT signed with ES384 or EdDSA.
 func TestTokensHaveTheRightAudienceAndSubject(t *testing.T) {
-	x := newTenant(t, "--confidential", "--set", `audience=["https://api.example"]`)
+	x := newTenantWithAlg(t, "RS256", "--confidential", "--set", `audience=["https://api.example"]`)
 	app, p := x.app("openid")
 	token := x.login(app)
 	if got := claims(t, token.AccessToken)["aud"]; len(got.([]any)) != 1 || got.([]any)[0] != "https://api.example" {

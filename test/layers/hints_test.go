@@ -136,7 +136,7 @@ func unquoted(s *source, inCommand *regexp.Regexp) (found []ast.Expr) {
 			parts := strings.Split(text, hole)
 			for i, v := range values {
 				before := strings.Join(parts[:i+1], hole)
-				if inCommand.MatchString(before) && !s.isQuoted(v) && !slices.Contains(found, v) {
+				if before != "" && !s.isQuoted(v) && inCommand.MatchString(before) && !slices.Contains(found, v) {
 					found = append(found, v)
 				}
 			}

@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +26,11 @@ const module = "github.com/cpctl/cpctl"
 
 // clitest is the only package outside test/ that exists for tests alone.
 const clitest = "cmd/internal/clitest"
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the syntax trees and types stay in use, so collections free little
+	os.Exit(m.Run())
+}
 
 // goPackage is a package as reported by `go list`.
 type goPackage struct {

@@ -26,5 +26,6 @@ var run RunFunc
 func Main(m *testing.M, entry RunFunc) {
 	run = entry
 	long.TempInMemory()
+	long.CollectLessOften()
 	os.Exit(m.Run())
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,9 +19,15 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/redistest"
 	"github.com/cpctl/cpctl/test/support/storetest"
 )
+
+func TestMain(m *testing.M) {
+	long.Waiting(8) // for the timers of the sentinels
+	os.Exit(m.Run())
+}
 
 func open(t *testing.T, serverURL, password string) *Store {
 	t.Helper()

@@ -239,16 +239,18 @@ func TestWaitFailureIsOneJSONError(t *testing.T) {
 }
 
 func TestWaitHintNamesEachObjectsRequestID(t *testing.T) {
-	w := clitest.NewWorld()
-	w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
-	w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
-		req.ID = "id-" + req.Name // the real client generates it
-		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: 12, Published: true}, nil
-	}
-	r := w.Run("client", "disable", "a", "b", "-t", "acme", "--wait", "--timeout", "200ms")
-	if !strings.HasSuffix(r.Err, "client/acme/a --request-id id-a\n    client/acme/b --request-id id-b\n") {
-		t.Errorf("the hint lacks the request IDs:\n%s", r.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
+		w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+			req.ID = "id-" + req.Name // the real client generates it
+			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: 12, Published: true}, nil
+		}
+		r := w.Run("client", "disable", "a", "b", "-t", "acme", "--wait", "--timeout", "200ms")
+		if !strings.HasSuffix(r.Err, "client/acme/a --request-id id-a\n    client/acme/b --request-id id-b\n") {
+			t.Errorf("the hint lacks the request IDs:\n%s", r.Err)
+		}
+	})
 }
 
 func TestWaitCoversSuccessfulWritesIfOneWriteFails(t *testing.T) {

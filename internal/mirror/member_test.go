@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -33,7 +34,6 @@ const (
 
 func TestMain(m *testing.M) {
 	long.TempInMemory()
-	long.Waiting(8)
 	os.Exit(m.Run())
 }
 
@@ -47,6 +47,7 @@ func check(t *testing.T, err error) {
 // fakeCluster holds a CA, a token and the scripted members that use them.
 type fakeCluster struct {
 	t       *testing.T
+	network network.Network
 	ca      *pki.Authority
 	token   pki.Token
 	members []protocol.Member
@@ -61,8 +62,10 @@ func newCluster(t *testing.T) *fakeCluster {
 	check(t, err)
 	token.CA, err = pki.Fingerprint(ca.CertPEM())
 	check(t, err)
-	return &fakeCluster{t: t, ca: ca, token: token, tenants: []string{"acme"}}
+	return &fakeCluster{t: t, network: network.For(t.TempDir()), ca: ca, token: token, tenants: []string{"acme"}}
 }
+
+func (c *fakeCluster) readToken() (pki.Token, error) { return c.token, nil }
 
 // member is a fake node. It accepts every mirror unless refusal is set, and passes the streams
 // to the test.
@@ -94,7 +97,7 @@ func (c *fakeCluster) addMember() *member {
 	check(t, err)
 	config.GetConfigForClient = pki.ForNewcomers(enrol, "cpctl-enrol/1")
 
-	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
+	listener, err := c.network.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { listener.Close() })
 	m := &member{Member: protocol.Member{Name: name, Address: listener.Addr().String()}, cluster: c, streams: make(chan *stream, 100)}
@@ -105,7 +108,7 @@ func (c *fakeCluster) addMember() *member {
 			if err != nil {
 				return
 			}
-			go m.serve(conn.(*tls.Conn))
+			go m.serve(tls.Server(conn, config))
 		}
 	}()
 	return m
@@ -235,7 +238,8 @@ func (s *stream) goodbye(reason protocol.Reason) {
 // running is a mirror in the test's process.
 type running struct {
 	*Mirror
-	stop func()
+	cancel func() // begins the shutdown
+	stop   func() // also waits for it
 }
 
 // start runs a mirror whose --server is the cluster's first member.
@@ -248,7 +252,10 @@ func (c *fakeCluster) start(cfg Config) running {
 	if cfg.Servers == nil {
 		cfg.Servers = []string{c.members[0].Address}
 	}
-	cfg.Host, cfg.Token = "test", func() (pki.Token, error) { return c.token, nil }
+	if cfg.Dial == nil {
+		cfg.Dial = c.network.DialContext
+	}
+	cfg.Host, cfg.Token = "test", c.readToken
 	m, err := Open(cfg)
 	check(t, err)
 
@@ -263,5 +270,5 @@ func (c *fakeCluster) start(cfg Config) running {
 		m.Close() // Close fails if the test has broken the disk
 	})
 	t.Cleanup(stop)
-	return running{m, stop}
+	return running{m, cancel, stop}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -32,7 +33,7 @@ func (fakeLeader) RefusesChanges() bool                    { return false }
 func (fakeLeader) AskAll()                                 {}
 func (fakeLeader) ClockOffset(string) time.Duration        { return 0 }
 func (fakeLeader) LastHeard(string) (cluster.Progress, bool) {
-	return cluster.Progress{Applied: 10, Seen: time.Now()}, true
+	return cluster.Progress{Applied: 10, Seen: time.Now().Add(time.Nanosecond)}, true // after the poll began, also in simulated time
 }
 
 func newFakeHandover(unfit func() string) *Handover {
@@ -43,30 +44,32 @@ func newFakeHandover(unfit func() string) *Handover {
 // Each attempt to transfer leadership blocks all writes, so failed attempts must back
 // off.
 func TestLeaderBacksOffAfterFailedTransfers(t *testing.T) {
-	reason := "cluster_key"
-	h := newFakeHandover(func() string { return reason })
-	end, _ := h.Begin("n2") // a transfer that never finishes
-	defer end()
+	synctest.Test(t, func(t *testing.T) {
+		reason := "cluster_key"
+		h := newFakeHandover(func() string { return reason })
+		end, _ := h.Begin("n2") // a transfer that never finishes
+		defer end()
 
-	var backoff Backoff
-	for _, want := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
-		h.Yield(&backoff)
-		before := backoff
-		h.Yield(&backoff)
-		if backoff != before {
-			t.Fatalf("it tries again at once: %+v, then %+v", before, backoff)
+		var backoff Backoff
+		for _, want := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
+			h.Yield(&backoff)
+			before := backoff
+			h.Yield(&backoff)
+			if backoff != before {
+				t.Fatalf("it tries again at once: %+v, then %+v", before, backoff)
+			}
+			if backoff.pause != want*time.Second || time.Until(backoff.next) > backoff.pause {
+				t.Fatalf("it waits %s, until in %s; want %d s", backoff.pause, time.Until(backoff.next), want)
+			}
+			backoff.next = time.Now()
 		}
-		if backoff.pause != want*time.Second || time.Until(backoff.next) > backoff.pause {
-			t.Fatalf("it waits %s, until in %s; want %d s", backoff.pause, time.Until(backoff.next), want)
-		}
-		backoff.next = time.Now()
-	}
 
-	reason = ""
-	h.Yield(&backoff)
-	if backoff != (Backoff{}) {
-		t.Errorf("the backoff was not reset: %+v", backoff)
-	}
+		reason = ""
+		h.Yield(&backoff)
+		if backoff != (Backoff{}) {
+			t.Errorf("the backoff was not reset: %+v", backoff)
+		}
+	})
 }
 
 func TestTransferSkipsAVoterThatFailedToTakeOver(t *testing.T) {

@@ -46,9 +46,6 @@ type Options struct {
 	// Max is the highest cluster level that this node allows (--max-level).
 	Max uint32
 
-	// Patience is how long to keep polling an unresponsive member. The default is 3 seconds.
-	Patience time.Duration
-
 	Log    *slog.Logger
 	Record func(audit.Event) // called each time the cluster level is raised
 }
@@ -59,14 +56,11 @@ type Raiser struct {
 	exceeded sync.Once // logs once that the cluster is above Max
 }
 
-// defaultPatience is long enough for a busy member to respond.
-const defaultPatience = 3 * time.Second
+// patience is how long to keep polling an unresponsive member. It is enough for a busy one.
+const patience = 3 * time.Second
 
 // New returns the raiser of a node.
 func New(o Options) *Raiser {
-	if o.Patience == 0 {
-		o.Patience = defaultPatience
-	}
 	return &Raiser{Options: o}
 }
 
@@ -146,7 +140,7 @@ func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
 		switch {
 		case found.none():
 			return nil
-		case found.certain() || time.Since(began) > r.Patience:
+		case found.certain() || time.Since(began) > patience:
 			return found.refusal(to, because)
 		}
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -56,8 +57,7 @@ func newWorld(t *testing.T, members ...cluster.Member) *world {
 			w.locked = true
 			return func() { w.locked = false }, nil
 		},
-		Patience: 50 * time.Millisecond,
-		Log:      slog.New(slog.DiscardHandler),
+		Log: slog.New(slog.DiscardHandler),
 		Record: func(e audit.Event) {
 			if !w.locked {
 				t.Error("the members were not locked when the level rose")
@@ -69,21 +69,23 @@ func newWorld(t *testing.T, members ...cluster.Member) *world {
 }
 
 func TestLevelIsRaisedWhenEveryMemberSupportsIt(t *testing.T) {
-	w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true}, cluster.Member{ID: "3", Name: "n3"})
-	w.levels["2"], w.levels["3"] = 2, 3
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true}, cluster.Member{ID: "3", Name: "n3"})
+		w.levels["2"], w.levels["3"] = 2, 3
 
-	for range 2 { // the second call is a no-op
-		if err := w.Raise(t.Context(), 2, "it"); err != nil {
-			t.Fatal(err)
+		for range 2 { // the second call is a no-op
+			if err := w.Raise(t.Context(), 2, "it"); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
 
-	if got := complete.Level(w.leader.Image()); got != 2 {
-		t.Errorf("the cluster is at level %d, want 2", got)
-	}
-	if len(w.events) != 1 || w.asked != 1 || w.locked {
-		t.Errorf("%d audit events, %d polls, locked %v; want 1, 1 and false", len(w.events), w.asked, w.locked)
-	}
+		if got := complete.Level(w.leader.Image()); got != 2 {
+			t.Errorf("the cluster is at level %d, want 2", got)
+		}
+		if len(w.events) != 1 || w.asked != 1 || w.locked {
+			t.Errorf("%d audit events, %d polls, locked %v; want 1, 1 and false", len(w.events), w.asked, w.locked)
+		}
+	})
 }
 
 func TestFailedLevelRaiseNamesTheBlockingNodes(t *testing.T) {
@@ -101,27 +103,29 @@ func TestFailedLevelRaiseNamesTheBlockingNodes(t *testing.T) {
 		{"all of these", map[string]uint32{"2": 0, "3": 1, "5": 2}, []string{"n2: older version; n3: started with --max-level; n4: not responding"}},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
-			w := newWorld(t, members...)
-			for id, level := range tt.levels {
-				w.levels[id] = level
-			}
-
-			for name, ask := range map[string]func(context.Context, uint32, string) error{"Raise": w.Raise, "Check": w.Check} {
-				err := ask(t.Context(), 2, "protected of tenant/acme")
-				var refusal *store.Error
-				if !errors.As(err, &refusal) || refusal.Code != store.CodeRefused {
-					t.Fatalf("%s: %v, want a refusal", name, err)
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, members...)
+				for id, level := range tt.levels {
+					w.levels[id] = level
 				}
-				text := refusal.Message + "\n" + refusal.Hint
-				for _, part := range append(tt.says, "protected of tenant/acme requires cluster level 2", "nothing was changed") {
-					if !strings.Contains(text, part) {
-						t.Errorf("%s does not say %q:\n%s", name, part, text)
+
+				for name, ask := range map[string]func(context.Context, uint32, string) error{"Raise": w.Raise, "Check": w.Check} {
+					err := ask(t.Context(), 2, "protected of tenant/acme")
+					var refusal *store.Error
+					if !errors.As(err, &refusal) || refusal.Code != store.CodeRefused {
+						t.Fatalf("%s: %v, want a refusal", name, err)
+					}
+					text := refusal.Message + "\n" + refusal.Hint
+					for _, part := range append(tt.says, "protected of tenant/acme requires cluster level 2", "nothing was changed") {
+						if !strings.Contains(text, part) {
+							t.Errorf("%s does not say %q:\n%s", name, part, text)
+						}
 					}
 				}
-			}
-			if got := complete.Level(w.leader.Image()); got != 1 || w.locked {
-				t.Errorf("the cluster is at level %d, want 1; the members are locked: %v", got, w.locked)
-			}
+				if got := complete.Level(w.leader.Image()); got != 1 || w.locked {
+					t.Errorf("the cluster is at level %d, want 1; the members are locked: %v", got, w.locked)
+				}
+			})
 		})
 	}
 }
@@ -129,71 +133,79 @@ func TestFailedLevelRaiseNamesTheBlockingNodes(t *testing.T) {
 // A version that supports only level 2 and a newer one started with --max-level both
 // report level 2.
 func TestLevelErrorBlamesOldVersionOrMaxLevelFlag(t *testing.T) {
-	w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true}, cluster.Member{ID: "3", Name: "n3", Voter: true})
-	w.levels["2"], w.levels["3"] = 2, 2
-	w.known = map[string]uint32{w.leader.ID(): 3, "3": 3}
-	w.levels[w.leader.ID()] = 3
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true}, cluster.Member{ID: "3", Name: "n3", Voter: true})
+		w.levels["2"], w.levels["3"] = 2, 2
+		w.known = map[string]uint32{w.leader.ID(): 3, "3": 3}
+		w.levels[w.leader.ID()] = 3
 
-	err := w.Raise(t.Context(), 3, "it")
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "(n2: older version; n3: started with --max-level)") {
-		t.Errorf("%v, want a refusal that tells n2 and n3 apart", err)
-	}
+		err := w.Raise(t.Context(), 3, "it")
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "(n2: older version; n3: started with --max-level)") {
+			t.Errorf("%v, want a refusal that tells n2 and n3 apart", err)
+		}
+	})
 }
 
 // A member may have been downgraded since its last response.
 func TestLevelRaiseIgnoresStaleResponses(t *testing.T) {
-	w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true})
-	w.levels["2"] = 2
-	w.seen = time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, cluster.Member{ID: "2", Name: "n2", Voter: true})
+		w.levels["2"] = 2
+		w.seen = time.Now().Add(-time.Nanosecond)
 
-	if err := w.Raise(t.Context(), 2, "it"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "n2: not responding") {
-		t.Errorf("%v, want a refusal that names n2", err)
-	}
+		if err := w.Raise(t.Context(), 2, "it"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "n2: not responding") {
+			t.Errorf("%v, want a refusal that names n2", err)
+		}
 
-	w.seen = time.Time{}
-	if err := w.Raise(t.Context(), 2, "it"); err != nil {
-		t.Errorf("after a new answer: %v", err)
-	}
+		w.seen = time.Time{}
+		if err := w.Raise(t.Context(), 2, "it"); err != nil {
+			t.Errorf("after a new answer: %v", err)
+		}
+	})
 }
 
 func TestJoiningNodeMustSupportTheClusterLevel(t *testing.T) {
-	w := newWorld(t)
-	if err := CheckNewcomer(w.leader.Image(), "n2", 0, "v2.0.0"); err != nil {
-		t.Errorf("at level 1 every version may join: %v", err)
-	}
-	if err := w.Raise(t.Context(), 2, "it"); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		if err := CheckNewcomer(w.leader.Image(), "n2", 0, "v2.0.0"); err != nil {
+			t.Errorf("at level 1 every version may join: %v", err)
+		}
+		if err := w.Raise(t.Context(), 2, "it"); err != nil {
+			t.Fatal(err)
+		}
 
-	for known, welcome := range map[uint32]bool{0: false, 1: false, 2: true, 3: true} {
-		err := CheckNewcomer(w.leader.Image(), "n2", known, "v2.0.0")
-		if (err == nil) != welcome {
-			t.Errorf("one that knows level %d: %v", known, err)
+		for known, welcome := range map[uint32]bool{0: false, 1: false, 2: true, 3: true} {
+			err := CheckNewcomer(w.leader.Image(), "n2", known, "v2.0.0")
+			if (err == nil) != welcome {
+				t.Errorf("one that knows level %d: %v", known, err)
+			}
+			var refusal *store.Error
+			if errors.As(err, &refusal) && (refusal.Code != store.CodeRefused || !strings.Contains(refusal.Hint, "v2.0.0")) {
+				t.Errorf("refused with %s %v, hint %q; want a refusal that names the version to install", refusal.Code, refusal, refusal.Hint)
+			}
 		}
-		var refusal *store.Error
-		if errors.As(err, &refusal) && (refusal.Code != store.CodeRefused || !strings.Contains(refusal.Hint, "v2.0.0")) {
-			t.Errorf("refused with %s %v, hint %q; want a refusal that names the version to install", refusal.Code, refusal, refusal.Hint)
-		}
-	}
+	})
 }
 
 func TestMaxLevelBelowTheClusterLevelIsIgnored(t *testing.T) {
-	w := newWorld(t)
-	var log strings.Builder
-	w.Log = slog.New(slog.NewTextHandler(&log, nil))
-	w.Max = 1
-	if got := w.Ready(); got != 1 || log.Len() > 0 {
-		t.Errorf("ready for level %d, want 1; the log says %q", got, &log)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var log strings.Builder
+		w.Log = slog.New(slog.NewTextHandler(&log, nil))
+		w.Max = 1
+		if got := w.Ready(); got != 1 || log.Len() > 0 {
+			t.Errorf("ready for level %d, want 1; the log says %q", got, &log)
+		}
 
-	if err := w.Raise(t.Context(), 2, "it"); err != nil {
-		t.Fatal(err)
-	}
-	log.Reset()
-	if first, second := w.Ready(), w.Ready(); first != 2 || second != 2 {
-		t.Errorf("ready for level %d and %d, want 2", first, second)
-	}
-	if got := strings.Count(log.String(), "--max-level has no effect"); got != 1 {
-		t.Errorf("the log warns %d times, want 1:\n%s", got, &log)
-	}
+		if err := w.Raise(t.Context(), 2, "it"); err != nil {
+			t.Fatal(err)
+		}
+		log.Reset()
+		if first, second := w.Ready(), w.Ready(); first != 2 || second != 2 {
+			t.Errorf("ready for level %d and %d, want 2", first, second)
+		}
+		if got := strings.Count(log.String(), "--max-level has no effect"); got != 1 {
+			t.Errorf("the log warns %d times, want 1:\n%s", got, &log)
+		}
+	})
 }

@@ -311,65 +311,69 @@ func TestThreeNodesReplicateAndFailOver(t *testing.T) {
 // snapshots.go in package raftlog.
 func TestFollowerWithADeposedLeadersEntriesCatchesUp(t *testing.T) {
 	t.Parallel()
-	ca := peers.NewCA(t)
-	leader, follower := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
-	members := raft.Configuration{Servers: []raft.Server{leader.server(), follower.server()}}
-	members.Servers[1].Suffrage = raft.Nonvoter
+	simnet.Run(t, func(t *testing.T) {
+		ca := peers.NewCA(t)
+		leader, follower := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
+		members := raft.Configuration{Servers: []raft.Server{leader.server(), follower.server()}}
+		members.Servers[1].Suffrage = raft.Nonvoter
 
-	// The leader has a snapshot at index 40, term 3, and an empty log.
-	leader.hasSnapshot(40, 3, members)
-	// The follower has the configuration, and entries of term 2 up to index 60.
-	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}
-	held := []*raft.Log{first}
-	for index := uint64(2); index <= 60; index++ {
-		held = append(held, &raft.Log{Index: index, Term: 2, Data: fmt.Appendf(nil, "entry %d", index)})
-	}
-	if err := follower.logs.StoreLogs(held); err != nil {
-		t.Fatal(err)
-	}
-	for p, term := range map[*wirePeer]uint64{leader: 3, follower: 2} {
-		if err := p.logs.SetUint64([]byte("CurrentTerm"), term); err != nil {
+		// The leader has a snapshot at index 40, term 3, and an empty log.
+		leader.hasSnapshot(40, 3, members)
+		// The follower has the configuration, and entries of term 2 up to index 60.
+		first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}
+		held := []*raft.Log{first}
+		for index := uint64(2); index <= 60; index++ {
+			held = append(held, &raft.Log{Index: index, Term: 2, Data: fmt.Appendf(nil, "entry %d", index)})
+		}
+		if err := follower.logs.StoreLogs(held); err != nil {
 			t.Fatal(err)
 		}
-	}
-	leader.start()
-	follower.start()
-	poll.Until(t, peers.Patience, "the follower's log gives its raft up", func() bool { return len(follower.stale) > 0 })
-	follower.stop()
-	follower.start()
-	leaderOf(t, leader, follower)
-	if err := leader.raft.Apply([]byte("after it"), 5*time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	want := []string{"from the snapshot", "after it"}
-	wantLines(t, want, leader, follower)
-	follower.wantLog(41, follower.raft.LastIndex())
+		for p, term := range map[*wirePeer]uint64{leader: 3, follower: 2} {
+			if err := p.logs.SetUint64([]byte("CurrentTerm"), term); err != nil {
+				t.Fatal(err)
+			}
+		}
+		leader.start()
+		follower.start()
+		poll.Until(t, peers.Patience, "the follower's log gives its raft up", func() bool { return len(follower.stale) > 0 })
+		follower.stop()
+		follower.start()
+		leaderOf(t, leader, follower)
+		if err := leader.raft.Apply([]byte("after it"), 5*time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		want := []string{"from the snapshot", "after it"}
+		wantLines(t, want, leader, follower)
+		follower.wantLog(41, follower.raft.LastIndex())
 
-	// The follower stays caught up after another restart.
-	follower.stop()
-	follower.start()
-	leaderOf(t, leader, follower)
-	wantLines(t, want, follower)
+		// The follower stays caught up after another restart.
+		follower.stop()
+		follower.start()
+		leaderOf(t, leader, follower)
+		wantLines(t, want, follower)
+	})
 }
 
 func TestEmptyFollowerInstallsTheSnapshot(t *testing.T) {
 	t.Parallel()
-	ca := peers.NewCA(t)
-	leader, follower := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
-	members := raft.Configuration{Servers: []raft.Server{leader.server()}}
-	leader.hasSnapshot(40, 3, members)
-	leader.start()
-	follower.start()
-	leaderOf(t, leader)
-	if err := leader.raft.AddNonvoter(follower.server().ID, follower.addr, 0, 5*time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.raft.Apply([]byte("after it"), 5*time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	wantLines(t, []string{"from the snapshot", "after it"}, leader, follower)
-	follower.wantLog(41, follower.raft.LastIndex())
-	if len(follower.stale) != 0 {
-		t.Error("Raft was needlessly marked stale")
-	}
+	simnet.Run(t, func(t *testing.T) {
+		ca := peers.NewCA(t)
+		leader, follower := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
+		members := raft.Configuration{Servers: []raft.Server{leader.server()}}
+		leader.hasSnapshot(40, 3, members)
+		leader.start()
+		follower.start()
+		leaderOf(t, leader)
+		if err := leader.raft.AddNonvoter(follower.server().ID, follower.addr, 0, 5*time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.raft.Apply([]byte("after it"), 5*time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		wantLines(t, []string{"from the snapshot", "after it"}, leader, follower)
+		follower.wantLog(41, follower.raft.LastIndex())
+		if len(follower.stale) != 0 {
+			t.Error("Raft was needlessly marked stale")
+		}
+	})
 }

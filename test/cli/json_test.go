@@ -154,21 +154,22 @@ func strip(v any) (n int) {
 	return n
 }
 
-// unstable lists the patterns that vary between runs, in order of replacement.
+// unstable lists the patterns that vary between runs, in order of replacement. They are compiled
+// on use, because each command of a script runs this package's initializers again.
 var unstable = []struct {
-	pattern *regexp.Regexp
+	pattern string
 	name    string
 }{
-	{regexp.MustCompile(`\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b`), "UUID"},
-	{regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`), "TIME"},
-	{regexp.MustCompile(`\bcps_[A-Za-z0-9_-]{43}`), "SECRET"},
-	{regexp.MustCompile(`\.\.\.[A-Za-z0-9_-]{4}\b`), "HINT"},
-	{regexp.MustCompile(`\b[0-9a-f]{64}\b`), "DIGEST"},
-	{regexp.MustCompile(`127\.[.\d]+:\d+`), "ADDRESS"},
-	{regexp.MustCompile(`unix/\d+`), "unix/UID"},
-	{regexp.MustCompile(`("(?:index|term|commit_index|applied_index|published_index|last_contact_ms|size)": )\d+`), "${1}N"},
-	{regexp.MustCompile(` *\b(\d+(ms|s|m)( ago)?|AGE)\n`), " AGE\n"}, // the column width varies too
-	{regexp.MustCompile(`(?m)(^|[ "/])[A-Za-z0-9_-]{43}($|[ "])`), "${1}KID$2"},
+	{`\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b`, "UUID"},
+	{`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`, "TIME"},
+	{`\bcps_[A-Za-z0-9_-]{43}`, "SECRET"},
+	{`\.\.\.[A-Za-z0-9_-]{4}\b`, "HINT"},
+	{`\b[0-9a-f]{64}\b`, "DIGEST"},
+	{`127\.[.\d]+:\d+`, "ADDRESS"},
+	{`unix/\d+`, "unix/UID"},
+	{`("(?:index|term|commit_index|applied_index|published_index|last_contact_ms|size)": )\d+`, "${1}N"},
+	{` *\b(\d+(ms|s|m)( ago)?|AGE)\n`, " AGE\n"}, // the column width varies too
+	{`(?m)(^|[ "/])[A-Za-z0-9_-]{43}($|[ "])`, "${1}KID$2"},
 }
 
 // scrub implements the script command
@@ -183,7 +184,7 @@ func scrub(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	text := []byte(ts.ReadFile(args[0]))
 	for _, u := range unstable {
-		text = u.pattern.ReplaceAll(text, []byte(u.name))
+		text = regexp.MustCompile(u.pattern).ReplaceAll(text, []byte(u.name))
 	}
 	_, err := ts.Stdout().Write(bytes.Clone(text))
 	ts.Check(err)

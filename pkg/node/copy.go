@@ -16,7 +16,7 @@ import (
 // then, and only a copy of this directory can have its identity.
 //
 // A false alarm would keep a healthy member stopped, so anything less than that proof lets the node
-// start. A copy that first starts while its original is unreachable thus counts as a move.
+// start. A copy that first starts while its original is unreachable, or has moved, thus counts as a move.
 
 // These limit the search for the original, including the DNS lookup.
 const (
@@ -28,8 +28,15 @@ const (
 )
 
 // checkNotCopy returns an error, and marks the data directory, if this member is already running
-// elsewhere. It must be called before the node listens at the address listen.
-func (n *Node) checkNotCopy(listen string) error {
+// elsewhere. It must be called before the node listens.
+func (n *Node) checkNotCopy() error {
+	if n.port != nil { // a new node, which would reach itself
+		return nil
+	}
+	listen, err := n.listenAddress()
+	if err != nil {
+		return err
+	}
 	recorded := n.self.Advertise
 	if recorded == "" || recorded == listen { // if the original has that address, listening fails
 		return nil
@@ -70,7 +77,7 @@ func (n *Node) isRunningAt(address string, timeout time.Duration) bool {
 	// A signal must not cut the check short, or a copy would go on to record its new address.
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	untracked := port.Conns{Dialer: n.open.Dialer} // n.open would stop the node at a later generation
+	untracked := port.Conns{Dialer: n.open.Dialer, Lookup: n.open.Lookup} // n.open would stop the node at a later generation
 	conn, err := untracked.Dial(ctx, config, address)
 	if err != nil {
 		return false
@@ -81,10 +88,11 @@ func (n *Node) isRunningAt(address string, timeout time.Duration) bool {
 
 func (n *Node) copyError(finding string) error {
 	return store.Errorf(store.CodeRefused, "this data directory is a copy: %s", finding).
-		WithHint("a copy could take the original's place in its cluster, so disable this service\n"+
+		WithHint("only one of the two may run; disable the service on the clone, which could take the member's place\n"+
 			"build a staging cluster or a rehearsal in an empty directory, from an export or with cpctl restore --offline\n"+
 			"see: docs/reference/recovery.md#rehearsals-and-staging\n"+
-			"to move the node here instead, stop the original for good, and copy its data directory again\n"+
-			"to overrule this once the original is gone: rm %s",
+			"to move the node here, stop the original for good, and copy its data again, into an empty directory\n"+
+			"if the original is lost, remove the member and join again: an older copy can undo acknowledged changes\n"+
+			"to overrule this, if this directory has the member's latest data: rm %s",
 			store.ShellWord(n.dir.File(home.CopyFile)))
 }

@@ -97,6 +97,23 @@ func TestCopyStaysStoppedUntilItIsOverruled(t *testing.T) {
 	}
 }
 
+// Servers on the cloned machine would accept files that were published since it booted.
+func TestCopyPublishesNothing(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		cfg := newTrio(t, "n1", "n2").clone("n2")
+		cfg.boot = "boot-of-the-clone"
+		wantOpen(t, cfg, store.ErrRefused)
+		marker, err := os.ReadFile(filepath.Join(cfg.Dir, "data", ".applied"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(string(marker), cfg.boot) {
+			t.Errorf(".applied = %s, want the original's boot ID", marker)
+		}
+	})
+}
+
 func TestCopyIsRefusedOnlyIfThereIsAnotherMember(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
-	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/support/crash"
 )
@@ -74,13 +73,6 @@ func bootState(cfg Config) (*Node, *founding.Record, error) {
 	}
 	if err == nil {
 		err = n.openState()
-	}
-	var snaps *raftsnap.Store
-	if err == nil {
-		snaps, err = n.snapshots()
-	}
-	if err == nil {
-		err = n.logs.FollowSnapshots(snaps, func() { n.askRestart(staleMemory) })
 	}
 	if err != nil {
 		n.release()

@@ -60,9 +60,6 @@ func (n *Node) listen() error {
 	ln := n.port
 	n.port = nil
 	if ln == nil {
-		if err := n.checkNotCopy(address); err != nil {
-			return err
-		}
 		ln, err = port.Open(n.network(), address)
 		if err != nil {
 			return err

@@ -117,6 +117,17 @@ func (n *Node) openState() error {
 		return err
 	}
 
+	snaps, err := n.snapshots()
+	if err != nil {
+		return err
+	}
+	if err := n.logs.FollowSnapshots(snaps, func() { n.askRestart(staleMemory) }); err != nil {
+		return err
+	}
+	if err := n.checkNotCopy(); err != nil { // before a copy publishes its outdated state
+		return err
+	}
+
 	n.begun = n.fsm.Image().Index
 	if n.committed.Damaged() {
 		n.cfg.Log.Warn("one of the two records in raft/committed is damaged: this node serves no data until it has caught up with a leader")

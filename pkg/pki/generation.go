@@ -107,7 +107,7 @@ func (e *OtherGeneration) refusal() *store.Error {
 // recovery.
 func leftBehindHint(own, peer Identity) string {
 	if own.Role != access.Node {
-		return "that node was not part of the recovery: connect to another server, and shut that node down permanently" + returnHint(own)
+		return "that node was not part of the recovery: connect to another server, and after a real recovery, shut that node down permanently" + returnHint(own)
 	}
 	return rejoinHint(peer)
 }
@@ -117,7 +117,7 @@ func returnHint(own Identity) string {
 	if own.Role == access.Node || own.Role.Mirrors() {
 		return ""
 	}
-	return fmt.Sprintf("\nbut if this login was renewed at a rehearsal, keep that node, and have an admin run there: cpctl cert revoke %s\n"+
+	return fmt.Sprintf("\nif this login was renewed at a rehearsal, keep that node, and have an admin run in production: cpctl cert revoke %s\n"+
 		"then log in with a new token: cpctl login HOST:PORT --token-file FILE --name CONTEXT --replace", store.ShellWord(own.Name))
 }
 

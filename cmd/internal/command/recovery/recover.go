@@ -193,6 +193,6 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 		lines = append(lines, output.Pair{"old members", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; move their data directories aside and join them again"})
 	}
 
-	defer e.Note("first repeat recent revocations on a private port; see docs/reference/recovery.md#recover-from-a-lost-majority")
+	defer e.Note("before the node listens on its usual port, repeat recent revocations; see docs/reference/recovery.md#recover-from-a-lost-majority")
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))
 }

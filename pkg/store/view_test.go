@@ -175,7 +175,11 @@ func TestViewShowsOnlyPublicFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	public := strings.Fields(string(record))
+	var public []string
+	for line := range strings.Lines(string(record)) {
+		path, _, _ := strings.Cut(strings.TrimSpace(line), " ") // package feed checks the rest, which concerns gates
+		public = append(public, path)
+	}
 
 	var shown []string
 	for kind, doc := range map[string]any{kinds.Tenant: new(Tenant), kinds.Client: new(Client), kinds.Scope: new(Scope), kinds.Keyset: new(Keyset)} {

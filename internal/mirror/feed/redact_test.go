@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"reflect"
 	"regexp"
 	"runtime"
@@ -15,6 +16,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -47,6 +49,8 @@ func plantCanaries(v reflect.Value, path string) {
 		v.SetBool(true)
 	case reflect.Int, reflect.Int64:
 		v.SetInt(1e9)
+	case reflect.Uint64:
+		v.SetUint(1)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		plantCanaries(v.Elem(), path)
@@ -103,6 +107,61 @@ func (m *mirror) takeCanaries() []string {
 	}
 	m.received.Reset()
 	return slices.Sorted(maps.Keys(found))
+}
+
+// valueAt returns the value at a dotted path in a JSON document, or nil. It enters the first item of each list.
+func valueAt(t *testing.T, doc []byte, path string) (value any) {
+	t.Helper()
+	if err := json.Unmarshal(doc, &value); err != nil {
+		t.Fatal(err)
+	}
+	for name := range strings.SplitSeq(path, ".") {
+		if list, _ := value.([]any); len(list) > 0 {
+			value = list[0]
+		}
+		object, _ := value.(map[string]any)
+		value = object[name]
+	}
+	return value
+}
+
+// A gate reads a field that it does not receive as empty, and would silently ignore a new restriction. A test
+// of package store requires each field to be in public.txt or in kinds.SecretFields.
+func TestEveryFieldIsDeclaredAsSentToGatesOrWithheld(t *testing.T) {
+	const file = "pkg/store/testdata/public.txt"
+	record, err := os.ReadFile("../../../" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := slices.Collect(strings.Lines(string(record)))
+	for _, f := range kinds.SecretFields {
+		lines = append(lines, f.Kind+"."+strings.TrimPrefix(f.List+"."+f.Name, ".")+" withheld")
+	}
+	docs := map[string]*store.Doc{
+		kinds.Tenant: {Path: store.TenantPath("acme"), Bytes: store.Encode(withCanaries[store.Tenant]("tenant"))},
+		kinds.Client: {Path: store.ClientPath("acme", "web"), Bytes: store.Encode(withCanaries[store.Client]("client"))},
+		kinds.Scope:  {Path: store.ScopePath("acme", "api"), Bytes: store.Encode(withCanaries[store.Scope]("scope"))},
+		kinds.Keyset: {Path: store.KeysetPath("acme"), Bytes: store.Encode(withCanaries[store.Keyset]("keyset"))},
+	}
+
+	for _, line := range lines {
+		field, declared, _ := strings.Cut(strings.TrimSpace(line), " ")
+		kind, path, _ := strings.Cut(field, ".")
+		stored, received := valueAt(t, docs[kind].Bytes, path), valueAt(t, redact(docs[kind]).Bytes, path)
+		actual := "partly sent"
+		switch {
+		case stored == nil:
+			t.Fatalf("plantCanaries does not set %s", field)
+		case received == nil:
+			actual = "withheld"
+		case reflect.DeepEqual(received, stored):
+			actual = "sent"
+		}
+		if declared != actual {
+			t.Errorf("%s is %q, but declared as %q; if gates need it, add it to redact.go; then write \"sent\" or \"withheld\" after it in %s",
+				field, actual, declared, file)
+		}
+	}
 }
 
 func TestGateReceivesOnlyTheListedFieldsOnEveryPath(t *testing.T) {

@@ -363,7 +363,10 @@ func cloneValue(v reflect.Value) reflect.Value {
 				c.FieldByIndex(f.index).SetZero()
 				continue
 			}
-			c.FieldByIndex(f.index).Set(cloneValue(value))
+			switch value.Kind() { // other kinds share no memory, so the shallow copy is enough
+			case reflect.Struct, reflect.Pointer, reflect.Slice, reflect.Map:
+				c.FieldByIndex(f.index).Set(cloneValue(value))
+			}
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {

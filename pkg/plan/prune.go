@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -123,9 +124,7 @@ func (p *planner) findLeft(named map[string]bool) error {
 // appliedBy reports whether d has the given owner. A tenant may have 100,000 documents, so it
 // searches the canonical JSON text instead of decoding it. Owner names never need JSON escaping.
 func appliedBy(d *store.Doc, owner string) bool {
-	_, field, found := bytes.Cut(d.Bytes, []byte("\n  \"applied\": {"))
-	field, _, _ = bytes.Cut(field, []byte("\n  }"))
-	return found && bytes.Contains(field, []byte(`"owner": "`+owner+`"`))
+	return bytes.Contains(jsontree.Field(d.Bytes, "applied"), []byte(`"owner": "`+owner+`"`))
 }
 
 // pruneTenantObjects deletes the owner's clients and scopes in a tenant that are no longer in the

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
 )
 
 // FieldDifference describes the change to one field. It never contains a secret.
@@ -23,26 +25,7 @@ type FieldDifference struct {
 
 // hiddenMembers are the fields that diffs omit, because they identify the document or are set by
 // the server.
-var hiddenMembers = map[string]bool{
-	"format_version":      true,
-	"kind":                true,
-	"tenant":              true,
-	"slug":                true,
-	"client_id":           true,
-	"name":                true,
-	"uid":                 true,
-	"system":              true,
-	"secrets":             true,
-	"ended_secrets":       true,
-	"applied":             true,
-	"create_revision":     true,
-	"revision":            true,
-	"created_at":          true,
-	"updated_at":          true,
-	"updated_by":          true,
-	"locked_fields":       true,
-	"session_revocations": true,
-}
+var hiddenMembers = slices.Concat(identityMembers, kinds.ServerFields, []string{"locked_fields"})
 
 // Difference compares two canonical documents field by field. A nil argument means that the
 // document does not exist.
@@ -159,7 +142,7 @@ func addKeyStates(fields map[string]json.RawMessage, value []byte) error {
 // token_policy, it calls add for each field in the group instead.
 func eachField(name string, value json.RawMessage, add func(path string, value json.RawMessage)) error {
 	switch {
-	case hiddenMembers[name]:
+	case contains(hiddenMembers, name):
 	case contains(fieldGroups, name), name == "rotation":
 		var inner map[string]json.RawMessage
 		if err := json.Unmarshal(value, &inner); err != nil {

@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
@@ -99,23 +98,5 @@ func TestFastPathAndParserAgreeOnOddValues(t *testing.T) {
 			t.Fatalf("no %s: %v", c.member, err)
 		}
 		sameAsParsed(t, ClientPath("acme", "web"), other)
-	}
-}
-
-func TestCutNameAndCutValueMatchBytesCut(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	pieces := []string{`"`, ":", " ", "  ", "\n", "a", `": `, "\n  \""}
-	for separator, cut := range map[string]func([]byte) ([]byte, []byte, bool){`": `: cutName, "\n  \"": cutValue} {
-		for range 5000 {
-			var text []byte
-			for range random.IntN(8) {
-				text = append(text, pieces[random.IntN(len(pieces))]...)
-			}
-			before, after, found := cut(text)
-			wantBefore, wantAfter, wantFound := bytes.Cut(text, []byte(separator))
-			if !bytes.Equal(before, wantBefore) || !bytes.Equal(after, wantAfter) || found != wantFound {
-				t.Fatalf("cutting %q at %q returns %q, %q, %t", text, separator, before, after, found)
-			}
-		}
 	}
 }

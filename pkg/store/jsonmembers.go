@@ -3,72 +3,20 @@ package store
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
-// eachMember calls visit with the name and raw value of each top-level field of a canonical
-// document, in order. It splits the text instead of parsing it, which works because only top-level
-// fields are indented by exactly two spaces, and strings contain no raw newlines. Reading a few
-// fields this way is more than ten times faster than parsing.
+// eachMember is like [jsontree.EachField], but reports a document that cannot be split with CodeInvalid.
 func eachMember(doc []byte, visit func(name, value []byte) error) error {
-	if !looksCanonical(doc) {
-		return eachParsedMember(doc, visit)
+	err := jsontree.EachField(doc, visit)
+	if err == jsontree.ErrNotCanonical {
+		return errNotCanonical
 	}
-
-	rest := doc[len("{\n  \"") : len(doc)-len("\n}\n")]
-	for more := true; more; {
-		name, after, ok := cutName(rest)
-		if !ok {
-			return errNotCanonical
-		}
-
-		var value []byte
-		value, rest, more = cutValue(after)
-		if more {
-			value, ok = bytes.CutSuffix(value, []byte(","))
-			if !ok {
-				return errNotCanonical
-			}
-		}
-		if len(value) == 0 {
-			return errNotCanonical
-		}
-		if err := visit(name, value); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-
-	return nil
-}
-
-// cutName is like [bytes.Cut] with the text that follows a field's name. For a few bytes, a plain loop
-// is faster, and every node does this for each field of each change.
-func cutName(text []byte) (name, after []byte, found bool) {
-	const separator = `": `
-	for i := 0; i+len(separator) <= len(text); i++ {
-		if text[i] == '"' && string(text[i:i+len(separator)]) == separator {
-			return text[:i], text[i+len(separator):], true
-		}
-	}
-	return text, nil, false
-}
-
-// cutValue is like [cutName] for the text that precedes the name of a top-level field.
-func cutValue(text []byte) (value, after []byte, found bool) {
-	const separator = "\n  \""
-	for i := 0; ; i++ {
-		n := bytes.IndexByte(text[i:], '\n')
-		if i += n; n < 0 || i+len(separator) > len(text) {
-			return text, nil, false
-		}
-		if string(text[i:i+len(separator)]) == separator {
-			return text[:i], text[i+len(separator):], true
-		}
-	}
+	return err
 }
 
 // indexText is like [bytes.Index], but skips ahead to rare, which must be a byte of text. bytes.Index skips ahead
@@ -116,28 +64,6 @@ func ValueEnd(text []byte) int {
 			return i + 1
 		}
 	}
-}
-
-// eachParsedMember is the fallback of [eachMember] for a document that is not canonical. It parses
-// the whole document.
-func eachParsedMember(doc []byte, visit func(name, value []byte) error) error {
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(doc, &all); err != nil {
-		return err
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if err := visit([]byte(name), all[name]); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-
-	return nil
-}
-
-// looksCanonical reports whether a document begins and ends as Encode writes it.
-func looksCanonical(doc []byte) bool {
-	return bytes.HasPrefix(doc, []byte("{\n  \"")) && bytes.HasSuffix(doc, []byte("\n}\n"))
 }
 
 var errNotCanonical = Errorf(CodeInvalid, "is not in canonical form")

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // decodeCanonical is a fast path that decodes a canonical document line by line. Without it and
@@ -13,7 +15,7 @@ import (
 // A true result does not prove that the document is canonical: the caller must compare it with the
 // output of [Encode].
 func decodeCanonical(b []byte, doc reflect.Value) bool {
-	if !looksCanonical(b) || !printable(b) {
+	if !jsontree.LooksCanonical(b) || !printable(b) {
 		return false
 	}
 

@@ -191,7 +191,7 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
-	if looksCanonical(doc) {
+	if jsontree.LooksCanonical(doc) {
 		// Most documents have nothing else to hide, and need not be parsed.
 		if shown := withoutHashes(doc); !hasHiddenName(shown) {
 			return shown, nil

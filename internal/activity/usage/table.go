@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -155,7 +156,7 @@ func Attribute(img *store.Image, u *cluster.Use, now store.Time) {
 	if u.SecretID == "" || doc == nil {
 		return
 	}
-	secrets, _ := between(doc.Bytes, "\n  \"secrets\": [\n", "\n  ]")
+	secrets := jsontree.Field(doc.Bytes, "secrets")
 	_, secret, _ := bytes.Cut(secrets, []byte(`"id": "`+u.SecretID+`"`))
 	text, _ := between(secret, `"created_at": "`, `"`)
 	created, err := time.Parse(time.RFC3339, string(text))
@@ -214,15 +215,15 @@ func find(img *store.Image, u cluster.Use) (exists, hasSecret bool) {
 	if head, ok := doc.Head.(*store.ClientHead); !ok || head.Tenant != u.Tenant || head.ClientID != u.ClientID {
 		return false, false
 	}
-	if uid, _ := between(doc.Bytes, "\n  \"uid\": \"", `"`); string(uid) != u.UID {
+	if uid := bytes.Trim(jsontree.Field(doc.Bytes, "uid"), `"`); string(uid) != u.UID {
 		return false, false
 	}
 	if u.SecretID == "" {
 		return true, true
 	}
 
-	for _, start := range []string{"\n  \"secrets\": [\n", "\n  \"ended_secrets\": [\n"} {
-		list, _ := between(doc.Bytes, start, "\n  ]")
+	for _, name := range []string{"secrets", "ended_secrets"} {
+		list := jsontree.Field(doc.Bytes, name)
 		for len(list) > 0 {
 			var id []byte
 			if id, list = between(list, `"id": "`, `"`); string(id) == u.SecretID {

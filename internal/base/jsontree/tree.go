@@ -1,6 +1,6 @@
 // Package jsontree parses JSON into a tree that preserves the order of object members, and reports
 // the position of each error. It also encodes such trees in the format of stored documents. Start
-// reading at [Parse].
+// reading at [Parse]. [EachField] and [Field] read a stored document's top-level fields without parsing it.
 package jsontree
 
 import "slices"

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -296,8 +297,8 @@ func sameList(a, b []byte, name string) bool {
 // field returns a top-level field of a canonical document, or the zero value. doc may be nil. A tenant can
 // have 100,000 clients, and this is many times faster than decoding each.
 func field[T any](doc []byte, name string) (value T) {
-	if _, rest, found := bytes.Cut(doc, []byte("\n  \""+name+"\": ")); found {
-		_ = json.NewDecoder(bytes.NewReader(rest)).Decode(&value) // cannot fail for a canonical document
+	if text := jsontree.Field(doc, name); text != nil {
+		_ = json.NewDecoder(bytes.NewReader(text)).Decode(&value) // cannot fail for a canonical document
 	}
 	return value
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -219,22 +220,19 @@ func (f *finder) fields(ref store.Ref, d *store.Doc, w *plan.Wanted, builtin boo
 	return fields, nil
 }
 
-// serverFields lists the fields in which a stored document usually differs from a new one.
-// [store.Difference] ignores them.
-var serverFields = []string{"uid", "secrets", "ended_secrets", "applied", "create_revision", "revision", "created_at", "updated_at", "updated_by"}
-
-// withoutServerFields returns the other lines of a canonical document. Only top-level fields are
-// indented by exactly two spaces.
+// withoutServerFields returns a text for comparing canonical documents, with the names and values of all
+// fields except [kinds.ServerFields]. [store.Difference] ignores those too.
 func withoutServerFields(doc []byte) []byte {
-	kept, skip := make([]byte, 0, len(doc)), false
-	for line := range bytes.Lines(doc) {
-		if field, ok := bytes.CutPrefix(line, []byte(`  "`)); ok {
-			name, _, _ := bytes.Cut(field, []byte(`"`))
-			skip = slices.Contains(serverFields, string(name))
+	kept := make([]byte, 0, len(doc))
+	err := jsontree.EachField(doc, func(name, value []byte) error {
+		if !slices.Contains(kinds.ServerFields, string(name)) {
+			kept = append(append(kept, name...), ':')
+			kept = append(append(kept, value...), ',')
 		}
-		if !skip {
-			kept = append(kept, line...)
-		}
+		return nil
+	})
+	if err != nil {
+		return doc // Difference reports the error
 	}
 	return kept
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -54,7 +55,7 @@ func TestFieldsSkipsOnlyServerFields(t *testing.T) {
 }
 
 func TestServerFieldsAreIgnoredByDifference(t *testing.T) {
-	for _, name := range serverFields {
+	for _, name := range kinds.ServerFields {
 		with := func(value int) []byte { return fmt.Appendf(nil, "{\n  %q: %d\n}\n", name, value) }
 		if got, err := store.Difference(with(1), with(2)); err != nil || len(got) > 0 {
 			t.Errorf("Difference in %s = %v, %v, want none", name, got, err)

@@ -196,7 +196,8 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 				}
 				asked.Store(-1 << 20)
 				_, err := Enrol(within(t, time.Second), []string{h.address}, h.token, request(t))
-				if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), h.address) {
+				e, ok := errors.AsType[*store.Error](err)
+				if !ok || e.Code != store.CodeUnavailable || !strings.Contains(e.Message+e.Hint, h.address) {
 					t.Errorf("when the time is over: %v", err)
 				}
 			})

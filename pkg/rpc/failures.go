@@ -87,10 +87,12 @@ func (c *Client) timedOut(failures serverFailures, after time.Duration) *store.E
 	}
 
 	e := store.Errorf(store.CodeUnavailable, "request to %s timed out%s", servers, took) // the hint has the reasons
+	status := "cpctl cluster status --server " + store.ShellWord(reached)
 	if slices.ContainsFunc(reasons, isAboutLeadership) {
-		e = store.Errorf(store.CodeUnavailable, "%w among %s%s", errNoLeader, servers, took)
+		e = store.Errorf(store.CodeUnavailable, "%w%s", errNoLeader, took)
+		status = "cpctl cluster status" // any member can explain a missing leader
 	}
-	e.Hint = strings.Join(lines, "; ") + "\nsee: cpctl cluster status --server " + store.ShellWord(reached)
+	e.Hint = strings.Join(lines, "; ") + "\nsee: " + status
 	all := strings.Join(reasons, "\n")
 	switch {
 	case !errtext.IsNoLeader(all):

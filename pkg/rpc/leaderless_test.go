@@ -42,6 +42,9 @@ func TestNoLeaderErrorSuggestsAStaleRead(t *testing.T) {
 			if !strings.HasPrefix(e.Hint, `unix:`+path+` node "n1" knows of no leader; its last contact with a leader was 1.5s ago`) {
 				t.Errorf("%s: hint %q", name, e.Hint)
 			}
+			if text := e.Message + "\n" + e.Hint; strings.Count(text, path) != 1 {
+				t.Errorf("%s: got %q, want the server named once", name, text)
+			}
 			if !strings.Contains(e.Hint, "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help") {
 				t.Errorf("%s: hint %q", name, e.Hint)
 			}

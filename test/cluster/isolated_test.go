@@ -52,7 +52,7 @@ func TestIsolatedLeaderServesNoStaleReads(t *testing.T) {
 
 	const timeout = 1500 * time.Millisecond
 	began = time.Now()
-	wantOutput(t, runWithTimeout(t, c, timeout, alone.Server(), "tenant", "get", "acme"), 10, "no leader among", `node "`+alone.Name+`" knows of no leader`, "--stale", "cluster status", "--server "+alone.Server())
+	wantOutput(t, runWithTimeout(t, c, timeout, alone.Server(), "tenant", "get", "acme"), 10, "no leader after", `node "`+alone.Name+`" knows of no leader`, "--stale", "cluster status", "--server "+alone.Server())
 	if took := time.Since(began); took > timeout+soon/2 {
 		t.Errorf("a read with --timeout %s took %s", timeout, took)
 	}

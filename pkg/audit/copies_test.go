@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -39,47 +40,50 @@ func appendCopy(t *testing.T, l *Log, id string, lines []string) {
 
 func TestCopyOfAnotherNodesLogIsExactAndVerifies(t *testing.T) {
 	t.Parallel()
-	original, l := rawLines(t, 50, Options{}), openHolder(t, 0)
-	appendCopy(t, l, "id1", original)
+	synctest.Test(t, func(t *testing.T) {
+		original, l := rawLines(t, 50, Options{}), openHolder(t, 0)
+		appendCopy(t, l, "id1", original)
 
-	var read []string
-	for page := (&Page{More: true}); page.More; read = append(read, page.Lines...) {
-		var err error
-		if page, err = l.ReadCopy("id1", page.Next, time.Time{}, 3000); err != nil {
-			t.Fatal(err)
+		var read []string
+		for page := (&Page{More: true}); page.More; read = append(read, page.Lines...) {
+			var err error
+			if page, err = l.ReadCopy("id1", page.Next, time.Time{}, 3000); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if !slices.Equal(read, original) {
-		t.Errorf("read %d lines that differ from the %d original ones", len(read), len(original))
-	}
+		if !slices.Equal(read, original) {
+			t.Errorf("read %d lines that differ from the %d original ones", len(read), len(original))
+		}
 
-	report, err := l.VerifyCopy("id1")
-	if err != nil || report.Fault != nil || report.Lines != 50 || report.Files < 2 {
-		t.Fatalf("report %+v, error %v; want 50 valid lines in several files", report, err)
-	}
-	for _, complete := range []bool{false, true} {
-		want := []Copy{{ID: "id1", Name: "n1", Last: 50, Hash: report.Hash, Until: report.To, Complete: complete}}
-		if got, err := l.Copies(); err != nil || !slices.Equal(got, want) {
-			t.Errorf("copies %+v, error %v; want %+v", got, err, want)
+		report, err := l.VerifyCopy("id1")
+		if err != nil || report.Fault != nil || report.Lines != 50 || report.Files < 2 {
+			t.Fatalf("report %+v, error %v; want 50 valid lines in several files", report, err)
 		}
-		if _, err := l.CompleteCopy("id1"); err != nil {
-			t.Fatal(err)
+		for _, complete := range []bool{false, true} {
+			want := []Copy{{ID: "id1", Name: "n1", Last: 50, Hash: report.Hash, Until: report.To, Complete: complete}}
+			if got, err := l.Copies(); err != nil || !slices.Equal(got, want) {
+				t.Errorf("copies %+v, error %v; want %+v", got, err, want)
+			}
+			if _, err := l.CompleteCopy("id1"); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
+	})
 }
 
 func TestCopyOfALogWithAGapDoesNotVerify(t *testing.T) {
 	t.Parallel()
-	l := openHolder(t, 0)
-	appendCopy(t, l, "id1", slices.Delete(rawLines(t, 10, Options{}), 4, 5))
-	if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
-		t.Errorf("report %+v, error %v; want a fault", report, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := openHolder(t, 0)
+		appendCopy(t, l, "id1", slices.Delete(rawLines(t, 10, Options{}), 4, 5))
+		if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
+			t.Errorf("report %+v, error %v; want a fault", report, err)
+		}
+	})
 }
 
 func TestLogCopyWithMissingLinesIsReportedDamaged(t *testing.T) {
 	t.Parallel()
-	lines := rawLines(t, 51, Options{})
 	dropLastLine := func(path string) error {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -103,75 +107,81 @@ func TestLogCopyWithMissingLinesIsReportedDamaged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := openHolder(t, 0)
-			appendCopy(t, l, "id1", lines[:50])
-			if _, err := l.CompleteCopy("id1"); err != nil {
-				t.Fatal(err)
-			}
-			files, _ := filepath.Glob(filepath.Join(l.opts.Dir, copiesDir, "id1", "*.jsonl"))
-			if err := damage(files); err != nil {
-				t.Fatal(err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				lines, l := rawLines(t, 51, Options{}), openHolder(t, 0)
+				appendCopy(t, l, "id1", lines[:50])
+				if _, err := l.CompleteCopy("id1"); err != nil {
+					t.Fatal(err)
+				}
+				files, _ := filepath.Glob(filepath.Join(l.opts.Dir, copiesDir, "id1", "*.jsonl"))
+				if err := damage(files); err != nil {
+					t.Fatal(err)
+				}
 
-			if _, err := l.CompleteCopy("id1"); err == nil || l.AppendCopy("id1", "n1", lines[50:]) == nil {
-				t.Error("the damaged copy was updated")
-			}
-			if copies, err := l.Copies(); err != nil || len(copies) != 1 || copies[0].Complete || !copies[0].Damaged {
-				t.Errorf("copies %+v, error %v; want one that is damaged and incomplete", copies, err)
-			}
-			if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
-				t.Errorf("report %+v, error %v; want a fault", report, err)
-			}
+				if _, err := l.CompleteCopy("id1"); err == nil || l.AppendCopy("id1", "n1", lines[50:]) == nil {
+					t.Error("the damaged copy was updated")
+				}
+				if copies, err := l.Copies(); err != nil || len(copies) != 1 || copies[0].Complete || !copies[0].Damaged {
+					t.Errorf("copies %+v, error %v; want one that is damaged and incomplete", copies, err)
+				}
+				if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
+					t.Errorf("report %+v, error %v; want a fault", report, err)
+				}
+			})
 		})
 	}
 }
 
 func TestLogCopyRejectsInvalidInput(t *testing.T) {
 	t.Parallel()
-	var diskFull atomic.Bool
-	l := Open(Options{Dir: t.TempDir(), Space: func() (bool, uint64) { return !diskFull.Load(), 0 }})
-	defer l.Close()
-	lines := rawLines(t, 1, Options{})
-	for _, id := range []string{"", "..", "a/b"} {
-		if l.AppendCopy(id, "n1", lines) == nil || l.DeleteCopy(id) == nil {
-			t.Errorf("the id %q was accepted", id)
+	synctest.Test(t, func(t *testing.T) {
+		var diskFull atomic.Bool
+		l := Open(Options{Dir: t.TempDir(), Space: func() (bool, uint64) { return !diskFull.Load(), 0 }})
+		defer l.Close()
+		lines := rawLines(t, 1, Options{})
+		for _, id := range []string{"", "..", "a/b"} {
+			if l.AppendCopy(id, "n1", lines) == nil || l.DeleteCopy(id) == nil {
+				t.Errorf("the id %q was accepted", id)
+			}
 		}
-	}
-	if l.AppendCopy("id1", "n1", []string{strings.Replace(lines[0], "ana", "eve", 1)}) == nil {
-		t.Error("a line with a wrong hash was accepted")
-	}
-	diskFull.Store(true)
-	if l.AppendCopy("id1", "n1", lines) == nil {
-		t.Error("a copy was written into the space that is reserved for the raft log")
-	}
-	if copies, err := l.Copies(); err != nil || len(copies) > 0 {
-		t.Errorf("copies %+v, error %v; want none", copies, err)
-	}
+		if l.AppendCopy("id1", "n1", []string{strings.Replace(lines[0], "ana", "eve", 1)}) == nil {
+			t.Error("a line with a wrong hash was accepted")
+		}
+		diskFull.Store(true)
+		if l.AppendCopy("id1", "n1", lines) == nil {
+			t.Error("a copy was written into the space that is reserved for the raft log")
+		}
+		if copies, err := l.Copies(); err != nil || len(copies) > 0 {
+			t.Errorf("copies %+v, error %v; want none", copies, err)
+		}
+	})
 }
 
 func TestLogCopiesAreTrimmedToTheSizeLimit(t *testing.T) {
 	t.Parallel()
-	const limit = 40 << 10
-	l := openHolder(t, limit)
-	lastYear := func() time.Time { return time.Now().AddDate(-1, 0, 0) }
-	appendCopy(t, l, "recent", rawLines(t, 60, Options{}))
-	appendCopy(t, l, "old", rawLines(t, 60, Options{Now: lastYear}))
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 40 << 10
+		l := openHolder(t, limit)
+		lastYear := func() time.Time { return time.Now().AddDate(-1, 0, 0) }
+		appendCopy(t, l, "recent", rawLines(t, 60, Options{}))
+		appendCopy(t, l, "old", rawLines(t, 60, Options{Now: lastYear}))
 
-	var total int64
-	for id, trimmed := range map[string]bool{"recent": false, "old": true} {
-		dir := filepath.Join(l.opts.Dir, copiesDir, id)
-		if report := wantIntact(t, dir); report.Last != 60 || (report.First > 1) != trimmed {
-			t.Errorf("the %s copy has lines %d to %d", id, report.First, report.Last)
+		var total int64
+		for id, trimmed := range map[string]bool{"recent": false, "old": true} {
+			dir := filepath.Join(l.opts.Dir, copiesDir, id)
+			if report := wantIntact(t, dir); report.Last != 60 || (report.First > 1) != trimmed {
+				t.Errorf("the %s copy has lines %d to %d", id, report.First, report.Last)
+			}
+			if report, err := l.VerifyCopy(id); err != nil || report.Fault != nil {
+				t.Errorf("the %s copy: report %+v, error %v; want no fault", id, report, err)
+			}
+			files, _ := listOld(dir)
+			for _, f := range files {
+				total += f.size
+			}
 		}
-		if report, err := l.VerifyCopy(id); err != nil || report.Fault != nil {
-			t.Errorf("the %s copy: report %+v, error %v; want no fault", id, report, err)
+		if total > limit {
+			t.Errorf("the copies have %d bytes, want at most %d", total, limit)
 		}
-		files, _ := listOld(dir)
-		for _, f := range files {
-			total += f.size
-		}
-	}
-	if total > limit {
-		t.Errorf("the copies have %d bytes, want at most %d", total, limit)
-	}
+	})
 }

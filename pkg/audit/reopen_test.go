@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -57,52 +58,54 @@ func TestLogReopensAMovedOrReplacedFile(t *testing.T) {
 		}, "the file found at that path was renamed to cut-000000000010", 11, ""},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
-			dir := filepath.Join(t.TempDir(), "audit")
-			l := Open(Options{Dir: dir, Node: "n1", Required: true})
-			for i := range 10 {
-				l.Record(event(i))
-			}
+			synctest.Test(t, func(t *testing.T) {
+				dir := filepath.Join(t.TempDir(), "audit")
+				l := Open(Options{Dir: dir, Node: "n1", Required: true})
+				for i := range 10 {
+					l.Record(event(i))
+				}
 
-			if err := c.tamper(dir); err != nil {
-				t.Fatal(err)
-			}
-			for i := range 10 {
-				l.Record(event(100 + i))
-			}
-			open, err := l.Verify()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := l.Close(); err != nil {
-				t.Error(err)
-			}
+				if err := c.tamper(dir); err != nil {
+					t.Fatal(err)
+				}
+				for i := range 10 {
+					l.Record(event(100 + i))
+				}
+				open, err := l.Verify()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := l.Close(); err != nil {
+					t.Error(err)
+				}
 
-			written := 0
-			messages := ""
-			for _, line := range lines(t, dir) {
-				if line.Index >= 100 {
-					written++
+				written := 0
+				messages := ""
+				for _, line := range lines(t, dir) {
+					if line.Index >= 100 {
+						written++
+					}
+					if line.Type == TypeReopened {
+						messages = line.Message
+					}
 				}
-				if line.Type == TypeReopened {
-					messages = line.Message
+				if written != 10 {
+					t.Errorf("%d lines came into the new file, want 10", written)
 				}
-			}
-			if written != 10 {
-				t.Errorf("%d lines came into the new file, want 10", written)
-			}
-			if !strings.Contains(messages, c.says) || (messages == "") != (c.says == "") {
-				t.Errorf("the log has %q, want %q", messages, c.says)
-			}
+				if !strings.Contains(messages, c.says) || (messages == "") != (c.says == "") {
+					t.Errorf("the log has %q, want %q", messages, c.says)
+				}
 
-			closed := verified(t, dir)
-			for when, r := range map[string]*Report{"open": open, "closed": closed} {
-				if r.First != c.first {
-					t.Errorf("%s: the chain begins with line %d, want %d", when, r.First, c.first)
+				closed := verified(t, dir)
+				for when, r := range map[string]*Report{"open": open, "closed": closed} {
+					if r.First != c.first {
+						t.Errorf("%s: the chain begins with line %d, want %d", when, r.First, c.first)
+					}
+					if (r.Fault == nil) != (c.fault == "") || r.Fault != nil && !strings.Contains(r.Fault.Problem, c.fault) {
+						t.Errorf("%s: found %+v, want %q", when, r.Fault, c.fault)
+					}
 				}
-				if (r.Fault == nil) != (c.fault == "") || r.Fault != nil && !strings.Contains(r.Fault.Problem, c.fault) {
-					t.Errorf("%s: found %+v, want %q", when, r.Fault, c.fault)
-				}
-			}
+			})
 		})
 	}
 }
@@ -120,128 +123,138 @@ func errorOf(all ...error) error {
 // rotation would have used.
 func TestMovedLogFileVerifiesOnceMovedBack(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "audit")
-	l := Open(Options{Dir: dir, Node: "n1", fileBytes: 4000})
-	defer l.Close()
-	for i := range 20 {
-		l.Record(event(i))
-	}
-	first := l.End().File
-	if first < 2 {
-		t.Fatal("no file was finished")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "audit")
+		l := Open(Options{Dir: dir, Node: "n1", fileBytes: 4000})
+		defer l.Close()
+		for i := range 20 {
+			l.Record(event(i))
+		}
+		first := l.End().File
+		if first < 2 {
+			t.Fatal("no file was finished")
+		}
 
-	away := filepath.Join(dir, "away")
-	if err := os.Rename(l.Path(), away); err != nil {
-		t.Fatal(err)
-	}
-	l.Record(event(20))
-	r, err := l.Verify()
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := fmt.Sprintf("audit records %d to 20 are missing", first)
-	if r.Fault == nil || !strings.Contains(r.Fault.Problem, want) {
-		t.Errorf("found %+v, want %q", r.Fault, want)
-	}
+		away := filepath.Join(dir, "away")
+		if err := os.Rename(l.Path(), away); err != nil {
+			t.Fatal(err)
+		}
+		l.Record(event(20))
+		r, err := l.Verify()
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := fmt.Sprintf("audit records %d to 20 are missing", first)
+		if r.Fault == nil || !strings.Contains(r.Fault.Problem, want) {
+			t.Errorf("found %+v, want %q", r.Fault, want)
+		}
 
-	if err := os.Rename(away, filepath.Join(dir, oldName(first))); err != nil {
-		t.Fatal(err)
-	}
-	if r, err = l.Verify(); err != nil || r.Fault != nil || r.First != 1 {
-		t.Errorf("put back: %+v, %v", r, err)
-	}
+		if err := os.Rename(away, filepath.Join(dir, oldName(first))); err != nil {
+			t.Fatal(err)
+		}
+		if r, err = l.Verify(); err != nil || r.Fault != nil || r.First != 1 {
+			t.Errorf("put back: %+v, %v", r, err)
+		}
+	})
 }
 
 func TestRotatedFilesMayBeRemovedWhileTheLogIsOpen(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "audit")
-	l := Open(Options{Dir: dir, Node: "n1", fileBytes: 4000})
-	defer l.Close()
-	for i := range 50 {
-		l.Record(event(i))
-	}
-	old, err := listOld(dir)
-	if err != nil || len(old) < 2 {
-		t.Fatalf("%d finished files, %v", len(old), err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "audit")
+		l := Open(Options{Dir: dir, Node: "n1", fileBytes: 4000})
+		defer l.Close()
+		for i := range 50 {
+			l.Record(event(i))
+		}
+		old, err := listOld(dir)
+		if err != nil || len(old) < 2 {
+			t.Fatalf("%d finished files, %v", len(old), err)
+		}
 
-	if err := os.Remove(filepath.Join(dir, oldName(1))); err != nil {
-		t.Fatal(err)
-	}
-	page, err := l.Read(Cursor{}, time.Time{}, 1<<20)
-	if err != nil || len(page.Lines) != 50-int(old[1].firstSeq)+1 {
-		t.Errorf("%d lines are read, %v", len(page.Lines), err)
-	}
-	r, err := l.Verify()
-	if err != nil || r.Fault != nil || r.First != old[1].firstSeq {
-		t.Errorf("%+v, %v; want a chain that begins with line %d", r, err, old[1].firstSeq)
-	}
+		if err := os.Remove(filepath.Join(dir, oldName(1))); err != nil {
+			t.Fatal(err)
+		}
+		page, err := l.Read(Cursor{}, time.Time{}, 1<<20)
+		if err != nil || len(page.Lines) != 50-int(old[1].firstSeq)+1 {
+			t.Errorf("%d lines are read, %v", len(page.Lines), err)
+		}
+		r, err := l.Verify()
+		if err != nil || r.Fault != nil || r.First != old[1].firstSeq {
+			t.Errorf("%+v, %v; want a chain that begins with line %d", r, err, old[1].firstSeq)
+		}
+	})
 }
 
 // With --audit-required, changes are refused until the active file can be recreated.
 func TestRequiredWriteFailsUntilTheFileIsRecreated(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "audit")
-	var f faultdisk.Disk
-	l := Open(Options{Dir: dir, Node: "n1", Required: true, Disk: &f})
-	defer l.Close()
-	if err := l.Ask(context.Background(), event(1)); err != nil {
-		t.Fatal(err)
-	}
-
-	f.Set(func(call, _ string) error {
-		if call == "create" {
-			return unix.EACCES
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "audit")
+		var f faultdisk.Disk
+		l := Open(Options{Dir: dir, Node: "n1", Required: true, Disk: &f})
+		defer l.Close()
+		if err := l.Ask(context.Background(), event(1)); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	})
-	if err := os.Remove(l.Path()); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Ask(context.Background(), event(2)); err == nil {
-		t.Error("Ask succeeded without a file")
-	}
 
-	f.Set(nil)
-	poll.Until(t, patience, "the log is written again", func() bool { return l.Recordable() == nil })
-	if err := l.Ask(context.Background(), event(3)); err != nil {
-		t.Error(err)
-	}
-	if reopened := ofType(lines(t, dir), TypeReopened); len(reopened) != 1 {
-		t.Errorf("%d lines say that the file was removed, want 1", len(reopened))
-	}
+		f.Set(func(call, _ string) error {
+			if call == "create" {
+				return unix.EACCES
+			}
+			return nil
+		})
+		if err := os.Remove(l.Path()); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Ask(context.Background(), event(2)); err == nil {
+			t.Error("Ask succeeded without a file")
+		}
+
+		f.Set(nil)
+		poll.Until(t, patience, "the log is written again", func() bool { return l.Recordable() == nil })
+		if err := l.Ask(context.Background(), event(3)); err != nil {
+			t.Error(err)
+		}
+		if reopened := ofType(lines(t, dir), TypeReopened); len(reopened) != 1 {
+			t.Errorf("%d lines say that the file was removed, want 1", len(reopened))
+		}
+	})
 }
 
 // If the file is removed between the write and the sync, the line is lost.
 func TestRequiredWriteFailsIfTheFileIsRemoved(t *testing.T) {
 	t.Parallel()
-	h := &gatedDisk{release: make(chan struct{})}
-	l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: h, Required: true})
-	asked := make(chan error)
-	go func() { asked <- l.Ask(context.Background(), event(1)) }()
-	poll.Until(t, patience, "the sync is under way", func() bool { return h.syncs.Load() == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		h := &gatedDisk{release: make(chan struct{})}
+		l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: h, Required: true})
+		asked := make(chan error)
+		go func() { asked <- l.Ask(context.Background(), event(1)) }()
+		poll.Until(t, patience, "the sync is under way", func() bool { return h.syncs.Load() == 1 })
 
-	if err := os.Remove(l.Path()); err != nil {
-		t.Fatal(err)
-	}
-	close(h.release)
-	if err := <-asked; err == nil {
-		t.Error("the line counts as written")
-	}
-	l.Close()
+		if err := os.Remove(l.Path()); err != nil {
+			t.Fatal(err)
+		}
+		close(h.release)
+		if err := <-asked; err == nil {
+			t.Error("the line counts as written")
+		}
+		l.Close()
+	})
 }
 
 func TestLogRecreatesARemovedFileWhileIdle(t *testing.T) {
 	t.Parallel()
-	l := Open(Options{Dir: t.TempDir(), Node: "n1"})
-	defer l.Close()
-	l.Record(event(1))
-	if err := os.Remove(l.Path()); err != nil {
-		t.Fatal(err)
-	}
-	poll.Until(t, patience, "there is a new file", func() bool {
-		_, err := os.Stat(l.Path())
-		return err == nil
+	synctest.Test(t, func(t *testing.T) {
+		l := Open(Options{Dir: t.TempDir(), Node: "n1"})
+		defer l.Close()
+		l.Record(event(1))
+		if err := os.Remove(l.Path()); err != nil {
+			t.Fatal(err)
+		}
+		poll.Until(t, patience, "there is a new file", func() bool {
+			_, err := os.Stat(l.Path())
+			return err == nil
+		})
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // hooks maps a data directory to the function that runs before each write of Raft there.
@@ -124,15 +125,17 @@ func TestDiskFailureAfterARestartDoesNotEndTheHost(t *testing.T) {
 
 func TestDiskFailureDuringAnElectionEndsOnlyThatMember(t *testing.T) {
 	t.Parallel()
-	members, configs := startThree(t)
-	createTenant(t, members[0], "before")
-	breakWrites(t, configs[1].Dir, "raft.db")
-	members[0].Close()
-	if err := members[1].Wait(testContext(t)); !errors.Is(err, node.ErrLog) {
-		t.Fatalf("Wait = %v, want ErrLog", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		members, configs := startThree(t)
+		createTenant(t, members[0], "before")
+		breakWrites(t, configs[1].Dir, "raft.db")
+		members[0].Close()
+		if err := members[1].Wait(testContext(t)); !errors.Is(err, node.ErrLog) {
+			t.Fatalf("Wait = %v, want ErrLog", err)
+		}
 
-	createTenant(t, start(t, configs[1]), "after") // with a working disk, it forms a majority with the third
+		createTenant(t, start(t, configs[1]), "after") // with a working disk, it forms a majority with the third
+	})
 }
 
 func TestDiskFailureOfTheLeaderIsNotAcknowledged(t *testing.T) {

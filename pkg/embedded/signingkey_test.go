@@ -33,6 +33,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // issuer is a provider with the keys of a member. Its tenants have the service batch.
@@ -205,36 +206,38 @@ func TestSigningKeyOfARecreatedTenantMayReuseTheKID(t *testing.T) {
 
 func TestSigningKeyIsAuditedOnceAndNeedsNoMajority(t *testing.T) {
 	t.Parallel()
-	cfg, second := newConfig(t, "a"), newConfig(t, "b")
-	m := start(t, cfg)
-	secret := newIssuer(t, m, cfg.Dir, provider.Options{SigningKey: m.SigningKey}).createTenant("acme", "ES256")
-	second.Join = []string{"unix:" + filepath.Join(cfg.Dir, "cpctl.sock")}
-	other := start(t, second)
-	poll.Until(t, patience, "both members vote", func() bool {
-		roster, err := m.Client().Roster(testContext(t))
-		return err == nil && len(roster.Members) == 2 && roster.Members[0].Voter && roster.Members[1].Voter
+	simnet.Run(t, func(t *testing.T) {
+		cfg, second := newConfig(t, "a"), newConfig(t, "b")
+		m := start(t, cfg)
+		secret := newIssuer(t, m, cfg.Dir, provider.Options{SigningKey: m.SigningKey}).createTenant("acme", "ES256")
+		second.Join = []string{"unix:" + filepath.Join(cfg.Dir, "cpctl.sock")}
+		other := start(t, second)
+		poll.Until(t, patience, "both members vote", func() bool {
+			roster, err := m.Client().Roster(testContext(t))
+			return err == nil && len(roster.Members) == 2 && roster.Members[0].Voter && roster.Members[1].Voter
+		})
+		if err := errors.Join(other.Close(), m.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		m = start(t, cfg)
+		x := newIssuer(t, m, cfg.Dir, provider.Options{SigningKey: m.SigningKey})
+		var requests sync.WaitGroup
+		for range 8 {
+			requests.Go(func() { x.request("acme", secret) })
+		}
+		requests.Wait()
+		kid := x.wantToken("acme", secret)
+
+		page, err := m.Client().Audit(testContext(t), cluster.AuditRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		exports := slices.DeleteFunc(page.Lines, func(line string) bool { return !strings.Contains(line, "key.export") })
+		if len(exports) != 1 || !strings.Contains(exports[0], "key/acme/"+kid) {
+			t.Errorf("audited exports = %q, want one of key %s", exports, kid)
+		}
 	})
-	if err := errors.Join(other.Close(), m.Close()); err != nil {
-		t.Fatal(err)
-	}
-
-	m = start(t, cfg)
-	x := newIssuer(t, m, cfg.Dir, provider.Options{SigningKey: m.SigningKey})
-	var requests sync.WaitGroup
-	for range 8 {
-		requests.Go(func() { x.request("acme", secret) })
-	}
-	requests.Wait()
-	kid := x.wantToken("acme", secret)
-
-	page, err := m.Client().Audit(testContext(t), cluster.AuditRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	exports := slices.DeleteFunc(page.Lines, func(line string) bool { return !strings.Contains(line, "key.export") })
-	if len(exports) != 1 || !strings.Contains(exports[0], "key/acme/"+kid) {
-		t.Errorf("audited exports = %q, want one of key %s", exports, kid)
-	}
 }
 
 func TestSigningKeyRefusals(t *testing.T) {

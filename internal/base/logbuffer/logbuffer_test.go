@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
@@ -159,18 +160,20 @@ func TestCloseReturnsIfTheStreamAlwaysFails(t *testing.T) {
 }
 
 func TestCloseFlushesOrTimesOutIfNobodyReads(t *testing.T) {
-	w, r := pipe(logbuffer.DefaultSize)
-	io.WriteString(w, "last words\n")
-	if err := w.Close(); !errors.Is(err, logbuffer.ErrUnread) {
-		t.Errorf("nobody reads: %v, want %v", err, logbuffer.ErrUnread)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w, r := pipe(logbuffer.DefaultSize)
+		io.WriteString(w, "last words\n")
+		if err := w.Close(); !errors.Is(err, logbuffer.ErrUnread) {
+			t.Errorf("nobody reads: %v, want %v", err, logbuffer.ErrUnread)
+		}
 
-	closed := make(chan error)
-	go func() { closed <- w.Close() }()
-	if got := read(t, r, 11); got != "last words\n" {
-		t.Errorf("got %q", got)
-	}
-	if err := <-closed; err != nil {
-		t.Errorf("somebody reads: %v", err)
-	}
+		closed := make(chan error)
+		go func() { closed <- w.Close() }()
+		if got := read(t, r, 11); got != "last words\n" {
+			t.Errorf("got %q", got)
+		}
+		if err := <-closed; err != nil {
+			t.Errorf("somebody reads: %v", err)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -76,10 +77,10 @@ func ClientTLS(t *testing.T, c pki.Credentials, alpn, want string) *tls.Config {
 	return cfg
 }
 
-// Listen listens on a free loopback port.
+// Listen listens on a free loopback port, which is in memory if the test runs in simulated time.
 func Listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.For(t.TempDir()).Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ func Listen(t *testing.T) net.Listener {
 // Dial connects to a port. Reads and writes fail after ten seconds.
 func Dial(t *testing.T, ln net.Listener) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", ln.Addr().String())
+	conn, err := network.For(t.TempDir()).DialContext(t.Context(), "tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,6 +102,7 @@ func Dial(t *testing.T, ln net.Listener) net.Conn {
 // WantClosed fails unless the other end closes the connection.
 func WantClosed(t *testing.T, what string, conn net.Conn) {
 	t.Helper()
+	conn.SetReadDeadline(time.Now().Add(10 * time.Second)) // the deadline of Dial may have passed
 	_, err := io.Copy(io.Discard, conn)
 	if timeout, ok := err.(net.Error); ok && timeout.Timeout() {
 		t.Errorf("%s: the connection is still open", what)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -26,12 +27,14 @@ func (c *failingState) State(context.Context, cluster.StateRequest) (*cluster.St
 
 // A watch outlasts an election that interrupts its reset, and a rejection keeps its exit code.
 func TestWatchRetriesAnInterruptedReset(t *testing.T) {
-	w := clitest.NewWorld()
-	c := &failingState{Cluster: w.Fake, errs: []error{
-		store.Errorf(store.CodeUnavailable, "no leader"),
-		store.Errorf(store.CodeDenied, "access denied"),
-	}}
-	dial := func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return c } }
+	synctest.Test(t, func(t *testing.T) {
+		w := clitest.NewWorld()
+		c := &failingState{Cluster: w.Fake, errs: []error{
+			store.Errorf(store.CodeUnavailable, "no leader"),
+			store.Errorf(store.CodeDenied, "access denied"),
+		}}
+		dial := func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return c } }
 
-	w.With(dial, "watch", "-q", "--state", filepath.Join(t.TempDir(), "seen")).Want(t, 7, "", "cpctl: access denied\n")
+		w.With(dial, "watch", "-q", "--state", filepath.Join(t.TempDir(), "seen")).Want(t, 7, "", "cpctl: access denied\n")
+	})
 }

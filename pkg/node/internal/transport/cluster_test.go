@@ -121,11 +121,8 @@ func newWirePeerOn(t *testing.T, ca peers.CA, name string, fs disk.FS) *wirePeer
 	t.Helper()
 	dir := t.TempDir()
 	p := &wirePeer{t: t, name: name, creds: ca.Member(t, access.Node, name), stale: make(chan struct{}, 1)}
-	sockets := network.For(dir) // in memory if the test runs in simulated time
-	p.dialer = func(ctx context.Context, address string) (net.Conn, error) {
-		return sockets.DialContext(ctx, "tcp", address)
-	}
-	ln, err := sockets.Listen("tcp", "127.0.0.1:0")
+	p.dialer = dialerOf(dir)
+	ln, err := network.For(dir).Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,6 +140,14 @@ func newWirePeerOn(t *testing.T, ca peers.CA, name string, fs disk.FS) *wirePeer
 		t.Fatal(err)
 	}
 	return p
+}
+
+// dialerOf returns the dialer of the node in dir. It connects in memory if the test runs in simulated time.
+func dialerOf(dir string) func(ctx context.Context, address string) (net.Conn, error) {
+	sockets := network.For(dir)
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return sockets.DialContext(ctx, "tcp", address)
+	}
 }
 
 func (p *wirePeer) server() raft.Server {

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/peers"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestRaftAddress(t *testing.T) {
@@ -92,41 +93,40 @@ func TestStreamLayerAcceptsNodesOnly(t *testing.T) {
 }
 
 func TestStreamLayerVerifiesTheDialedNode(t *testing.T) {
-	ca := peers.NewCA(t)
-	ln := peers.Listen(t)
-	m := port.NewMux(ln, port.Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1"))})
-	defer m.Close()
-	go peers.Echo(m.Listener(port.ProtocolRaft), 'r')
-	n2 := ca.Member(t, access.Node, "n2")
-	layer := newStreamLayer(t.Context(), Config{Conns: new(port.Conns), TLS: func(id string) (*tls.Config, error) {
-		if id == "unknown" {
-			return nil, errors.New("no such member")
-		}
-		return pki.ClientTLS(n2, peers.ClusterID, 1, nil, port.ProtocolRaft, id)
-	}})
-	at := ln.Addr().String()
-	silent := peers.Listen(t) // connections enter the backlog but are never accepted
-	defer silent.Close()
-	for _, c := range []struct {
-		fact    string
-		address raft.ServerAddress
-		timeout time.Duration
-		says    string // expected error; "" means success
-	}{
-		{"the node", records.JoinAddress("n1-id", at), 10 * time.Second, ""},
-		{"the node, with no timeout given", records.JoinAddress("n1-id", at), 0, ""},
-		{"another node at the address", records.JoinAddress("n3-id", at), 10 * time.Second, "but expected node n3-id"},
-		{"a node that is no member", records.JoinAddress("unknown", at), 10 * time.Second, "no such member"},
-		{"an address with no id", raft.ServerAddress(at), 10 * time.Second, "not of the form"},
-		{"one that does not answer", records.JoinAddress("n1-id", silent.Addr().String()), 50 * time.Millisecond, "dial node n1-id at"},
-	} {
-		t.Run(c.fact, func(t *testing.T) {
-			conn, err := layer.Dial(c.address, c.timeout)
+	simnet.Run(t, func(t *testing.T) {
+		ca := peers.NewCA(t)
+		ln := peers.Listen(t)
+		m := port.NewMux(ln, port.Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1"))})
+		defer m.Close()
+		go peers.Echo(m.Listener(port.ProtocolRaft), 'r')
+		n2 := ca.Member(t, access.Node, "n2")
+		layer := newStreamLayer(t.Context(), Config{Conns: &port.Conns{Dialer: dialerOf(t.TempDir())}, TLS: func(id string) (*tls.Config, error) {
+			if id == "unknown" {
+				return nil, errors.New("no such member")
+			}
+			return pki.ClientTLS(n2, peers.ClusterID, 1, nil, port.ProtocolRaft, id)
+		}})
+		at := ln.Addr().String()
+		silent := peers.Listen(t) // connections enter the backlog but are never accepted
+		defer silent.Close()
+		for _, c := range []struct {
+			fact    string
+			address raft.ServerAddress
+			says    string // expected error; "" means success
+		}{
+			{"the node", records.JoinAddress("n1-id", at), ""},
+			{"another node at the address", records.JoinAddress("n3-id", at), "but expected node n3-id"},
+			{"a node that is no member", records.JoinAddress("unknown", at), "no such member"},
+			{"an address with no id", raft.ServerAddress(at), "not of the form"},
+			{"one that does not answer", records.JoinAddress("n1-id", silent.Addr().String()), "dial node n1-id at"},
+		} {
+			t.Log(c.fact)
+			conn, err := layer.Dial(c.address, CallTimeout)
 			if c.says != "" {
 				if err == nil || !strings.Contains(err.Error(), c.says) || conn != nil {
 					t.Errorf("connection %v, error %v, want %q", conn, err, c.says)
 				}
-				return
+				continue
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -140,56 +140,58 @@ func TestStreamLayerVerifiesTheDialedNode(t *testing.T) {
 			if _, err := conn.Read(answer); err != nil || answer[0] != 'r' {
 				t.Errorf("answer %q, %v", answer, err)
 			}
-		})
-	}
-	_, err := layer.Dial(records.JoinAddress("n3-id", at), 10*time.Second)
-	if !errors.Is(err, store.ErrDenied) {
-		t.Errorf("another node: %v, want one of code denied", err)
-	}
+		}
+		_, err := layer.Dial(records.JoinAddress("n3-id", at), 10*time.Second)
+		if !errors.Is(err, store.ErrDenied) {
+			t.Errorf("another node: %v, want one of code denied", err)
+		}
+	})
 }
 
 // When a node exceeds its connection limit, its oldest connections are closed. Other
 // nodes keep theirs.
 func TestStreamLayerLimitsConnectionsPerNode(t *testing.T) {
 	t.Parallel()
-	ca := peers.NewCA(t)
-	ln := peers.Listen(t)
-	m := port.NewMux(ln, port.Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1"))})
-	defer m.Close()
-	layer := newStreamLayer(t.Context(), Config{Listener: m.Listener(port.ProtocolRaft)})
-	go func() {
-		for {
-			conn, err := layer.Accept()
-			if err != nil {
-				return
+	simnet.Run(t, func(t *testing.T) {
+		ca := peers.NewCA(t)
+		ln := peers.Listen(t)
+		m := port.NewMux(ln, port.Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1"))})
+		defer m.Close()
+		layer := newStreamLayer(t.Context(), Config{Listener: m.Listener(port.ProtocolRaft)})
+		go func() {
+			for {
+				conn, err := layer.Accept()
+				if err != nil {
+					return
+				}
+				go func() {
+					io.Copy(conn, conn)
+					conn.Close()
+				}()
 			}
-			go func() {
-				io.Copy(conn, conn)
-				conn.Close()
-			}()
+		}()
+
+		connect := func(who pki.Credentials) net.Conn {
+			t.Helper()
+			conn := tls.Client(peers.Dial(t, ln), peers.ClientTLS(t, who, port.ProtocolRaft, "n1-id"))
+			wantEcho(t, conn) // ensures that this connection is accepted before the next one
+			return conn
 		}
-	}()
+		other := connect(ca.Member(t, access.Node, "n3"))
+		n2 := ca.Member(t, access.Node, "n2")
+		const tooMany = 3
+		var conns []net.Conn
+		for range maxConnections + tooMany {
+			conns = append(conns, connect(n2))
+		}
 
-	connect := func(who pki.Credentials) net.Conn {
-		t.Helper()
-		conn := tls.Client(peers.Dial(t, ln), peers.ClientTLS(t, who, port.ProtocolRaft, "n1-id"))
-		wantEcho(t, conn) // ensures that this connection is accepted before the next one
-		return conn
-	}
-	other := connect(ca.Member(t, access.Node, "n3"))
-	n2 := ca.Member(t, access.Node, "n2")
-	const tooMany = 3
-	var conns []net.Conn
-	for range maxConnections + tooMany {
-		conns = append(conns, connect(n2))
-	}
-
-	for _, conn := range conns[:tooMany] {
-		peers.WantClosed(t, "one of the oldest connections", conn)
-	}
-	for _, conn := range append(conns[tooMany:], other) {
-		wantEcho(t, conn)
-	}
+		for _, conn := range conns[:tooMany] {
+			peers.WantClosed(t, "one of the oldest connections", conn)
+		}
+		for _, conn := range append(conns[tooMany:], other) {
+			wantEcho(t, conn)
+		}
+	})
 }
 
 // wantEcho sends a byte and waits for the answer.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/test/poll"
@@ -47,12 +49,21 @@ func TestEntryIsNotAppliedUntilTheLeaderSyncsIt(t *testing.T) {
 	slow := new(heldDisk)
 	var calls atomic.Int64
 	leader := newWirePeerOn(t, ca, "n1", slow)
-	leader.patient = 2 * time.Second // real time, because the test blocks inside a disk write
+	// The test blocks inside a disk write, so it runs in real time. It starts the only election itself.
+	leader.patient = time.Hour
 	leader.dialer = func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := port.DialTCP(ctx, address)
 		return countedConn{conn, &calls}, err
 	}
-	leadingAlone(t, leader)
+	leader.start()
+	if err := leader.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{leader.server()}}).Error(); err != nil {
+		t.Fatal(err)
+	}
+	campaign := &raft.TimeoutNowRequest{RPCHeader: heartbeatOf(leader, 0).RPCHeader}
+	if err := leader.trans.TimeoutNow(leader.server().ID, leader.addr, campaign, new(raft.TimeoutNowResponse)); err != nil {
+		t.Fatal(err)
+	}
+	leaderOf(t, leader)
 	all := []*wirePeer{leader, newWirePeer(t, ca, "n2"), newWirePeer(t, ca, "n3")}
 	for _, p := range all[1:] {
 		p.patient = leader.patient

@@ -3,6 +3,7 @@ package trusts
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
@@ -12,42 +13,46 @@ import (
 )
 
 func TestWrongClaimsAndUnverifiedEmailAreRejected(t *testing.T) {
-	all, err := claims.Parse([]byte(`{"groups": ["dev", "ops"], "a.b": "flat", "a": {"b": "nested"}, "email": "ana@example.com", "email_verified": false}`))
-	check(t, err)
-	for condition, want := range map[string]bool{
-		"groups=ops": true, "groups=op": false, "missing=a": false, "a.b=flat": false, "a/b=nested": true, "email=ana@example.com": false,
-	} {
-		name, value, _ := strings.Cut(condition, "=")
-		if reason := mismatch(all, mutation.Claim{Name: name, Value: value}); (reason == "") != want {
-			t.Errorf("%s: got %q, want a match: %v", condition, reason, want)
+	synctest.Test(t, func(t *testing.T) {
+		all, err := claims.Parse([]byte(`{"groups": ["dev", "ops"], "a.b": "flat", "a": {"b": "nested"}, "email": "ana@example.com", "email_verified": false}`))
+		check(t, err)
+		for condition, want := range map[string]bool{
+			"groups=ops": true, "groups=op": false, "missing=a": false, "a.b=flat": false, "a/b=nested": true, "email=ana@example.com": false,
+		} {
+			name, value, _ := strings.Cut(condition, "=")
+			if reason := mismatch(all, mutation.Claim{Name: name, Value: value}); (reason == "") != want {
+				t.Errorf("%s: got %q, want a match: %v", condition, reason, want)
+			}
 		}
-	}
+	})
 }
 
 func TestLoginSubjectIdentifiesTheRealCaller(t *testing.T) {
-	for payload, want := range map[string]string{
-		`{"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "run_id": "42"}`: "acme/shop run 42",
-		`{"sub": "project_path:acme/shop", "project_path": "acme/shop", "job_id": 7}`:              "acme/shop job 7",
-		`{"sub": "system:serviceaccount:shop:login"}`:                                              "system:serviceaccount:shop:login",
-		`{"sub": "u1", "email": "ana@example.com"}`:                                                "ana@example.com",
-		`{"sub": "u1", "email": "ana@example.com", "email_verified": "false"}`:                     "u1",
-		`{"sub": "u1", "email": "ana@example.com", "email_verified": "False"}`:                     "u1",
-		`{"sub": "u1", "email": "ana@example.com", "email_verified": 0}`:                           "u1",
-		`{"sub": "u1", "email": "ana@example.com", "email_verified": "true"}`:                      "ana@example.com",
-		`{"sub": "\u001b[2Jana\n"}`:                                                                "?[2Jana?",
-		`{}`:                                                                                       "unknown",
-	} {
-		all, err := claims.Parse([]byte(payload))
-		check(t, err)
-		if got := subjectOf(all); got != want {
-			t.Errorf("%s: got %q, want %q", payload, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		for payload, want := range map[string]string{
+			`{"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "run_id": "42"}`: "acme/shop run 42",
+			`{"sub": "project_path:acme/shop", "project_path": "acme/shop", "job_id": 7}`:              "acme/shop job 7",
+			`{"sub": "system:serviceaccount:shop:login"}`:                                              "system:serviceaccount:shop:login",
+			`{"sub": "u1", "email": "ana@example.com"}`:                                                "ana@example.com",
+			`{"sub": "u1", "email": "ana@example.com", "email_verified": "false"}`:                     "u1",
+			`{"sub": "u1", "email": "ana@example.com", "email_verified": "False"}`:                     "u1",
+			`{"sub": "u1", "email": "ana@example.com", "email_verified": 0}`:                           "u1",
+			`{"sub": "u1", "email": "ana@example.com", "email_verified": "true"}`:                      "ana@example.com",
+			`{"sub": "\u001b[2Jana\n"}`:                                                                "?[2Jana?",
+			`{}`:                                                                                       "unknown",
+		} {
+			all, err := claims.Parse([]byte(payload))
+			check(t, err)
+			if got := subjectOf(all); got != want {
+				t.Errorf("%s: got %q, want %q", payload, got, want)
+			}
 		}
-	}
 
-	long := strings.Repeat("é", 100)
-	if a, b := subjectOf(claims.Set{"sub": long + "a" + long}), subjectOf(claims.Set{"sub": long + "b" + long}); a == b {
-		t.Errorf("two callers have the subject %q", a)
-	}
+		long := strings.Repeat("é", 100)
+		if a, b := subjectOf(claims.Set{"sub": long + "a" + long}), subjectOf(claims.Set{"sub": long + "b" + long}); a == b {
+			t.Errorf("two callers have the subject %q", a)
+		}
+	})
 }
 
 // FuzzClaims checks that any signed claims yield a certificate that identifies the

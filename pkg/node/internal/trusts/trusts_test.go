@@ -25,7 +25,8 @@ import (
 
 var root = access.Local("0")
 
-// world is a single-node cluster with the tenant acme, and an issuer.
+// world is a single-node cluster with the tenant acme, and an issuer. Tests of logins create it in
+// simulated time, which stands still while the issuer listens on its real socket. So no fetch times out.
 type world struct {
 	*coretest.Leader
 	t       *testing.T

@@ -385,3 +385,28 @@ func TestWaitReportsAMissingStart(t *testing.T) {
 		t.Errorf("Wait = %v, want the context's error and the reason", err)
 	}
 }
+
+// Without room for a second tree, a snapshot is written in place. The verification that was already running
+// does not find the files that the snapshot changes.
+func TestSnapshotDuringVerificationIsPublishedInPlace(t *testing.T) {
+	t.Parallel()
+	w, sys := neighbors(t), new(faulty)
+	dir, img := stopped(t, w)
+	p := stepped(t, dir, img, via(sys), boot("boot-2"))
+	sys.set(func(call, name string) error {
+		if call == "create" && name == "c1.json" { // an update in place creates temporary names
+			return unix.ENOSPC
+		}
+		return nil
+	})
+	p.Replace(img)
+	for !p.Status().Degraded && p.doNext() {
+	}
+	p.doNext() // starts the next verification
+
+	w.client("quiet", "web", 2)
+	img, _ = w.image()
+	p.Replace(img)
+	drain(p)
+	wantFiles(t, dir, img)
+}

@@ -25,7 +25,8 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 
 	allListed := b.large && !b.whole
 	b.whole = b.whole || b.large
-	if p.mustCompare || (b.whole && !p.canExchange()) {
+	inPlace := b.whole && (p.inPlace || !p.canExchange()) // such a batch may not list its paths
+	if p.mustCompare || inPlace {
 		faults, err := p.root.compare(img)
 		if err != nil {
 			return err

@@ -30,9 +30,7 @@ func connectByAddress(ctx context.Context, _, address string) (net.Conn, error) 
 }
 
 func TestDialerLimitsEachStepSeparately(t *testing.T) {
-	const (
-		lookupTime, timeout = 5 * time.Second, time.Second
-	)
+	const lookupTime, timeout = 5 * time.Second, time.Second
 	for name, tt := range map[string]struct {
 		ips     []string
 		tls     bool

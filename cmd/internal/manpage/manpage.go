@@ -11,7 +11,7 @@ import (
 )
 
 // date is on every page. It is fixed so that the pages are reproducible.
-var date = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+var date = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // Escape escapes the characters of plain text that Markdown would interpret.
 var Escape = strings.NewReplacer(`\`, `\\`, "*", `\*`, "_", `\_`, "`", "\\`", "<", `\<`, "[", `\[`, "#", `\#`, "|", `\|`, "~", `\~`).Replace

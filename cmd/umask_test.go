@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"log"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -51,7 +52,8 @@ func serve(t *testing.T, line string) (stop func()) {
 
 func TestRunKeepsTheUmaskAndCreatesPrivateFiles(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0))
-	defer slog.SetDefault(slog.Default())
+	defer slog.SetDefault(slog.Default()) // nodes and mirrors replace the default loggers
+	defer log.SetOutput(log.Writer())
 	t.Chdir(tempdir.Short(t))
 
 	check := func(after string) {

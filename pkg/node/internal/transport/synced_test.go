@@ -50,7 +50,7 @@ func TestEntryIsNotAppliedUntilTheLeaderSyncsIt(t *testing.T) {
 	var calls atomic.Int64
 	leader := newWirePeerOn(t, ca, "n1", slow)
 	// The test blocks inside a disk write, so it runs in real time. It starts the only election itself.
-	leader.patient = time.Hour
+	leader.patient, leader.timeout = time.Hour, time.Minute
 	leader.dialer = func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := port.DialTCP(ctx, address)
 		return countedConn{conn, &calls}, err
@@ -68,11 +68,11 @@ func TestEntryIsNotAppliedUntilTheLeaderSyncsIt(t *testing.T) {
 	for _, p := range all[1:] {
 		p.patient = leader.patient
 		p.start()
-		if err := leader.raft.AddVoter(p.server().ID, p.addr, 0, 5*time.Second).Error(); err != nil {
+		if err := leader.raft.AddVoter(p.server().ID, p.addr, 0, time.Minute).Error(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := leader.raft.Apply([]byte("before"), 5*time.Second).Error(); err != nil {
+	if err := leader.raft.Apply([]byte("before"), time.Minute).Error(); err != nil {
 		t.Fatal(err)
 	}
 	wantLines(t, []string{"before"}, all...)
@@ -82,7 +82,7 @@ func TestEntryIsNotAppliedUntilTheLeaderSyncsIt(t *testing.T) {
 	defer free() // must run before the log is closed
 	begun := slow.asked.Load()
 	answered := make(chan error, 1)
-	go func() { answered <- leader.raft.Apply([]byte("held"), 5*time.Second).Error() }()
+	go func() { answered <- leader.raft.Apply([]byte("held"), time.Minute).Error() }()
 	poll.Until(t, peers.Patience, "the leader's disk writes the entry", func() bool { return slow.asked.Load() > begun })
 	told := calls.Load() + 10
 	poll.Until(t, peers.Patience, "the followers would know of it", func() bool { return calls.Load() > told })

@@ -2,6 +2,7 @@ package embedded_test
 
 import (
 	"errors"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 
@@ -14,15 +15,16 @@ import (
 func TestStartRefusesACopyOfARunningMember(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		dir := t.TempDir()
-		first := start(t, embedded.Config{Dir: dir + "/a", Name: "a", Listen: "127.0.0.1:0"})
-		start(t, embedded.Config{Dir: dir + "/b", Name: "b", Listen: "127.0.0.1:0", Join: []string{"unix:" + dir + "/a/cpctl.sock"}})
+		a, b, clone := newConfig(t, "a"), newConfig(t, "b"), newConfig(t, "a")
+		first := start(t, a)
+		b.Join = []string{"unix:" + filepath.Join(a.Dir, "cpctl.sock")}
+		start(t, b)
 		synctest.Wait()
-		if err := files.CopyDir(dir+"/a", dir+"/copy"); err != nil {
+		if err := files.CopyDir(a.Dir, clone.Dir); err != nil {
 			t.Fatal(err)
 		}
 
-		m, err := embedded.Start(testContext(t), embedded.Config{Dir: dir + "/copy", Name: "a", Listen: "127.0.0.2:0"})
+		m, err := embedded.Start(testContext(t), clone)
 		if err == nil {
 			m.Close()
 		}

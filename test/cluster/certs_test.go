@@ -368,10 +368,13 @@ func TestCARotationKeepsOldCredentialsUntilRetired(t *testing.T) {
 	c := found(t, 3)
 	ana := c.login("admin", "ana")
 	early, late := c.token("reader", "early"), c.token("reader", "late")
+	oldCA := c.certs("ana")[0].Authority
 	c.Must(c.Servers(0), "cluster", "rotate-ca", "--wait")
 	poll.Until(t, live.Patience, "every node has renewed", func() bool {
 		for _, n := range c.Nodes {
-			if len(c.certs(n.Name)) != 2 {
+			// A follower that applies the switch before the leader may first get another certificate of the old CA.
+			certs := c.certs(n.Name)
+			if len(certs) < 2 || certs[len(certs)-1].Authority == oldCA {
 				return false
 			}
 		}

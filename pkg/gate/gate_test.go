@@ -399,6 +399,9 @@ func TestSweepMissesNoRequestThatIsBeingAdmitted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	g, token := w.gate(Options{CacheSize: 1}), w.token("app", "read") // without a cache, a check takes longer
+
+	// A gate that has never seen settled files waits for the update to end, and responds with 503 if the request is canceled first.
+	w.want(g, token, "read")
 	for range 20 {
 		w.app.Enabled = true
 		w.publish()

@@ -109,17 +109,17 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 	return writing.ShowAnswer(f.env, ans)
 }
 
-// suggestWait explains how to wait for a rotation, if it is only scheduled. Once it has taken effect, the same
-// command would start another one.
+// suggestWait explains how to wait for a rotation, if it is only scheduled. Without --if-revision, the suggested
+// command would start another rotation once this one has taken effect.
 func suggestWait(e *cli.Env, ans *mutation.Answer) {
 	var keyset store.Keyset
 	switch {
 	case json.Unmarshal(ans.Document, &keyset) != nil || keyset.Rotation == nil:
 		return
 	case keyset.Tenant == store.GlobalOwner:
-		cli.Remind(e, "to wait for the key, run before that time: cpctl key rotate --global --wait")
+		cli.Remind(e, "to wait until then, run: cpctl key rotate --global --wait --if-revision %d", keyset.Revision)
 	default:
-		cli.Remind(e, "to wait for the key, run before that time: cpctl key rotate -t %s --wait", store.ShellWord(keyset.Tenant))
+		cli.Remind(e, "to wait until then, run: cpctl key rotate -t %s --wait --if-revision %d", store.ShellWord(keyset.Tenant), keyset.Revision)
 	}
 }
 

@@ -164,6 +164,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 		out.Best, out.BestRevision = o.Best.Dir, o.Best.Image.Revision()
 	}
 
+	defer e.Note("before the node listens on its usual port, repeat recent revocations; see docs/reference/recovery.md#recover-from-a-lost-majority")
 	return e.Show(out, "node/"+r.Name, func() error { return showRecovered(e, &out, lost) })
 }
 
@@ -193,6 +194,5 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 		lines = append(lines, output.Pair{"old members", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; move their data directories aside and join them again"})
 	}
 
-	defer e.Note("before the node listens on its usual port, repeat recent revocations; see docs/reference/recovery.md#recover-from-a-lost-majority")
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))
 }

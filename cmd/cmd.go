@@ -64,7 +64,8 @@ func Main(env *Env, args []string) int {
 	return code
 }
 
-// Run is like [Main], but it installs no signal handlers. Canceling ctx interrupts the command.
+// Run is like [Main], but canceling ctx interrupts the command instead of a signal. Servers such as
+// "node" and "mirror" still handle SIGHUP, and replace the default logger.
 func Run(ctx context.Context, env *Env, args []string) int { return execute(ctx, env.Begin(args)) }
 
 // execute runs the command line of one invocation.

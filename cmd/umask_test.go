@@ -98,7 +98,6 @@ func TestRunKeepsTheUmaskAndCreatesPrivateFiles(t *testing.T) {
 	run("recover run --dir n1 --node n1 --yes")
 }
 
-// Hooks inherit the umask, and rely on it for their copies of backups.
 func TestSystemEnvRestrictsTheUmask(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0))
 	cli.RestrictUmask(System().Begin(nil))

@@ -17,8 +17,8 @@ import (
 
 // This file has the platform-specific functions. system_windows.go is its counterpart.
 
-// RestrictUmask sets the umask to 077 if e comes from [System]. It protects the files that hooks create.
-// cpctl's own files must be private under any umask, because other environments leave it unchanged.
+// RestrictUmask sets the umask to 077 if e comes from [System]. This is only a precaution:
+// files must be private under any umask, because other environments leave it unchanged.
 func RestrictUmask(e *Env) {
 	if e.ownsUmask {
 		unix.Umask(0o077)

@@ -312,7 +312,7 @@ func remove(path string) error {
 
 // run runs the copy command with path as its argument.
 func (k *Keeper) run(ctx context.Context, path string) error {
-	text := k.Exec
+	text := "umask 077; " + k.Exec // copies stay private even in a program that keeps its own umask
 	if !strings.Contains(text, "$1") {
 		text += ` "$1"`
 	}

@@ -2,7 +2,10 @@ package backup
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -24,5 +27,20 @@ func TestCopyCommandRequiresAShell(t *testing.T) {
 	k := New(Options{Exec: "true"})
 	if err := k.run(t.Context(), "x"); err == nil || !strings.Contains(err.Error(), "requires a shell") {
 		t.Errorf("without sh: %v", err)
+	}
+}
+
+func TestCopyCommandCreatesPrivateFilesUnderAnyUmask(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0))
+	path := filepath.Join(t.TempDir(), "copy")
+	if err := New(Options{Exec: `echo archive >"$1"`}).run(t.Context(), path); err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := info.Mode().Perm(); got != 0o600 {
+		t.Errorf("mode = %04o, want 0600", got)
 	}
 }

@@ -55,7 +55,7 @@ type Options struct {
 	Log *slog.Logger
 
 	// Lookup returns the addresses of a host name. If it is nil, the system resolver is
-	// used. It may be called concurrently.
+	// used. A client makes one call at a time.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
@@ -114,6 +114,7 @@ func NewClient(o Options) *Client {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	o.Lookup = serializeLookups(o.Lookup)
 	c := &Client{opts: o, round: -1, connecting: make(chan struct{}, 1)}
 	c.credentials.Store(o.Credentials)
 	for _, name := range o.Servers {

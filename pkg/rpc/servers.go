@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
+	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -44,9 +45,30 @@ func (c *Client) checkServers() error {
 	return nil
 }
 
+// serializeLookups returns a function that makes one call of lookup at a time, because a caller's function need
+// not be safe for concurrent use. A nil lookup stays nil.
+func serializeLookups(lookup hosts.Lookup) hosts.Lookup {
+	if lookup == nil {
+		return nil
+	}
+	busy := make(chan struct{}, 1)
+	return func(ctx context.Context, host string) ([]string, error) {
+		select {
+		case busy <- struct{}{}:
+			defer func() { <-busy }()
+			return lookup(ctx, host)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
 // resolveServers resolves server names to endpoints, preserving their order and dropping duplicate
 // addresses. The lookups run concurrently, because each may take seconds.
 func resolveServers(ctx context.Context, lookup hosts.Lookup, names []string) []endpoint {
+	if lookup == nil {
+		lookup = network.LookupHost
+	}
 	found := make([][]endpoint, len(names))
 	var lookups parallel.Group
 	for i, name := range names {

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -56,7 +59,7 @@ func (s slowTest) foreignNode() string {
 
 // call makes the test's call with a new client, and returns how long it took, to the nearest second.
 func (s slowTest) call(o Options, timeout time.Duration) (time.Duration, error) {
-	o.Credentials, o.Lookup = &s.ana, s.net.LookupHost
+	o.Credentials = &s.ana
 	c := NewClient(o)
 	defer c.Close()
 	began := time.Now()
@@ -82,6 +85,34 @@ func TestSlowLookupsDoNotPreventFailover(t *testing.T) {
 		s.wantSuccess(Options{Servers: []string{down}, Fallbacks: []string{up}}, 15*time.Second)
 		s.wantSuccess(Options{Servers: []string{down, up}}, 5*time.Second) // the lookups overlap
 	})
+}
+
+func TestCustomLookupIsNotCalledConcurrently(t *testing.T) {
+	servers := []string{"n1.example:7700", "n2.example:7700"}
+	for name, call := range map[string]func(context.Context, hosts.Lookup){
+		"client": func(ctx context.Context, lookup hosts.Lookup) {
+			NewClient(Options{Servers: servers, Lookup: lookup}).serversInOrder(ctx)
+		},
+		"enrollment": func(ctx context.Context, lookup hosts.Lookup) {
+			EnrolWith(ctx, lookup, servers, pki.Token{}, cluster.EnrolRequest{})
+		},
+	} {
+		simnet.Run(t, func(t *testing.T) {
+			var calls, running atomic.Int32
+			call(within(t, 3*time.Second), func(_ context.Context, host string) ([]string, error) {
+				calls.Add(1)
+				if running.Add(1) > 1 {
+					t.Errorf("%s: the lookup of %s overlaps another", name, host)
+				}
+				defer running.Add(-1)
+				time.Sleep(time.Second)
+				return nil, nil
+			})
+			if got := int(calls.Load()); got < len(servers) {
+				t.Errorf("%s: %d lookups, want at least %d", name, got, len(servers))
+			}
+		})
+	}
 }
 
 func TestDistantServersAreReached(t *testing.T) {

@@ -58,7 +58,7 @@ func closedByPeer(err error) bool {
 // DialTCP is like [Dialer.DialTLS] without the TLS handshake.
 func (d Dialer) DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	if d.Lookup == nil {
-		d.Lookup = fromContext(ctx).LookupHost
+		d.Lookup = LookupHost
 	}
 	if d.Connect == nil {
 		d.Connect = fromContext(ctx).DialContext

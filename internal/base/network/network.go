@@ -45,6 +45,11 @@ func NewContext(ctx context.Context, n Network) context.Context {
 	return context.WithValue(ctx, contextKey{}, n)
 }
 
+// LookupHost resolves a host name on the context's network; see [NewContext].
+func LookupHost(ctx context.Context, host string) ([]string, error) {
+	return fromContext(ctx).LookupHost(ctx, host)
+}
+
 func fromContext(ctx context.Context) Network {
 	if n, ok := ctx.Value(contextKey{}).(Network); ok {
 		return n

@@ -216,6 +216,22 @@ k6    -     next         -   in 14m   now
 `, "")
 }
 
+func TestTerminalKeyListKeepsItsUsageWhenNarrow(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"], w.Columns = "1", 25
+	w.Docs["keyset/acme"] = `{"kind":"keyset","keys":[{"kid":"k1","state":"active"}]}`
+	w.Run("key", "list", "-t", "acme").Want(t, 0, "KID   SIGNS   VERIFIES\nk1    now     now\n", "")
+}
+
+func TestTerminalListKeepsTimesInDescriptions(t *testing.T) {
+	const description = "orders since 2026-02-10T21:00:00.923456Z"
+	w := terminalWorld("ana")
+	w.Docs["scope/acme/orders:read"] = `{"kind":"scope","tenant":"acme","name":"orders:read","description":"` + description + `"}`
+	if r := w.Run("scope", "list", "-t", "acme", "-o", "wide"); !strings.Contains(r.Out, description) {
+		t.Errorf("scope list printed:\n%s%s\nwant %q", r.Out, r.Err, description)
+	}
+}
+
 func TestMissingTenantSuggestsAllTenantsOnlyForLists(t *testing.T) {
 	for args, want := range map[string]bool{"client list": true, "scope list": true, "key list": true, "client get web": false, "client secret list web": false} {
 		if r := clitest.NewWorld().Run(strings.Fields(args)...); r.Code != 2 || strings.Contains(r.Err, "pass -A") != want {

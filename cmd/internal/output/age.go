@@ -44,11 +44,14 @@ func ShortenTimes(text string) string {
 	words := joinCommands(strings.Split(text, " "))
 	for i, word := range words {
 		if i == 0 || plainWord().MatchString(words[i-1]) {
-			words[i] = preciseTime().ReplaceAllString(word, "$1$2")
+			words[i] = shortenTime(word)
 		}
 	}
 	return strings.Join(words, " ")
 }
+
+// shortenTime cuts s to the second if it is a timestamp.
+func shortenTime(s string) string { return preciseTime().ReplaceAllString(s, "$1$2") }
 
 // Days formats a duration of whole days, such as 30d. It reports false for any other duration.
 func Days(d time.Duration) (string, bool) {

@@ -90,14 +90,15 @@ func (t Table) WriteBlocks(to io.Writer, columns int) error {
 // ShortDigest is the number of characters to which a digest is shortened.
 const ShortDigest = 12
 
-// Shorten cuts the times in the table to the second, and the digests to [ShortDigest] characters.
+// Shorten cuts the times in the table to the second, and the digests to [ShortDigest] characters. A time within
+// a longer cell stays exact, because a user may have written it.
 func (t Table) Shorten() {
 	for _, row := range t.Rows {
 		for i, cell := range row {
 			if t.Titles[i] == "DIGEST" {
 				row[i] = cell[:min(len(cell), ShortDigest)]
 			} else {
-				row[i] = ShortenTimes(cell)
+				row[i] = shortenTime(cell)
 			}
 		}
 	}

@@ -106,6 +106,11 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 	switch {
 	case isDefaultTable && cli.ForReading(l.env):
 		others := slices.DeleteFunc(l.arrange.Shown, func(c listing.Column) bool { return c.Title == "VERIFIES" })
+		for i := range others {
+			if others[i].Title == "STATE" { // SIGNS and VERIFIES imply it
+				others[i].Minor = 3
+			}
+		}
 		l.arrange.Shown = append(others, usageColumns(keys, l.env.CurrentTime())...)
 	case isDefaultTable && scheduled:
 		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
@@ -152,8 +157,8 @@ func usageColumns(keys []Item, now time.Time) []listing.Column {
 		return "no"
 	}
 	return []listing.Column{
-		{Title: "SIGNS", Format: formatKey(signs), Minor: 3},
-		{Title: "VERIFIES", Format: formatKey(verifies), Minor: 4},
+		{Title: "SIGNS", Format: formatKey(signs)},
+		{Title: "VERIFIES", Format: formatKey(verifies)},
 	}
 }
 

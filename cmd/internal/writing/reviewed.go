@@ -2,6 +2,7 @@ package writing
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -81,7 +82,7 @@ type Reviewed struct {
 // Run previews, confirms and applies the change. The function wanted returns the documents to apply.
 func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Cluster) ([]plan.Wanted, error)) error {
 	var documents []plan.Wanted
-	review := Review{Env: r.Env, Args: r.Args, Show: r.Show}
+	review := Review{Env: r.Env, Args: r.Args}
 
 	review.Preview = func() (preview *cluster.Applied, err error) {
 		err = r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
@@ -102,7 +103,21 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 		}
 		return preview, err
 	}
-	review.Confirm = func(preview *cluster.Applied) error { return r.confirm(ctx, preview) }
+	var confirmed *cluster.Applied // the preview, if the prompt has shown it
+	review.Confirm = func(preview *cluster.Applied) error {
+		if r.Yes {
+			return nil
+		}
+		confirmed = preview
+		return r.confirm(ctx, preview)
+	}
+	review.Show = func(result *cluster.Applied) error {
+		sameScreen := cli.ForReading(r.Env) && r.Env.ErrTerminal && r.Env.Flags.Output == cli.FormatTable
+		if confirmed != nil && sameScreen {
+			result = withoutPreview(*result, confirmed)
+		}
+		return r.Show(result)
+	}
 	review.Apply = func(args cluster.ApplyRequest, _ *cluster.Applied) (applied *cluster.Applied, err error) {
 		err = r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
 			applied, err = c.Apply(ctx, documents, args)
@@ -116,12 +131,17 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 	return review.Run()
 }
 
+// withoutPreview returns a result without its diff, and without its side effects if the preview had the same ones.
+func withoutPreview(result cluster.Applied, preview *cluster.Applied) *cluster.Applied {
+	result.Objects = nil
+	if slices.Equal(difference.SideEffects(result.SideEffects, false), difference.SideEffects(preview.SideEffects, true)) {
+		result.SideEffects = cluster.SideEffects{}
+	}
+	return &result
+}
+
 // confirm shows the diff and its side effects, and prompts for confirmation.
 func (r *Reviewed) confirm(ctx context.Context, preview *cluster.Applied) error {
-	if r.Yes {
-		return nil
-	}
-
 	var text strings.Builder
 	if err := difference.Write(&text, output.Painter{}, preview.Objects); err != nil {
 		return err

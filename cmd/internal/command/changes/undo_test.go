@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -37,5 +38,31 @@ func TestUndoDoesNotRestoreASelfRegisteredClient(t *testing.T) {
 		Before: json.RawMessage(`{"client_name":"Agent","registered":true}`)}}
 	if r := w.Run("undo", "7", "--yes"); r.Code != 8 || !strings.Contains(r.Err, "client/acme/reg-a was self-registered and is not restored; it can register again") {
 		t.Errorf("exit %d: %s", r.Code, r.Err)
+	}
+}
+
+func TestUndoShowsItsDiffOnceOnATerminal(t *testing.T) {
+	for name, tt := range map[string]struct {
+		args  string
+		piped bool
+		times int // how often the diff and the warning are printed
+	}{
+		"confirmed":    {args: "undo 7", times: 1},
+		"no prompt":    {args: "undo 7 --yes", times: 1},
+		"piped stdout": {args: "undo 7", piped: true, times: 2},
+		"JSON":         {args: "undo 7 -o json", times: 2},
+	} {
+		w := clitest.NewWorld()
+		w.Terminal, w.Stdin = true, "y\n"
+		w.Changes = []history.Change{{Point: history.Point{Revision: 7}, Actor: "operator/ana", Operation: "client.update", Object: "client/acme/web",
+			Before: json.RawMessage(`{"enabled":true}`), After: json.RawMessage(`{"enabled":false}`)}}
+		w.Applied.Updated, w.Applied.Warnings = 1, []string{"becomes enabled"}
+		w.Applied.Objects = []plan.Object{{Action: plan.Update, Name: "client/acme/web", Revision: 7}}
+
+		r := w.With(func(e *cli.Env) { e.OutTerminal = !tt.piped }, strings.Fields(tt.args)...)
+		got := [3]int{r.Code, strings.Count(r.Out+r.Err, "client/acme/web"), strings.Count(r.Err, "becomes enabled")}
+		if want := [3]int{0, tt.times, tt.times}; got != want {
+			t.Errorf("%s: exit code, diffs and warnings = %v, want %v:\n%s%s", name, got, want, r.Err, r.Out)
+		}
 	}
 }

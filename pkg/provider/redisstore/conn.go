@@ -39,6 +39,9 @@ func newDialer(timeout time.Duration, config *tls.Config) dialer {
 	}
 }
 
+// keepAlive detects a dead idle connection after 45 seconds. With Go's defaults, that would take 150.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
+
 // checkable lets the pool discard broken connections before it sends a command on them. Retrying the
 // command instead would not be safe; see [New].
 //
@@ -52,6 +55,9 @@ func checkable(dial dialer) dialer {
 		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
+		}
+		if tcp, ok := socketOf(conn).(*net.TCPConn); ok {
+			tcp.SetKeepAliveConfig(keepAlive) // the connection also works without it
 		}
 		entry, _ := generations.LoadOrStore(address, new(atomic.Uint64))
 		current := entry.(*atomic.Uint64)
@@ -78,9 +84,13 @@ func (c *checkableConn) SyscallConn() (syscall.RawConn, error) {
 	if c.generation != c.current.Load() {
 		return nil, errors.New("another connection to Redis has timed out")
 	}
-	socket := c.Conn
-	if secure, ok := socket.(*tls.Conn); ok {
-		socket = secure.NetConn()
+	return socketOf(c.Conn).(syscall.Conn).SyscallConn()
+}
+
+// socketOf returns the connection underneath TLS, or conn itself.
+func socketOf(conn net.Conn) net.Conn {
+	if secure, ok := conn.(*tls.Conn); ok {
+		return secure.NetConn()
 	}
-	return socket.(syscall.Conn).SyscallConn()
+	return conn
 }

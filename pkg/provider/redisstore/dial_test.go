@@ -2,10 +2,13 @@ package redisstore
 
 import (
 	"context"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -35,4 +38,44 @@ func TestDialOutlastsASlowLookup(t *testing.T) {
 			t.Errorf("an operation may take %s, want %s", s.timeout, defaultTimeout)
 		}
 	})
+}
+
+// dialLoopback opens a connection as a store would whose URL ends in query.
+func dialLoopback(t *testing.T, query string) net.Conn {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	s, err := Open("redis://"+l.Addr().String()+query, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	conn, err := s.client.(*redis.Client).Options().Dialer(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatalf("dial with %q: %v", query, err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+func TestDialSucceedsWithItsTimeoutDisabled(t *testing.T) {
+	for _, value := range []string{"0", "0s", "-1"} {
+		dialLoopback(t, "?dial_timeout="+value)
+	}
+}
+
+func TestDialSetsKeepAlive(t *testing.T) {
+	socket, err := dialLoopback(t, "").(syscall.Conn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var probes int
+	socket.Control(func(fd uintptr) { probes, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT) })
+	if err != nil || probes != 3 {
+		t.Errorf("TCP_KEEPCNT = %d, %v; want 3", probes, err)
+	}
 }

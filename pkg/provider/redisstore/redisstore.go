@@ -85,12 +85,18 @@ func openServer(serverURL string, password func() string) (*Store, error) {
 	options.MaxRetries = -1 // see New
 	options.ContextTimeoutEnabled = true
 	options.DialerRetries = 1 // the number of attempts
-	options.Dialer = checkable(newDialer(cmp.Or(options.DialTimeout, defaultTimeout), options.TLSConfig))
 	if options.TLSConfig != nil {
 		options.Protocol = 2 // with RESP3, the pool would block on unread data to see if it is a notification
 	}
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
+	handshakeTimeout := cmp.Or(options.DialTimeout, defaultTimeout)
 	options.DialTimeout = 5 * timeout // includes the lookup, and continues after an operation has timed out
+
+	// ParseURL turns dial_timeout=0, which disables that limit, into a negative duration.
+	if handshakeTimeout < 0 {
+		handshakeTimeout = options.DialTimeout
+	}
+	options.Dialer = checkable(newDialer(handshakeTimeout, options.TLSConfig))
 	return &Store{client: redis.NewClient(options), timeout: timeout}, nil
 }
 

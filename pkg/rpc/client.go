@@ -78,6 +78,9 @@ type Client struct {
 	outcomes     map[string]lastAttempt // keyed by server
 	recorded     uint64                 // number of outcomes so far
 	waitReported bool                   // opts.Waiting was called
+
+	// lookups maps the host of a fallback to the *pendingLookup that an attempt has left behind.
+	lookups sync.Map
 }
 
 // waitNotice is how long a call waits before opts.Waiting is called.
@@ -139,6 +142,11 @@ func (c *Client) loadRenewed() bool {
 
 // Close closes the client's connection. A later call opens a new one.
 func (c *Client) Close() error {
+	if c.checkServers() != nil {
+		return nil // it has never connected
+	}
+	c.connecting <- struct{}{} // waits for a connection that is being opened
+	defer func() { <-c.connecting }()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.closeConn()

@@ -27,7 +27,7 @@ const dialTimeout = 5 * time.Second
 const firstDialTimeout = time.Second
 
 // A connection attempt that times out fails with one of these errors, which read the same. errHurried means
-// that it had less than dialTimeout, so the server may only be slow.
+// that it had less than dialTimeout, or had only begun a lookup, so the server may only be slow.
 var (
 	errDialTimeout error = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	errHurried     error = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
@@ -53,7 +53,11 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string, timeout
 	if err != nil {
 		return nil, err
 	}
-	conn, err := to.dialTLS(ctx, c.opts.Lookup, cfg, timeout)
+	lookup := c.opts.Lookup
+	if to.fallback {
+		lookup = func(ctx context.Context, host string) ([]string, error) { return c.lookupFallback(ctx, host, timeout) }
+	}
+	conn, err := to.dialTLS(ctx, lookup, cfg, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +79,7 @@ func (s endpoint) dialTLS(ctx context.Context, lookup hosts.Lookup, cfg *tls.Con
 	if !wire.TimeIsOver(err) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return conn, err
 	}
-	if timeout < dialTimeout || deadlinePassed(ctx) {
+	if timeout < dialTimeout || deadlinePassed(ctx) || errors.Is(err, errHurried) {
 		return nil, errHurried
 	}
 	return nil, errDialTimeout

@@ -45,24 +45,6 @@ func (c *Client) checkServers() error {
 	return nil
 }
 
-// serializeLookups returns a function that makes one call of lookup at a time, because a caller's function need
-// not be safe for concurrent use. A nil lookup stays nil.
-func serializeLookups(lookup hosts.Lookup) hosts.Lookup {
-	if lookup == nil {
-		return nil
-	}
-	busy := make(chan struct{}, 1)
-	return func(ctx context.Context, host string) ([]string, error) {
-		select {
-		case busy <- struct{}{}:
-			defer func() { <-busy }()
-			return lookup(ctx, host)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
 // resolveServers resolves server names to endpoints, preserving their order and dropping duplicate
 // addresses. The lookups run concurrently, because each may take seconds.
 func resolveServers(ctx context.Context, lookup hosts.Lookup, names []string) []endpoint {
@@ -128,13 +110,13 @@ func (c *Client) position(ctx context.Context) ([]endpoint, int) {
 	}
 
 	resolved := withFallbacks(resolveServers(ctx, c.opts.Lookup, c.opts.Servers), c.opts.Fallbacks)
-	if deadlinePassed(ctx) { // the lookups were cut short, so their errors say nothing about the names
-		resolved = servers
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.servers, c.current = resolved, 0
 	c.round++
+	if deadlinePassed(ctx) { // the lookups were cut short, so their errors say nothing about the names
+		return servers, 0
+	}
+	c.servers, c.current = resolved, 0
 	return resolved, 0
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
@@ -84,6 +85,58 @@ func TestSlowLookupsDoNotPreventFailover(t *testing.T) {
 
 		s.wantSuccess(Options{Servers: []string{down}, Fallbacks: []string{up}}, 15*time.Second)
 		s.wantSuccess(Options{Servers: []string{down, up}}, 5*time.Second) // the lookups overlap
+	})
+}
+
+// Outside a cluster's network, queries for its members' names may get no response.
+func TestHangingLookupsOfFallbacksDoNotUseUpTheTimeout(t *testing.T) {
+	forCallKinds(t, retryLoops, func(s slowTest) {
+		s.net.SetLookupDelay(time.Hour)
+		server := s.node(&fake{leads: true}, 1300*time.Millisecond) // its first attempt fails
+		s.wantSuccess(Options{Servers: []string{server}, Fallbacks: []string{"n1.internal:7700", "n2.internal:7700"}}, 12*time.Second)
+	})
+}
+
+func TestInterruptedLookupIsRepeated(t *testing.T) {
+	simnet.Run(t, func(t *testing.T) {
+		simnet.Of(t).SetLookupDelay(5 * time.Second)
+		simnet.Of(t).SetName(service, "127.0.0.1", "127.0.0.2")
+		c := NewClient(Options{Servers: []string{service + ":7700"}})
+		c.serversInOrder(within(t, time.Second))
+		if got := c.serversInOrder(within(t, patience)); len(got) != 2 {
+			t.Errorf("servers = %v, want both addresses", got)
+		}
+	})
+}
+
+func TestCloseIncludesAConnectionThatIsBeingOpened(t *testing.T) {
+	forCallKinds(t, []string{"once"}, func(s slowTest) {
+		c := NewClient(Options{Servers: []string{s.node(&fake{leads: true}, time.Second)}, Credentials: &s.ana})
+		defer c.Close()
+		opened := make(chan error)
+		go func() {
+			_, _, err := c.connection(within(s.T, patience), false)
+			opened <- err
+		}()
+		synctest.Wait()
+		c.Close()
+		if err := <-opened; err != nil {
+			s.Fatal(err)
+		}
+		if conn, _ := c.connectionInUse(); conn != nil {
+			s.Error("the connection is open after Close")
+		}
+	})
+}
+
+func TestStreamNamesTheServerThatItWaitsFor(t *testing.T) {
+	forCallKinds(t, []string{"snapshot"}, func(s slowTest) {
+		const server = "typo.example:7700"
+		var got string
+		s.call(Options{Servers: []string{server}, Waiting: func(server, _ string) { got = server }}, 5*time.Second)
+		if got != server {
+			s.Errorf("waiting for %q, want %q", got, server)
+		}
 	})
 }
 

@@ -76,7 +76,7 @@ func (s *stream) retry(ctx context.Context, err error) bool {
 		s.response = err
 	}
 
-	if !deadlinePassed(ctx) {
+	if s.server != "" && !deadlinePassed(ctx) {
 		s.client.reportWait(s.began, s.server, err, true)
 	}
 
@@ -232,7 +232,7 @@ func (s *stream) findLiveServer(ctx context.Context) error {
 				s.failures.record(ctx, server, err)
 			}
 			if !deadlinePassed(ctx) {
-				c.reportWait(began, server, err, conn != nil)
+				c.reportWait(s.began, server, err, conn != nil)
 			}
 		}
 

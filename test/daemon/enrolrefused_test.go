@@ -19,6 +19,7 @@ import (
 func TestNodeWithAnInvalidTokenExits(t *testing.T) {
 	t.Parallel()
 	long.Test(t)
+	elsewhere := live.New(t) // first, so that it is removed last: a node of c ends up in its directory
 	c, _ := start(t)
 	other, _ := start(t)
 	n1 := c.Nodes[0]
@@ -59,7 +60,6 @@ func TestNodeWithAnInvalidTokenExits(t *testing.T) {
 	open := file("open", string(whole), 0o644)
 
 	before := c.Settled()
-	elsewhere := live.New(t)
 	for _, tt := range []struct {
 		caseName, name string
 		flags          []string

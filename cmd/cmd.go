@@ -64,8 +64,8 @@ func Main(env *Env, args []string) int {
 	return code
 }
 
-// Run is like [Main], but canceling ctx interrupts the command instead of a signal. Servers such as
-// "node" and "mirror" still handle SIGHUP, and replace the default logger.
+// Run is like [Main], but does not handle SIGINT or SIGTERM. Canceling ctx interrupts the command.
+// The commands "node" and "mirror" still handle SIGHUP, and replace the default logger.
 func Run(ctx context.Context, env *Env, args []string) int { return execute(ctx, env.Begin(args)) }
 
 // execute runs the command line of one invocation.

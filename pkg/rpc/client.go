@@ -54,8 +54,8 @@ type Options struct {
 	// Log, if not nil, logs attempts and responses.
 	Log *slog.Logger
 
-	// Lookup returns the addresses of a host name. If it is nil, the system resolver is
-	// used. A client makes one call at a time.
+	// Lookup returns the addresses of a host name in Servers. A client never calls it concurrently.
+	// If it is nil, the system resolver is used. Fallbacks always use the system resolver.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
@@ -79,7 +79,7 @@ type Client struct {
 	recorded     uint64                 // number of outcomes so far
 	waitReported bool                   // opts.Waiting was called
 
-	// lookups maps the host of a fallback to the *pendingLookup that an attempt has left behind.
+	// lookups maps the host of a fallback to the *pendingLookup of an attempt that timed out.
 	lookups sync.Map
 }
 

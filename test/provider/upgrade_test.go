@@ -265,6 +265,12 @@ func TestUpgradeFrom150InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "b00be033", 8, true)
 }
 
+func TestUpgradeFrom160UnderLoad(t *testing.T) { testUpgradeWithGates(t, "da8d01a9", 8, false) }
+
+func TestUpgradeFrom160InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "da8d01a9", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

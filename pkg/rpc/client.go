@@ -34,7 +34,7 @@ type Options struct {
 	RenewedCredentials func() *pki.Credentials
 
 	// Login is the command that error hints suggest for obtaining new credentials. If it is empty, they
-	// suggest a generic command.
+	// suggest a generic command, and do not refer to a context.
 	Login string
 
 	// OtherNode is the data directory of a node that another user runs on this machine, if any. It

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -74,7 +75,7 @@ func TestTLSErrorsFailImmediately(t *testing.T) {
 			{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
 				[]string{"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock", "compare the clocks", "cpctl login"}},
 			{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
-			{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "cpctl context show", "with a new token"}},
+			{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "check the server in use", "with a new token"}},
 			{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
 				[]string{"server 127.0.0.1:", "node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2", "connect to another server"}},
 			{"a server whose certificate has expired", member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)), nil, &ana,
@@ -265,6 +266,52 @@ func TestUnreachableServersAreRetried(t *testing.T) {
 		for _, part := range parts {
 			if !strings.Contains(e.Hint, part) {
 				t.Errorf("the hint %q does not contain %q", e.Hint, part)
+			}
+		}
+	})
+}
+
+// A node and a first login have no context, and leave Options.Login empty.
+func TestHintsSuggestTheContextOnlyToCommands(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		ca, otherCA, now := newAuthority(t), newAuthority(t), time.Now()
+		node := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, now), nil, nil).address
+		ana, foreign := member(t, ca, access.Admin, "ana", 1, now), member(t, otherCA, access.Admin, "ana", 1, now)
+		foreignCert, wrongKey := foreign, ana
+		foreignCert.CAPEM = ca.CertPEM()
+		wrongKey.KeyPEM = foreign.KeyPEM
+		noSuchHost := func(_ context.Context, host string) ([]string, error) {
+			return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+		}
+
+		for _, test := range []struct {
+			name   string
+			server string
+			own    *pki.Credentials
+		}{
+			{name: "closed port", server: unusedAddress(t), own: &ana},
+			{name: "unknown host", server: "nowhere.example:7700", own: &ana},
+			{name: "server of another cluster", server: node, own: &foreign},
+			{name: "certificate of another cluster", server: node, own: &foreignCert},
+			{name: "wrong key", server: node, own: &wrongKey},
+		} {
+			for _, login := range []string{"", "cpctl login"} {
+				c := NewClient(Options{
+					Servers:     []string{test.server},
+					Credentials: test.own,
+					Login:       login,
+					Lookup:      noSuchHost,
+				})
+				_, err := c.Status(within(t, time.Second))
+				c.Close()
+				e, ok := errors.AsType[*store.Error](err)
+				if !ok {
+					t.Fatalf("%s: Status() = %v, want a *store.Error", test.name, err)
+				}
+				if got, want := strings.Contains(e.Hint, "cpctl context show"), login != ""; got != want {
+					t.Errorf("%s: hint %q suggests the context: %t, want %t", test.name, e.Hint, got, want)
+				}
 			}
 		}
 	})

@@ -111,7 +111,7 @@ func (c *Client) clientTLS(protocol string) (*tls.Config, error) {
 	cfg, err := pki.ClientTLS(own, id.ClusterID, id.Generation, nil, protocol, "")
 	if err != nil {
 		return nil, store.Errorf(store.CodeDenied, "invalid credentials: %v", err).
-			WithHint("the certificate must match the private key; see: cpctl context show")
+			WithHint("%s", c.suggestContext("check that the certificate matches the private key"))
 	}
 	if met := c.opts.Met; met != nil {
 		verify := cfg.VerifyConnection

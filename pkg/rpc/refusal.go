@@ -47,7 +47,7 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		}
 		if own.Code == store.CodeDenied && own.Hint == "" { // from package pki: wrong cluster, or not a node
 			return store.Errorf(store.CodeDenied, "server %s: %s", server, own.Message).
-				WithHint("check the server and identity in use: cpctl context show")
+				WithHint("%s", c.suggestContext("check the server and identity in use"))
 		}
 		if own.Code == store.CodeDenied || own.Code == store.CodeInvalid {
 			return own
@@ -58,11 +58,11 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 	var dnsErr *net.DNSError
 	if errors.As(err, &dnsErr) && dnsErr.IsNotFound {
 		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: no such host", server).
-			WithHint("check the host name: cpctl context show")
+			WithHint("%s", c.suggestContext("check the host name"))
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return store.Errorf(store.CodeDenied, "server %s is not a cpctl node: it does not use TLS", server).
-			WithHint("use the address from the node's --listen flag; check the server in use: cpctl context show")
+			WithHint("use the address from the node's --listen flag; %s", c.suggestContext("check the server in use"))
 	}
 
 	var theirs *tls.CertificateVerificationError
@@ -86,8 +86,8 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 		return store.Errorf(store.CodeDenied,
 			"the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated",
 			server).
-			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s",
-				c.loginHint())
+			WithHint("%s\nif the CA was rotated (cpctl cluster rotate-ca), %s",
+				c.suggestContext("check the server in use"), c.loginHint())
 	case expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
@@ -120,8 +120,8 @@ func (c *Client) explainAlert(server, alert string) *store.Error {
 			WithHint("compare the clocks of both machines; if the certificate has expired, %s", c.loginHint())
 	case alertUnknownCA:
 		return refused("it was issued by another cluster, or by a CA that has since been rotated").
-			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s",
-				c.loginHint())
+			WithHint("%s\nif the CA was rotated (cpctl cluster rotate-ca), %s",
+				c.suggestContext("check the server and identity in use"), c.loginHint())
 	case alertBad, alertRevoked, alertUnknown, alertDenied, alertRequired:
 		if c.hasTrust() {
 			return refused("its trust was deleted, or it was issued before the cluster was recovered").

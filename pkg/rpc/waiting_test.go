@@ -38,7 +38,7 @@ func TestNonTLSPortFailsImmediately(t *testing.T) {
 		}()
 		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
 		_, err := clientOf(t, &ana, web.Addr().String()).Status(soon(t))
-		wantDenied(t, "status", err, "is not a cpctl node: it does not use TLS", "cpctl context show")
+		wantDenied(t, "status", err, "is not a cpctl node: it does not use TLS", "--listen")
 	})
 }
 

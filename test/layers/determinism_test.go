@@ -17,9 +17,14 @@ var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm", "inte
 // impure lists the packages, including their subpackages, that pure packages may not
 // import.
 var impure = []string{
-	"os", "net/http", "net/rpc", "syscall", "golang.org/x/sys", "io/ioutil", "path/filepath", "log", "log/slog",
+	"os", "net/http", "net/rpc", "syscall", "golang.org/x/sys", "io/ioutil", "path/filepath", "log",
 	"crypto/rand", "math/rand", "math/rand/v2", "runtime", "plugin", "testing",
 	"crypto/x509", // Go releases accept different certificates
+}
+
+// harmless lists the only names that pure packages may use from an otherwise impure package.
+var harmless = map[string][]string{
+	"log/slog": {"Value", "StringValue"}, // for LogValue methods
 }
 
 // outside lists nondeterministic functions and variables by package, such as the
@@ -55,6 +60,9 @@ func impurities(s *source) (out []string) {
 			switch n := n.(type) {
 			case *ast.ImportSpec:
 				path := strings.Trim(n.Path.Value, `"`)
+				if harmless[path] != nil {
+					break // each use is checked instead
+				}
 				_, known := outside[path]
 				whole := known && outside[path] == nil
 				if whole || slices.ContainsFunc(impure, func(p string) bool { return path == p || strings.HasPrefix(path, p+"/") }) {
@@ -65,7 +73,10 @@ func impurities(s *source) (out []string) {
 				if o == nil || o.Pkg() == nil {
 					break
 				}
-				if name := o.Name(); o.Parent() == o.Pkg().Scope() && slices.Contains(outside[o.Pkg().Path()], name) {
+				name, allowed := o.Name(), harmless[o.Pkg().Path()]
+				isUnlisted := allowed != nil && !slices.Contains(allowed, name)
+				isOutside := o.Parent() == o.Pkg().Scope() && slices.Contains(outside[o.Pkg().Path()], name)
+				if isUnlisted || isOutside {
 					out = append(out, fmt.Sprintf("%s: uses %s.%s", s.at(n), o.Pkg().Name(), name))
 				} else if fn, ok := o.(*types.Func); ok && o.Pkg().Path() == "time" && name == "Local" && fn.Signature().Recv() != nil {
 					out = append(out, fmt.Sprintf("%s: uses the machine's time zone", s.at(n)))
@@ -123,6 +134,8 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"files", `import "os"; func f() { os.Remove("x") }`, "imports os"},
 		{"the network", `import "net"; func f() { net.Dial("tcp", "") }`, "imports net"},
 		{"printing", `import "fmt"; func f() { fmt.Println() }`, "uses fmt.Println"},
+		{"logging", `import "log/slog"; func f() { slog.Info("") }`, "uses slog.Info"},
+		{"a log value is allowed", `import "log/slog"; var v slog.Value = slog.StringValue("")`, ""},
 		{"a goroutine", `func f() { go f() }`, "starts a goroutine"},
 		{"range over a map", `func f(m map[string]int) { for range m { } }`, "ranges over a map"},
 		{"range over a named map type", `type set map[string]bool; func f(m set) { for range m { } }`, "ranges over a map"},

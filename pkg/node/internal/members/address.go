@@ -60,12 +60,17 @@ func (m *Membership) announceAddress(all []cluster.Member, known string) {
 		return
 	}
 
-	hint := "retrying; if the other members have moved too, start this node with their new addresses: --join HOST:PORT[,HOST:PORT]"
-	var typed *store.Error
-	if errors.As(err, &typed) && typed.Hint != "" && !errors.Is(err, store.ErrUnavailable) { // prefer the leader's hint
-		hint = typed.Hint
+	attrs := []any{"known", known, "now", m.Identity.Advertise, "error", err}
+	typed, ok := errors.AsType[*store.Error](err)
+	hasLeadersHint := ok && typed.Hint != "" && !errors.Is(err, store.ErrUnavailable)
+	switch {
+	case !hasLeadersHint:
+		attrs = append(attrs, "hint",
+			"retrying; if the other members have moved too, start this node with their new addresses: --join HOST:PORT[,HOST:PORT]")
+	case typed != err: // the logged error includes its hint unless it is wrapped
+		attrs = append(attrs, "hint", typed.Hint)
 	}
-	m.Log.Warn("the cluster still uses this node's old address", "known", known, "now", m.Identity.Advertise, "error", err, "hint", hint)
+	m.Log.Warn("the cluster still uses this node's old address", attrs...)
 }
 
 var errNoMemberResponds = errors.New("no other member responds at its known address")

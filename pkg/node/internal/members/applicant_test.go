@@ -2,14 +2,18 @@ package members
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // A joining node keeps its ID and key across retries, unless its name changes or its
@@ -52,5 +56,30 @@ func TestJoiningNodeGetsANewIdentityAfterARename(t *testing.T) {
 	}
 	if damaged, _ := ask("n2"); damaged.NodeID == other.NodeID {
 		t.Error("the damaged record was used")
+	}
+}
+
+// lateJoiner fails its first enrollment as a client does that cannot connect.
+type lateJoiner struct {
+	Joiner
+	failed bool
+}
+
+func (j *lateJoiner) Enrol(context.Context, cluster.EnrolRequest) (*cluster.Enrolment, error) {
+	if j.failed {
+		return new(cluster.Enrolment), nil
+	}
+	j.failed = true
+	return nil, store.Errorf(store.CodeUnavailable, "cannot connect after 10s").WithHint("connection refused")
+}
+
+func TestJoiningNodeLogsWhyItCannotConnect(t *testing.T) {
+	var log bytes.Buffer
+	a := Applicant{Joiner: new(lateJoiner), Log: slog.New(slog.NewTextHandler(&log, nil))}
+	if _, err := a.askToEnrol(t.Context(), cluster.EnrolRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Count(log.String(), "connection refused"); got != 1 {
+		t.Errorf("the log has the cause %d times, want once:\n%s", got, &log)
 	}
 }

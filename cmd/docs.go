@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"
 )
 
@@ -158,7 +159,7 @@ func variables() []variableDoc {
 		{"CPCTL_LOGIN_CLIENT_SECRET", "the secret of the SSO's client for cpctl login, unless --client-secret-file is set"},
 		{"CLICOLOR_FORCE", "use color even in a pipe, except for JSON and YAML"},
 	}
-	for _, flag := range cli.EnvironmentFlags {
+	for _, flag := range envvars.GlobalFlags {
 		vars = append(vars, variableDoc{cli.EnvVariable(flag), "same as --" + flag})
 	}
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 )
 
 // The files in completions/ and man/ must match the commands. Regenerate them with go
@@ -85,7 +86,7 @@ func TestManPageListsAllExitCodesAndVariables(t *testing.T) {
 			t.Errorf("exit code %d is not in the manual", e.Exit)
 		}
 	}
-	for _, flag := range cli.EnvironmentFlags {
+	for _, flag := range envvars.GlobalFlags {
 		if !strings.Contains(text, "\\fB"+cli.EnvVariable(flag)+"\\fP\n") {
 			t.Errorf("%s is not in the manual", cli.EnvVariable(flag))
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -131,13 +132,8 @@ func IsEmptyFlag(cmd *cobra.Command, name string) bool {
 	return f.Value.String() == ""
 }
 
-// EnvironmentFlags lists the global flags that can also be set through environment variables.
-var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", StopFlag, "context", "config", "ca", "cert", "key"}
-
 // EnvVariable returns the environment variable for a flag.
-func EnvVariable(flag string) string {
-	return "CPCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
+func EnvVariable(flag string) string { return envvars.Name(flag) }
 
 // FillFlags sets each named flag from its environment variable, unless the flag is on the command
 // line. Empty variables are ignored.
@@ -165,7 +161,7 @@ func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g, fs := &e.Flags, cmd.Flags()
 	e.command = cmd
-	names := EnvironmentFlags
+	names := envvars.GlobalFlags
 	if IsAmong(cmd, serverCommands) {
 		g.stopOnWarning = false
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == StopFlag })

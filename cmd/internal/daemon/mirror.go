@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/mirror"
@@ -25,9 +26,6 @@ import (
 // mirrorMemoryInterval is how often a mirror checks whether it can return memory to the OS. It is
 // longer than a node's interval, because an idle mirror should rarely wake up.
 const mirrorMemoryInterval = 10 * time.Second
-
-// MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
-var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "permanent", "withdraw-on-stop", "http", "log-level", "log-format"}
 
 // mirrorOptions holds the flags of "cpctl mirror", some of which "cpctl gate" has too.
 type mirrorOptions struct {
@@ -76,7 +74,7 @@ counts. Stop its server first. The next start then needs the cluster.`,
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.execute(cmd, env, version(), MirrorFlagNames, f.run)
+			return f.execute(cmd, env, version(), f.run)
 		},
 	}
 	fs := c.Flags()
@@ -100,6 +98,14 @@ func (f *mirrorOptions) role() string {
 	return "mirror"
 }
 
+// variableFlags returns the flags that environment variables can set, apart from the global ones.
+func (f *mirrorOptions) variableFlags() []string {
+	if f.config.Gate {
+		return envvars.GateFlags
+	}
+	return envvars.MirrorFlags
+}
+
 // addFlags adds the flags that mirrors and gates have in common.
 func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread when it changes")
@@ -111,9 +117,9 @@ func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 }
 
-// execute fills in the named flags from the environment, and calls run with buffered streams.
-func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string, flags []string, run func(context.Context, *cli.Env, *nodeStreams) error) error {
-	if err := env.FillFlags(cmd.Flags(), flags...); err != nil {
+// execute fills in the flags from the environment, and calls run with buffered streams.
+func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string, run func(context.Context, *cli.Env, *nodeStreams) error) error {
+	if err := env.FillFlags(cmd.Flags(), f.variableFlags()...); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("unlock-file") {
@@ -200,6 +206,7 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 	if c.Log, err = newLogger(env, f.logLevel, f.logFormat); err != nil {
 		return c, err
 	}
+	envvars.LogUnknown(c.Log, f.variableFlags())
 
 	if c.Permanent && c.WithdrawOnStop {
 		return c, cli.Usagef("--permanent cannot be combined with --withdraw-on-stop").

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
@@ -49,6 +50,7 @@ func (c *config) run(ctx context.Context, stdout io.Writer) error {
 		return exitError{err, exitUsage}
 	}
 	defer p.Close()
+	envvars.LogUnknownToProvider(slog.Default(), p.SecretVariables())
 
 	if !c.check {
 		if err := c.serve(ctx, p, stdout); err != nil {

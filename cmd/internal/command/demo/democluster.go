@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/daemon"
+	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/cmd/internal/scratch"
 	"github.com/cpctl/cpctl/internal/base/gorun"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -121,7 +121,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 	c.Args[0] = "cpctl"
 	c.SysProcAttr = gorun.ChildAttr()
 	c.Env = os.Environ()
-	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames, daemon.GateFlagNames) {
+	for _, flag := range slices.Concat(envvars.GlobalFlags, envvars.NodeFlags, envvars.MirrorFlags, envvars.GateFlags) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
 	}
 	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT=2m")

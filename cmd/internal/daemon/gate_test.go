@@ -1,0 +1,78 @@
+package daemon
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+)
+
+// saveCertificate returns the path of a file with a certificate and its key.
+func saveCertificate(t *testing.T, notAfter time.Time) string {
+	t.Helper()
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{NotAfter: notAfter}
+	certDER, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "tls.pem")
+	content := slices.Concat(
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}),
+	)
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestGateWarnsOfAnExpiredCertificate(t *testing.T) {
+	notAfter := time.Date(2030, time.March, 1, 0, 0, 0, 0, time.UTC)
+	path := saveCertificate(t, notAfter)
+	for _, test := range []struct {
+		name string
+		now  time.Time
+		want []string
+	}{
+		{name: "valid", now: notAfter.Add(-time.Hour)},
+		{
+			name: "expired", now: notAfter.Add(time.Hour),
+			want: []string{"the certificate in --tls-cert-file expired on 2030-03-01T00:00:00Z; renew it"},
+		},
+	} {
+		env := &cli.Env{Now: func() time.Time { return test.now }}
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		env.Flags.Add(flags)
+		if err := flags.Set("tenant", "acme"); err != nil {
+			t.Fatal(err)
+		}
+		f := gateOptions{
+			listen:      "127.0.0.1:0",
+			resource:    "https://ledger.acme.example",
+			streamGrace: defaultStreamGrace,
+			certFile:    path,
+			keyFile:     path,
+		}
+		_, warnings, err := f.serverConfig(env)
+		if err != nil {
+			t.Fatalf("%s: serverConfig() = %v, want no error", test.name, err)
+		}
+		if !slices.Equal(warnings, test.want) {
+			t.Errorf("%s: the warnings are %q, want %q", test.name, warnings, test.want)
+		}
+	}
+}

@@ -312,3 +312,32 @@ func TestUsageErrors(t *testing.T) {
 			"{\n  \"error\": {\n    \"code\": \"usage\",\n    \"message\": \"unknown flag --nope\",\n    \"hint\": \"see: cpctl tenant list --help\",\n    \"retryable\": false\n  }\n}\n")
 	})
 }
+
+func TestCommonMistakesGetAHint(t *testing.T) {
+	const emergency = "--emergency rotates at once, but APIs may reject new tokens"
+	for _, test := range []struct{ args, want string }{
+		{args: "tenant list -s https://h:7700", want: "use HOST:PORT without https://"},
+		{args: "login http://h:7700/ --token-file -", want: "use HOST:PORT without http://"},
+		{args: "client create web --grant x", want: "did you mean --grant-type?"},
+		{args: "client create web --redirect x", want: "did you mean --redirect-uri?"},
+		{args: "gate --tls x", want: "did you mean --tls-cert-file or --tls-key-file?"},
+		{args: "key rotate --emerg", want: "--emerg\n  see: cpctl key rotate --help"},
+		{args: "tenant list --addr h:1", want: "did you mean --server?"},
+		{args: "node --addr h:1", want: "did you mean --listen?"},
+		{args: "key rotate -t acme --force", want: emergency},
+		{args: "key rotate -t acme --now", want: emergency},
+		{args: "client create a b c", want: "no tenant specified"},
+		{args: "client get a b c", want: "no tenant specified"},
+		{args: "client delete a b c -y", want: "no tenant specified"},
+	} {
+		t.Run(test.args, func(t *testing.T) {
+			r := clitest.NewWorld().Run(strings.Fields(test.args)...)
+			if r.Code != 2 {
+				t.Errorf("exit code %d, want 2", r.Code)
+			}
+			if strings.Count(r.Err, test.want) != 1 {
+				t.Errorf("stderr is %q, want %q once", r.Err, test.want)
+			}
+		})
+	}
+}

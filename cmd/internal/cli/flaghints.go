@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -23,10 +24,28 @@ func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	if hint := ForeignFlagHint(cmd, name); hint != "" {
 		return Usagef("unknown flag --%s", name).WithHint("%s see: %s --help", hint, cmd.CommandPath())
 	}
+	if longer := completions(name, names); longer != nil {
+		return Usagef("unknown flag --%s", name).
+			WithHint("did you mean %s? see: %s --help", strings.Join(longer, " or "), cmd.CommandPath())
+	}
 	if near := guess(name, names); near != "" {
 		return Usagef("unknown flag --%s", name).WithHint("did you mean --%s? see: %s --help", near, cmd.CommandPath())
 	}
 	return Usagef("unknown flag --%s", name).WithHint("see: %s --help", cmd.CommandPath())
+}
+
+// completions returns the flags whose names begin with name, such as --grant-type for "grant". It returns nil if
+// name is too vague.
+func completions(name string, names []string) (flags []string) {
+	for _, other := range names {
+		if strings.HasPrefix(other, name) {
+			flags = append(flags, "--"+other)
+		}
+	}
+	if len(name) < 3 || len(flags) > 4 {
+		return nil
+	}
+	return flags
 }
 
 // misplacedFlag returns the error for a flag that precedes its command, as in "cpctl --yes client delete web". The
@@ -49,6 +68,9 @@ func misplacedFlag(group *cobra.Command, words []string, unknown *pflag.NotExist
 	return Usagef("unknown flag %s", flag).WithHint("put %s after %q", flag, CommandName(cmd))
 }
 
+// emergencyHint states the risk, because a guess must not lead to an outage.
+const emergencyHint = "--emergency rotates at once, but APIs may reject new tokens until their cached keys expire;"
+
 // foreignFlags has hints for the flags of other tools. The first entry that fits the command applies.
 var foreignFlags = []struct {
 	theirs  string
@@ -60,6 +82,10 @@ var foreignFlags = []struct {
 	{theirs: "yaml", hint: "did you mean -o yaml?"},
 	{theirs: "format", hint: "did you mean --output, as in -o json?"},
 	{theirs: "endpoints", hint: "did you mean --server?"},
+	{theirs: "addr", command: "node", hint: "did you mean --listen?"},
+	{theirs: "addr", hint: "did you mean --server?"},
+	{theirs: "force", command: "key rotate", hint: emergencyHint},
+	{theirs: "now", command: "key rotate", hint: emergencyHint},
 	{theirs: "force", ours: "yes", hint: "did you mean --yes, which skips the confirmation?"},
 	{theirs: "grace", ours: "overlap", hint: "did you mean --overlap?"},
 	{theirs: "name", ours: "display-name", hint: "did you mean --display-name?"},

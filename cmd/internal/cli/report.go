@@ -228,6 +228,7 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 	}
 
 	first := 0
+	usageErrors := map[string]bool{} // a mistake such as a missing tenant applies to every name
 	for i, name := range names {
 		err := work(name)
 		if err != nil && ctx.Err() == context.Canceled { // the caller reports the interrupt
@@ -246,7 +247,12 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 			err = fmt.Errorf("%v: %w", name, e.timeoutError(err))
 		}
 
-		if err != nil && !e.stoppedByReader(err) {
+		isRepeat := false
+		if plain, ok := err.(*store.Error); ok && plain.Code == CodeUsage { // a wrapper may add details
+			isRepeat = usageErrors[err.Error()]
+			usageErrors[err.Error()] = true
+		}
+		if err != nil && !isRepeat && !e.stoppedByReader(err) {
 			e.ReportError(err, false)
 			first = cmp.Or(first, ExitCode(err))
 		}

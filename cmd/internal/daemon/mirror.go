@@ -141,6 +141,7 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 	if cmd.Context().Err() != nil && cli.CodeOf(err) == cli.CodeUsage { // a signal has ended the wait for the token
 		return errStopped
 	}
+	err = hintIfInUse(err, "to run another "+f.role()+", give it its own --data-dir")
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }

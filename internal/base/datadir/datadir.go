@@ -3,6 +3,11 @@
 // the checks of its file system.
 package datadir
 
+import "errors"
+
+// ErrInUse matches the error of [Lock] if another process holds the lock.
+var ErrInUse = errors.New("in use")
+
 // Names in a data directory.
 const (
 	LockFile   = "lock"

@@ -26,7 +26,7 @@ func Lock(dir string) (*os.File, error) {
 
 	holder, err := TryLock(lock)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return nil, fmt.Errorf("the data directory %s is in use by process %s", dir, holder)
+		return nil, fmt.Errorf("the data directory %s is %w by process %s", dir, ErrInUse, holder)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", dir, err)

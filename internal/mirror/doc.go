@@ -1,9 +1,9 @@
 // Package mirror runs a mirror: a process that publishes the files of some tenants, and optionally
 // their signing keys, without being a member of the cluster. Start reading at [Mirror.Run].
 //
-// connect.go chooses a member and opens a stream, stagger.go keeps a member that hangs from delaying
-// that, and follow.go receives from the stream. state.go takes each batch of updates through these
-// steps, in this order:
+// connect.go chooses a member and opens a stream, stagger.go and lookup.go keep a member or a name
+// that hangs from delaying that, and follow.go receives from the stream. state.go takes each batch of
+// updates through these steps, in this order:
 //
 //  1. Apply the updates to the copy in memory, and verify the digest.
 //  2. Sync the copy, so that a reboot cannot return to a state older than the files.

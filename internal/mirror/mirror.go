@@ -88,7 +88,8 @@ type Mirror struct {
 	log  *slog.Logger
 	runs []string // see [protocol.Hello.Runs]
 
-	started time.Time
+	started  time.Time
+	resolver *resolver
 
 	// mu serializes the goroutine of Run and the maintenance timer. It is held during disk I/O, but
 	// not while waiting for the network. It guards the fields up to statusMu.
@@ -142,6 +143,7 @@ func Open(cfg Config) (_ *Mirror, err error) {
 
 	// A new mirror cannot do anything without a token. An existing one waits for it, and keeps its files.
 	m := &Mirror{cfg: cfg, log: cfg.Log, started: time.Now(), problems: map[string]string{}}
+	m.resolver = newResolver(cfg.Lookup)
 	isNew := !exists(cfg.DataDir, recordName)
 	if isNew {
 		if cfg.Trust != nil {
@@ -245,6 +247,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 // Close releases the mirror's directories. Call it after Run has returned. Unless Run has withdrawn
 // them, the files and keys stay in place, and readers see them age.
 func (m *Mirror) Close() (err error) {
+	m.resolver.close()
 	if m.files != nil {
 		err = m.files.close()
 	}

@@ -141,7 +141,7 @@ func (m *Mirror) watchToken(ctx context.Context, address, current string, replac
 			continue
 		}
 
-		credentials, err := (&request{cfg: &m.cfg, token: token}).admit(ctx, address)
+		credentials, err := (&request{cfg: &m.cfg, resolver: m.resolver, token: token}).admit(ctx, address)
 		if err == nil {
 			replacement <- admission{token.ID, credentials}
 			return

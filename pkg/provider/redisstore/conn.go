@@ -39,6 +39,18 @@ func newDialer(timeout time.Duration, config *tls.Config) dialer {
 	}
 }
 
+// newSentinelDialer returns the dialer for sentinels and their master. It also limits the lookup, because one that
+// hangs would use up the whole search for the master, and go-redis would never move on to another sentinel. The limit
+// allows for one silent name server, which costs five seconds.
+func newSentinelDialer(timeout time.Duration, config *tls.Config) dialer {
+	dial := checkable(newDialer(timeout, config))
+	return func(ctx context.Context, kind, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 3*timeout)
+		defer cancel()
+		return dial(ctx, kind, address)
+	}
+}
+
 // keepAlive detects a dead idle connection after 45 seconds. With Go's defaults, that would take 150.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 

@@ -40,6 +40,34 @@ func TestDialOutlastsASlowLookup(t *testing.T) {
 	})
 }
 
+func TestSentinelIsAbandonedOnlyIfItsLookupHangs(t *testing.T) {
+	for _, test := range []struct {
+		delay    time.Duration
+		wantDial bool
+	}{
+		{delay: 5 * time.Second, wantDial: true},
+		{delay: time.Minute, wantDial: false},
+	} {
+		simnet.Run(t, func(t *testing.T) {
+			simnet.Of(t).SetName("sentinel.example", "127.0.0.1")
+			simnet.Of(t).SetLookupDelay(test.delay)
+			if _, err := network.For(t.TempDir()).Listen("tcp", "127.0.0.1:26379"); err != nil {
+				t.Fatal(err)
+			}
+
+			search, cancel := context.WithTimeout(simnet.Context(t), 5*defaultTimeout) // as in openSentinel
+			defer cancel()
+			_, err := newSentinelDialer(defaultTimeout, nil)(search, "tcp", "sentinel.example:26379")
+			if dialed := err == nil; dialed != test.wantDial {
+				t.Errorf("lookup of %s: dial returned %v, want success: %t", test.delay, err, test.wantDial)
+			}
+			if search.Err() != nil {
+				t.Errorf("lookup of %s: the dial took the whole search, want time for another sentinel", test.delay)
+			}
+		})
+	}
+}
+
 // dialLoopback opens a connection as a store would whose URL ends in query.
 func dialLoopback(t *testing.T, query string) net.Conn {
 	t.Helper()

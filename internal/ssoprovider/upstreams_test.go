@@ -130,3 +130,18 @@ func TestInvalidUpstreamsAreExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretFromAVariableIsTrimmed(t *testing.T) {
+	ref := secretRef{env: "SSO_SECRET"}
+	t.Setenv(ref.env, "the secret\r\n")
+	secret, err := ref.read()
+	must(t, err)
+	if secret != "the secret" {
+		t.Errorf("read() = %q, want %q", secret, "the secret")
+	}
+
+	t.Setenv(ref.env, "\n")
+	if secret, err := ref.read(); err == nil {
+		t.Errorf("read() of a blank variable = %q, want an error", secret)
+	}
+}

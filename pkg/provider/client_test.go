@@ -260,3 +260,29 @@ func TestNewRejectsAZeroSecretKey(t *testing.T) {
 		}
 	}
 }
+
+func TestMetadataDocumentMayHaveALogoutURI(t *testing.T) {
+	const uri = "https://app.test/logout"
+	documents := map[string]object{
+		"/back":  {"backchannel_logout_uri": uri, "backchannel_logout_session_required": true},
+		"/front": {"frontchannel_logout_uri": uri, "frontchannel_logout_session_required": true},
+		"/dpop":  {"backchannel_logout_uri": uri, "dpop_bound_access_tokens": true},
+		"/pair":  {"backchannel_logout_uri": uri, "subject_type": "pairwise"},
+	}
+	network := provider.NewFakeNetwork(t, func(w http.ResponseWriter, r *http.Request) {
+		doc := object{"client_id": "https://app.test" + r.URL.Path, "redirect_uris": []string{callback}}
+		maps.Copy(doc, documents[r.URL.Path])
+		w.Write(marshal(t, doc))
+	})
+	x := newFixture(t,
+		object{"client_metadata_hosts": []string{"app.test"}, "registration_scopes": []string{"openid"}},
+		map[string]object{"operators": {"backchannel_logout_uri": uri}})
+	x.start(provider.Options{Strict: true, RootCAs: network.Roots})
+	network.Connect(x.provider)
+
+	x.tokens("https://app.test/back")
+	x.tokens("https://app.test/front")
+	for _, id := range []string{"https://app.test/dpop", "https://app.test/pair", "operators"} {
+		x.want(x.authorize(id), http.StatusForbidden, "")
+	}
+}

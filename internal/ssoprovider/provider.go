@@ -66,7 +66,8 @@ type Config struct {
 	LoginRate                                        int
 	RefreshRetryPeriod                               time.Duration
 
-	// LogRepeats logs every request that matches no tenant, instead of one per host and minute.
+	// LogRepeats logs every request that matches no tenant, instead of one per host and minute. It also logs
+	// the repeats of a wrong path, within the tenant's limit.
 	LogRepeats bool
 
 	// Identify, if set, replaces every upstream. It returns a user's claims, or writes a page and returns nil.
@@ -111,11 +112,15 @@ type Provider struct {
 	metrics *metrics.Set
 	tenants tenantCounters
 	repeats limit.Once // keeps floods of the same refusal out of the log
+
+	// wrongPaths has a bucket for each tenant. See wrongPathRate.
+	wrongPaths limit.Buckets
 }
 
 // New reads the files that c names. It connects to nothing.
 func New(c Config) (p *Provider, err error) {
 	p = &Provider{config: c, metrics: metrics.NewSet()}
+	p.wrongPaths = limit.Buckets{Rate: wrongPathRate, Most: 10_000}
 	p.machineTokens = p.requests("token", "client_credentials", "ok")
 	if p.files, err = reader.Open(c.DataDir); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w; use the --data-dir of a running \"cpctl mirror\"", err)

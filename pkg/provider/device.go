@@ -42,7 +42,7 @@ func (p *Provider) authorizeDevice(w http.ResponseWriter, r *http.Request) {
 
 func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*deviceResponse, error) {
 	ctx := r.Context()
-	form, err := p.credentialsForm(r)
+	form, err := p.clientForm(r)
 	if err != nil {
 		return nil, err
 	}

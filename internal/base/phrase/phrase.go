@@ -1,4 +1,4 @@
-// Package phrase formats lists of names for messages.
+// Package phrase formats values for messages, such as lists of names.
 package phrase
 
 import (

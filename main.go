@@ -9,12 +9,17 @@ import (
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/internal/base/ctrlc"
+	"github.com/cpctl/cpctl/internal/base/memorylimit"
 )
 
 func main() {
+	memorylimit.Set()
+
 	// Most cells of a table are short, so measuring one takes less time than finding it in tablewriter's cache.
 	// The setting applies to the whole process, so package cmd leaves it to the program.
 	twwidth.SetCacheCapacity(0)
 
-	ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:]))
+	env := cmd.System()
+	env.FollowMemoryLimit = memorylimit.Follow
+	ctrlc.Exit(cmd.Main(env, os.Args[1:]))
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/providertest"
@@ -17,7 +18,13 @@ import (
 
 // These tests run the whole program as real processes. The suites in test/ go much further, but most of them
 // need the build tag "integration".
-func TestMain(m *testing.M) { live.Main(m) }
+func TestMain(m *testing.M) {
+	asprovider.Main()
+	if live.AsCpctl() {
+		main()
+	}
+	live.Main(m)
+}
 
 func TestClusterSurvivesItsLeaderAndRestoresASnapshot(t *testing.T) {
 	t.Parallel()

@@ -31,6 +31,7 @@ var owners = []struct {
 	{"net/rpc", []string{"pkg/rpc"}},
 	{"github.com/klauspost/compress", []string{"pkg/snapshot", "pkg/mutation", "pkg/store/internal/requests", "internal/activity/history"}},
 	{"github.com/tidwall/btree", []string{"pkg/store", "pkg/store/internal/requests"}},
+	{"github.com/KimMachineGun/automemlimit", []string{"internal/base/memorylimit"}},
 	{"golang.org/x/sync", []string{"internal/base/limit"}},
 	{"golang.org/x/crypto", []string{"pkg/pki", "internal/base/secrethash"}},
 }

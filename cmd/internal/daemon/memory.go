@@ -2,9 +2,12 @@ package daemon
 
 import (
 	"context"
+	"log/slog"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
 const (
@@ -12,6 +15,15 @@ const (
 	idleAllocation = 4 << 20     // a node that allocates fewer bytes between two checks is idle
 	idleIntervals  = 10          // consecutive idle checks after which memory is returned
 )
+
+// manageMemory starts the goroutines that return a server's unused memory and follow its memory limit. They run
+// until ctx is done.
+func manageMemory(ctx context.Context, env *cli.Env, log *slog.Logger, idleCheckInterval time.Duration) {
+	go returnMemory(ctx, idleCheckInterval)
+	if env.FollowMemoryLimit != nil {
+		go env.FollowMemoryLimit(ctx, log)
+	}
+}
 
 // returnMemory runs the garbage collector and returns unused memory to the OS whenever the node
 // becomes idle, until ctx is done. Otherwise the runtime would keep the garbage from a burst of load

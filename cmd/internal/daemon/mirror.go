@@ -150,7 +150,7 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 func setUpProcess(ctx context.Context, env *cli.Env, log *slog.Logger) *sdnotify.Manager {
 	cli.RestrictUmask(env)
 	slog.SetDefault(log)
-	go returnMemory(ctx, mirrorMemoryInterval)
+	manageMemory(ctx, env, log, mirrorMemoryInterval)
 	if err := relaxTimers(); err != nil {
 		log.Debug("cannot set the timer slack; the process will use more CPU", "error", err)
 	}

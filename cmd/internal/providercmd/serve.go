@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
+	"github.com/cpctl/cpctl/internal/base/memorylimit"
 	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 	"github.com/cpctl/cpctl/internal/ssoprovider/statedir"
@@ -94,6 +95,7 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 	manager := sdnotify.Find(slog.Default())
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
+	go memorylimit.Follow(running, slog.Default())
 
 	failed := make(chan error, 2)
 	var servers []*http.Server

@@ -7,17 +7,25 @@ package ballast
 
 import (
 	"os"
+	"runtime/debug"
 	"sync"
 )
 
-const size = 16 << 20
+const (
+	size = 16 << 20
+
+	// minMemoryLimit is the lowest memory limit that has room for the ballast. The ballast counts toward the
+	// limit, so a heap that is close to it would be collected more often instead.
+	minMemoryLimit = 1 << 30
+)
 
 var ballast = sync.OnceValue(func() []byte { return make([]byte, size) })
 
 // Allocate allocates the ballast for the life of the process, unless the operator has configured the
-// garbage collector. Call it at startup.
+// garbage collector or memory is scarce. Call it at startup, after the runtime's memory limit is set.
 func Allocate() {
-	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
+	configured := os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != ""
+	if !configured && debug.SetMemoryLimit(-1) >= minMemoryLimit {
 		ballast()
 	}
 }

@@ -17,7 +17,8 @@ const maxCheckWait = 10 * time.Second
 
 // slowSecrets guards the secrets that were chosen or imported. They may be guessable, and have slow hashes.
 type slowSecrets struct {
-	// hashes limits the checks, each of which can need 19 MiB or more, to half of the cores. Tenants take turns.
+	// hashes limits the checks, each of which can need 19 MiB or more, to half of the cores, or to fewer under a
+	// memory limit. Tenants take turns.
 	hashes limit.Queue
 
 	// guesses limits the different wrong secrets that one network can try for one client. A repeated secret
@@ -30,7 +31,7 @@ type slowSecrets struct {
 }
 
 func newSlowSecrets() *slowSecrets {
-	size := max(1, runtime.GOMAXPROCS(0)/2)
+	size := secrethash.Concurrency(max(1, runtime.GOMAXPROCS(0)/2))
 	return &slowSecrets{
 		hashes:  limit.Queue{Size: size, Share: size},
 		guesses: limit.Buckets{Rate: limit.Rate{AtOnce: 10, PerSecond: 10.0 / 60}, Most: 50_000},

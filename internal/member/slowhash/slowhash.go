@@ -18,8 +18,10 @@ const largeMemory = 32 << 20
 // Queue runs slow hashes. Tenants take turns, so that the backlog of one does not delay the others.
 type Queue struct{ small, large limit.Queue }
 
-// New returns a queue that runs up to size small hashes and one large hash at once.
-func New(size int) *Queue {
+// New returns a queue that runs one large hash at a time, and a small one on each of the cores. Under a memory
+// limit, it may run fewer; see [secrethash.Concurrency].
+func New(cores int) *Queue {
+	size := secrethash.Concurrency(cores)
 	return &Queue{small: limit.Queue{Size: size, Share: size}, large: limit.Queue{Size: 1, Share: 1}}
 }
 

@@ -2,6 +2,8 @@ package slowhash
 
 import (
 	"context"
+	"runtime/debug"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,5 +23,23 @@ func TestLargeHashesRunOneAtATime(t *testing.T) {
 				cancel()
 			}
 		})
+	})
+}
+
+func TestSmallHashesFollowTheMemoryLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(320 << 20))
+	synctest.Test(t, func(t *testing.T) {
+		q := New(32)
+		var running atomic.Int32
+		for range 32 {
+			go q.Run(t.Context(), "acme", "", func() {
+				running.Add(1)
+				<-t.Context().Done()
+			})
+		}
+		synctest.Wait()
+		if got := running.Load(); got != 5 {
+			t.Errorf("%d hashes run at once, want 5", got)
+		}
 	})
 }

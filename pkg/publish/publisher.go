@@ -84,7 +84,7 @@ type Publisher struct {
 	verified        bool
 	markedWithdrawn bool          // the withdrawal has been written to data/.applied
 	waitingForState bool          // the files are newer than the state, and a warning was logged
-	firstImage      *store.Image  // image passed to Start, used to verify the files
+	firstImage      *store.Image  // image to verify the files with: the one passed to Start, or a later one
 	publishedImage  *store.Image  // image that the files contain; nil until they are verified
 	publishedIndex  uint64        // log index of the files
 	comparison      *comparison   // the running comparison

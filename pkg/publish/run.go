@@ -140,6 +140,7 @@ func (p *Publisher) publish(b batch) {
 
 	recovered := p.failures > 0 && p.verified
 	p.publishedImage = img
+	p.firstImage = img // otherwise the initial state would stay in memory
 	p.failedBatch = batch{}
 	p.failures = 0
 	p.mustCompare = false

@@ -157,13 +157,14 @@ func eachField(name string, value json.RawMessage, add func(path string, value j
 	return nil
 }
 
-// compacted returns value, which must be valid JSON, without insignificant white space.
+// compacted returns value, which must be valid JSON, without insignificant white space. The result is a
+// copy, so that a difference does not keep the whole document in memory.
 func compacted(value json.RawMessage) json.RawMessage {
 	if len(value) == 0 {
 		return value
 	}
 	if value[0] != '{' && value[0] != '[' {
-		return value // a scalar
+		return bytes.Clone(value) // a scalar
 	}
 
 	return AppendCompact(make(json.RawMessage, 0, len(value)), value)

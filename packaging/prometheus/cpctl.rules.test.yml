@@ -105,6 +105,56 @@ tests:
               summary: n1 has dropped audit log lines.
               description: "Check the node's log and its free disk space."
 
+  # All four kinds of process run low on memory, until the limits are raised. The other instances have a heap of
+  # exactly half the limit, have only peaks, have no limit, or are not cpctl.
+  - interval: 5m
+    input_series:
+      - {series: 'cpctl_build_info{job="j",instance="node",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="node"}', values: "60x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="node"}', values: "100x7 200 200"}
+      - {series: 'cpctl_build_info{job="j",instance="mirror",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="mirror"}', values: "70x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="mirror"}', values: "100x7 200 200"}
+      - {series: 'cpctl_build_info{job="j",instance="gate",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="gate"}', values: "80x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="gate"}', values: "100x7 200 200"}
+      - {series: 'cpctl_provider_ready{job="j",instance="provider"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="provider"}', values: "90x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="provider"}', values: "100x7 200 200"}
+      - {series: 'cpctl_build_info{job="j",instance="half",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="half"}', values: "50x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="half"}', values: "100x9"}
+      - {series: 'cpctl_build_info{job="j",instance="garbage",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="garbage"}', values: "30 90 90 30 90 90 30 90 90 30"}
+      - {series: 'go_memlimit_bytes{job="j",instance="garbage"}', values: "100x9"}
+      - {series: 'cpctl_build_info{job="j",instance="unlimited",version="1"}', values: "1x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="unlimited"}', values: "90x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="unlimited"}', values: "9.2e18x9"}
+      - {series: 'go_memstats_heap_alloc_bytes{job="j",instance="foreign"}', values: "90x9"}
+      - {series: 'go_memlimit_bytes{job="j",instance="foreign"}', values: "100x9"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: CpctlMemoryLow, exp_alerts: []}
+      - eval_time: 30m
+        alertname: CpctlMemoryLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: j, instance: node}
+            exp_annotations:
+              summary: The heap of node fills 60% of its memory limit.
+              description: "Raise the limit before the process is killed. If it is a node, raise it on all nodes; see docs/reference/cluster.md#size-of-a-machine."
+          - exp_labels: {severity: warning, job: j, instance: mirror}
+            exp_annotations:
+              summary: The heap of mirror fills 70% of its memory limit.
+              description: "Raise the limit before the process is killed. If it is a node, raise it on all nodes; see docs/reference/cluster.md#size-of-a-machine."
+          - exp_labels: {severity: warning, job: j, instance: gate}
+            exp_annotations:
+              summary: The heap of gate fills 80% of its memory limit.
+              description: "Raise the limit before the process is killed. If it is a node, raise it on all nodes; see docs/reference/cluster.md#size-of-a-machine."
+          - exp_labels: {severity: warning, job: j, instance: provider}
+            exp_annotations:
+              summary: The heap of provider fills 90% of its memory limit.
+              description: "Raise the limit before the process is killed. If it is a node, raise it on all nodes; see docs/reference/cluster.md#size-of-a-machine."
+      - {eval_time: 40m, alertname: CpctlMemoryLow, exp_alerts: []}
+
   # A tenant nears its quota for self-registered clients, until unused ones are removed.
   - interval: 1m
     input_series:

@@ -105,6 +105,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has dropped audit log lines."
           description: "Check the node's log and its free disk space."
+      # This alert covers nodes, mirrors, gates and the provider. The heap's minimum excludes garbage and short peaks.
+      # Without a memory limit, go_memlimit_bytes is so large that the alert never fires.
+      - alert: CpctlMemoryLow
+        expr: >-
+          min_over_time(go_memstats_heap_alloc_bytes[30m]) / go_memlimit_bytes > 0.5
+          and on (job, instance) (cpctl_build_info or cpctl_provider_ready)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The heap of {{ $labels.instance }} fills {{ humanizePercentage $value }} of its memory limit."
+          description: "Raise the limit before the process is killed. If it is a node, raise it on all nodes; see docs/reference/cluster.md#size-of-a-machine."
       - alert: CpctlFilesBehind
         expr: cpctl_applied_index - cpctl_published_index > 0
         for: 2m

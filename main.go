@@ -13,7 +13,7 @@ import (
 )
 
 func main() {
-	memorylimit.Set()
+	memorylimit.SetSoon() // servers set it at once, through FollowMemoryLimit
 
 	// Most cells of a table are short, so measuring one takes less time than finding it in tablewriter's cache.
 	// The setting applies to the whole process, so package cmd leaves it to the program.

@@ -165,19 +165,32 @@ func TestMemoryLimitOfServers(t *testing.T) {
 	}
 }
 
-func TestMemoryLimitIsSilentInCommands(t *testing.T) {
+// With GOGC=off, only a memory limit starts a garbage collection.
+func TestMemoryLimitOfALongCommand(t *testing.T) {
 	t.Parallel()
-	for name, limit := range map[string]string{"valid": fmt.Sprint(256 * mib), "unreadable": "nonsense"} {
-		t.Run(name, func(t *testing.T) {
-			var stderr strings.Builder
-			command := wrapped(imitateCgroup(t, limit), live.Self(), "--help")
-			command.Env, command.Stderr = live.Environ(t.TempDir()), &stderr
-			if err := command.Run(); err != nil {
-				t.Errorf("cpctl --help failed with %v, want success", err)
-			}
-			if stderr.Len() > 0 {
-				t.Errorf("stderr has %q, want nothing", stderr.String())
-			}
-		})
+	home := t.TempDir()
+	trace, err := os.Create(filepath.Join(home, "trace"))
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer trace.Close()
+	command := wrapped(imitateCgroup(t, fmt.Sprint(mib)), live.Self(), "lint", "-f", "-")
+	command.Env, command.Stderr = live.Environ(home, "GOGC=off", "GODEBUG=gctrace=1"), trace
+	stdin, err := command.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer command.Wait()
+	defer stdin.Close()
+
+	poll.Until(t, live.Patience, "the command collects garbage", func() bool {
+		if _, err := io.WriteString(stdin, strings.Repeat("# a comment\n", 500)); err != nil {
+			t.Fatalf("the command has stopped reading: %v", err)
+		}
+		output, err := os.ReadFile(trace.Name())
+		return err == nil && strings.HasPrefix(string(output), "gc 1 @") // the command itself prints nothing
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
@@ -126,6 +127,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	running, stopMirror := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopMirror()
 	manager := setUpProcess(running, env, config.Log)
+	ballast.Allocate()
 	for _, warning := range warnings {
 		config.Log.Warn(warning)
 	}

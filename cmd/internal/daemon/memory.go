@@ -16,12 +16,12 @@ const (
 	idleIntervals  = 10          // consecutive idle checks after which memory is returned
 )
 
-// manageMemory starts the goroutines that return a server's unused memory and follow its memory limit. They run
-// until ctx is done.
+// manageMemory returns a server's unused memory and follows its memory limit, in the background until ctx is done.
+// The ballast and the number of concurrent hashes depend on that limit, so call it before they are set up.
 func manageMemory(ctx context.Context, env *cli.Env, log *slog.Logger, idleCheckInterval time.Duration) {
 	go returnMemory(ctx, idleCheckInterval)
 	if env.FollowMemoryLimit != nil {
-		go env.FollowMemoryLimit(ctx, log)
+		env.FollowMemoryLimit(ctx, log)
 	}
 }
 

@@ -95,7 +95,7 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 	manager := sdnotify.Find(slog.Default())
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
-	go memorylimit.Follow(running, slog.Default())
+	memorylimit.Follow(running, slog.Default())
 
 	failed := make(chan error, 2)
 	var servers []*http.Server

@@ -22,6 +22,8 @@ import (
 )
 
 const (
+	// commandDelay is longer than most commands take, and too short for a heap to collect much garbage.
+	commandDelay = 50 * time.Millisecond
 	// checkInterval is the delay between checks. Operators change a limit without a restart, and a process that has
 	// outgrown the old one would spend most of its time collecting garbage.
 	checkInterval = time.Minute
@@ -37,10 +39,14 @@ const (
 )
 
 // Set sets the runtime's memory limit from the process's cgroup. It changes nothing if there is no limit, or if it
-// cannot be read, as on macOS and Windows. Call it first in main, because other settings depend on the result.
+// cannot be read, as on macOS and Windows.
 func Set() {
 	set(memlimit.FromCgroup) // a command prints nothing, and Follow logs the error of a server
 }
+
+// SetSoon calls [Set] after a short delay. Reading the limit takes half a millisecond, and longer with many mounts,
+// which a short command need not spend.
+func SetSoon() { time.AfterFunc(commandDelay, Set) }
 
 func set(cgroupLimit memlimit.Provider) error {
 	if os.Getenv(fractionVariable) == "" {
@@ -50,27 +56,32 @@ func set(cgroupLimit memlimit.Provider) error {
 	return err
 }
 
-// Follow repeats [Set] every minute until ctx is done. It logs the limit whenever that changes, and warns while the
-// live heap stays above half of it.
+// Follow sets the limit as [Set] does, and returns. In the background, it sets it again every minute until ctx is
+// done. It logs the limit whenever that changes, and warns while the live heap stays above half of it.
 func Follow(ctx context.Context, log *slog.Logger) {
 	follow(ctx, log, memlimit.FromCgroup, liveHeap)
 }
 
 func follow(ctx context.Context, log *slog.Logger, cgroupLimit memlimit.Provider, liveHeap func() int64) {
 	f := follower{log: log, limit: noLimit}
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
-	for {
+	check := func() {
 		f.logError(set(cgroupLimit))
 		f.logLimit(debug.SetMemoryLimit(-1))
 		f.checkHeap(liveHeap(), time.Now())
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
 	}
+	check()
+	go func() {
+		ticker := time.NewTicker(checkInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				check()
+			}
+		}
+	}()
 }
 
 // liveHeap returns the bytes that the last garbage collection found in use.

@@ -78,8 +78,7 @@ func startServer(t *testing.T, cgroup memlimit.Provider) *server {
 	log := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{ReplaceAttr: omitTimeAndHint}))
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	go follow(ctx, log, s.readCgroup, s.heap.Load)
-	synctest.Wait()
+	follow(ctx, log, s.readCgroup, s.heap.Load)
 	return s
 }
 

@@ -124,8 +124,9 @@ func (p *Process) OpenFiles() (names []string) {
 }
 
 // Memory is a process's resident memory in bytes. Now is the current size, Most is the
-// peak, and Mapped is the file-backed part, which the kernel can reclaim.
-type Memory struct{ Now, Most, Mapped int64 }
+// peak, and Mapped is the file-backed part, which the kernel can reclaim. Anonymous is
+// the heap and the stacks.
+type Memory struct{ Now, Most, Mapped, Anonymous int64 }
 
 // Memory reads the process's memory usage from /proc.
 func (p *Process) Memory() (m Memory, err error) {
@@ -146,6 +147,8 @@ func (p *Process) Memory() (m Memory, err error) {
 			m.Now = kib << 10
 		case "RssFile:":
 			m.Mapped = kib << 10
+		case "RssAnon:":
+			m.Anonymous = kib << 10
 		}
 	}
 	return m, nil

@@ -30,10 +30,10 @@ type heapRun struct {
 	changes                    int    // number of applies so far
 }
 
-// changeCost is what one apply costs the node.
+// changeCost is what one apply costs.
 type changeCost struct {
-	peak int64 // anonymous memory in bytes, which is what the kernel kills a process for
-	cpu  time.Duration
+	nodePeak, mirrorPeak int64 // anonymous memory in bytes, which is what the kernel kills a process for
+	nodeCPU              time.Duration
 }
 
 // heap restarts a node and its mirror, and changes all clients. It does that without a memory limit, and again with
@@ -51,7 +51,7 @@ func (h *heapRun) run() error {
 		return err
 	}
 	table := nodes.NewTable(0)
-	table.Line("LIMIT", "NODE PEAK", "NODE CPU", "NODE HEAP AFTERWARD", "MIRROR HEAP AFTERWARD")
+	table.Line("LIMIT", "NODE PEAK", "NODE CPU", "NODE HEAP AFTERWARD", "MIRROR PEAK", "MIRROR HEAP AFTERWARD")
 	for _, round := range []struct{ limit, gomemlimit string }{
 		{limit: "none"},
 		{limit: fmt.Sprint(h.limitMiB, " MiB"), gomemlimit: fmt.Sprint(h.limitMiB << 20 / 10 * 9)},
@@ -68,7 +68,8 @@ func (h *heapRun) run() error {
 		if err != nil {
 			return err
 		}
-		table.Line(round.limit, mib(cost.peak), nodes.MS(cost.cpu), mib(heaps[0]), mib(heaps[1]))
+		table.Line(round.limit, mib(cost.nodePeak), nodes.MS(cost.nodeCPU), mib(heaps[0]),
+			mib(cost.mirrorPeak), mib(heaps[1]))
 	}
 	return table.Print(os.Stdout)
 }
@@ -98,7 +99,8 @@ func (h *heapRun) populate() error {
 }
 
 func (h *heapRun) cpctl(args ...string) error {
-	_, err := nodes.Timed(exec.Command(h.Binary, append([]string{"-s", h.node.Server(), "--timeout", "10m"}, args...)...))
+	args = append([]string{"-s", h.node.Server(), "--timeout", "10m"}, args...)
+	_, err := nodes.Timed(exec.Command(h.Binary, args...))
 	return err
 }
 
@@ -152,15 +154,17 @@ func (h *heapRun) changeAll() (cost changeCost, err error) {
 	applied := make(chan error, 1)
 	go func() { applied <- h.cpctl("apply", "-f", file, "--wait") }()
 	for { // the kernel records only the peak of all resident memory
-		memory, err := h.node.Memory()
-		if err != nil {
+		node, nodeErr := h.node.Memory()
+		mirror, mirrorErr := h.mirror.Memory()
+		if err := errors.Join(nodeErr, mirrorErr); err != nil {
 			return cost, err
 		}
-		cost.peak = max(cost.peak, memory.Anonymous)
+		cost.nodePeak = max(cost.nodePeak, node.Anonymous)
+		cost.mirrorPeak = max(cost.mirrorPeak, mirror.Anonymous)
 		select {
 		case applyErr := <-applied:
 			after, err := h.node.CPU()
-			cost.cpu = after - before
+			cost.nodeCPU = after - before
 			return cost, errors.Join(applyErr, err)
 		case <-time.After(10 * time.Millisecond):
 		}

@@ -51,8 +51,8 @@ type Result struct {
 // caller did not require a specific revision.
 var errStale = errors.New("the object was modified while the request was being processed")
 
-// change holds the state of a command while it is being applied.
-type change struct {
+// execution holds the state of a command while it is being applied.
+type execution struct {
 	*store.Tx
 	*mutation.Command
 	revision uint64   // revision assigned to the documents that the command changes
@@ -75,11 +75,11 @@ type change struct {
 
 // Apply applies one command from the log entry at index.
 func Apply(tx *store.Tx, index uint64, c *mutation.Command) Result {
-	return apply(&change{Tx: tx, Command: c}, index)
+	return apply(&execution{Tx: tx, Command: c}, index)
 }
 
-func apply(ch *change, index uint64) Result {
-	tx, c := ch.Tx, ch.Command
+func apply(ex *execution, index uint64) Result {
+	tx, c := ex.Tx, ex.Command
 	if c.ID != "" {
 		if r := Remembered(tx, c); r != nil {
 			tx.Touch(c.Time)
@@ -87,21 +87,21 @@ func apply(ch *change, index uint64) Result {
 		}
 	}
 	tx.Touch(c.Time)
-	ch.revision = tx.Counters().Revision + 1
+	ex.revision = tx.Counters().Revision + 1
 	rollback := func() {}
 	if len(c.Mutations) > 1 {
 		rollback = tx.Savepoint()
 	}
-	if c.Level >= revocation.Level && !ch.checkOnly {
-		tx.Observe(ch.observeDocuments)
+	if c.Level >= revocation.Level && !ex.checkOnly {
+		tx.Observe(ex.observeDocuments)
 		defer tx.Observe(nil)
 	}
 	var refusal *store.Error
 	for i := range c.Mutations {
-		err := ch.apply(&c.Mutations[i])
+		err := ex.apply(&c.Mutations[i])
 		if err == nil {
-			ch.recordByHand(c.Mutations[i].Kind)
-			err = ch.recordRevocations()
+			ex.recordByHand(c.Mutations[i].Kind)
+			err = ex.recordRevocations()
 		}
 		if err == nil {
 			continue
@@ -119,26 +119,26 @@ func apply(ch *change, index uint64) Result {
 
 	res := Result{Refusal: refusal}
 	if refusal == nil {
-		res.Names = ch.names
-		if ch.modified {
+		res.Names = ex.names
+		if ex.modified {
 			tx.Advance()
 		}
 	}
 	res.Revision = tx.Counters().Revision
 	if c.ID != "" {
 		tx.Remember(store.Record{ID: c.ID, Digest: c.Digest, Time: c.Time, Op: c.Op, Index: index,
-			Revision: res.Revision, Names: res.Names, Total: ch.unnamedCount(refusal), Refusal: refusal})
+			Revision: res.Revision, Names: res.Names, Total: ex.unnamedCount(refusal), Refusal: refusal})
 	}
 	return res
 }
 
-// unnamedCount returns the number of changed objects that are not listed in ch.names, or 0 if the
+// unnamedCount returns the number of changed objects that are not listed in ex.names, or 0 if the
 // command was rejected.
-func (ch *change) unnamedCount(refusal *store.Error) int {
+func (ex *execution) unnamedCount(refusal *store.Error) int {
 	if refusal != nil {
 		return 0
 	}
-	return ch.unnamed
+	return ex.unnamed
 }
 
 // Check performs a dry run: it returns the result that the command would have on img.
@@ -148,7 +148,7 @@ func Check(img *store.Image, c *mutation.Command) Result {
 		state = img.Trial
 	}
 	tx := state()
-	return apply(&change{Tx: tx, Command: c, checkOnly: true}, img.Index)
+	return apply(&execution{Tx: tx, Command: c, checkOnly: true}, img.Index)
 }
 
 // writesLast reports whether mutations of kind k write a single document as their final step, and
@@ -196,60 +196,60 @@ func replay(r *store.Record, digest store.RequestDigest) *Result {
 }
 
 // apply applies one mutation.
-func (ch *change) apply(m *mutation.Mutation) error {
+func (ex *execution) apply(m *mutation.Mutation) error {
 	switch m.Kind {
 	case mutation.TenantCreate:
-		return ch.createTenant(m)
+		return ex.createTenant(m)
 	case mutation.TenantUpdate:
-		return ch.updateTenant(m)
+		return ex.updateTenant(m)
 	case mutation.TenantDelete:
-		return ch.deleteTenant(m)
+		return ex.deleteTenant(m)
 	case mutation.ClientCreate:
-		return ch.createClient(m)
+		return ex.createClient(m)
 	case mutation.ClientUpdate:
-		return ch.updateClient(m)
+		return ex.updateClient(m)
 	case mutation.ClientDelete:
-		return ch.deleteClient(m)
+		return ex.deleteClient(m)
 	case mutation.ScopeCreate:
-		return ch.createScope(m)
+		return ex.createScope(m)
 	case mutation.ScopeDelete:
-		return ch.deleteScope(m)
+		return ex.deleteScope(m)
 	case mutation.KeyRotate:
-		return ch.rotateKey(m)
+		return ex.rotateKey(m)
 	}
 
-	return ch.applySystem(m)
+	return ex.applySystem(m)
 }
 
 // recordChange marks the state as modified and adds the object's name to the result.
-func (ch *change) recordChange(ref store.Ref) {
-	ch.modified = true
-	ch.names = append(ch.names, ref.String())
+func (ex *execution) recordChange(ref store.Ref) {
+	ex.modified = true
+	ex.names = append(ex.names, ref.String())
 }
 
 // decodePayload decodes the mutation's payload as a document and sets its revisions. old is the
 // current document, or nil if there is none.
-func (ch *change) decodePayload(ref store.Ref, m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
-	return ch.stampDocument(&store.Doc{Path: ref.Path(), Bytes: m.Payload}, old)
+func (ex *execution) decodePayload(ref store.Ref, m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
+	return ex.stampDocument(&store.Doc{Path: ref.Path(), Bytes: m.Payload}, old)
 }
 
 // stampDocument returns d with its revisions set. It rejects a document that uses a retired
 // cluster key or a revoked credential. old is the current document, or nil if there is none.
-func (ch *change) stampDocument(d, old *store.Doc) (*store.Doc, error) {
-	if keyID := ch.unknownSealKey(d.Path, d.Bytes); keyID != "" {
+func (ex *execution) stampDocument(d, old *store.Doc) (*store.Doc, error) {
+	if keyID := ex.unknownSealKey(d.Path, d.Bytes); keyID != "" {
 		return nil, errStale // prepared before the cluster key was rotated
 	}
-	if err := ch.checkRevoked(old, d); err != nil {
+	if err := ex.checkRevoked(old, d); err != nil {
 		return nil, err
 	}
-	created := ch.revision
+	created := ex.revision
 	if old != nil {
 		created = old.CreateRevision
 	}
-	if ch.checkOnly {
-		return d.At(created, ch.revision)
+	if ex.checkOnly {
+		return d.At(created, ex.revision)
 	}
-	return d.Stamped(created, ch.revision)
+	return d.Stamped(created, ex.revision)
 }
 
 // checkRevision returns an error if d has changed since the leader prepared the mutation.
@@ -287,11 +287,11 @@ func Look(ref store.Ref) string {
 }
 
 // tenant returns the tenant with the given slug, or an error if it does not exist.
-func (ch *change) tenant(slug string) (*store.Tenant, *store.Doc, error) {
+func (ex *execution) tenant(slug string) (*store.Tenant, *store.Doc, error) {
 	if err := store.CheckSlug(slug); err != nil {
 		return nil, nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
-	d, err := ch.Tenants().Get(slug)
+	d, err := ex.Tenants().Get(slug)
 	if err != nil {
 		return nil, nil, err
 	}

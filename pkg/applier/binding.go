@@ -18,11 +18,11 @@ const bindingLevel = 4
 
 // bindingUID returns the tenant UID to store in a new record that is bound to slug. It returns ""
 // below bindingLevel or if slug is empty.
-func (ch *change) bindingUID(slug string) string {
-	if slug == "" || ch.Counters().Level < bindingLevel {
+func (ex *execution) bindingUID(slug string) string {
+	if slug == "" || ex.Counters().Level < bindingLevel {
 		return ""
 	}
-	return ch.TenantUID(slug)
+	return ex.TenantUID(slug)
 }
 
 // FormerTenant returns the error for a certificate or token that is bound to a deleted tenant,
@@ -36,24 +36,24 @@ func FormerTenant(credential, slug string) *store.Error {
 // stampBindings adds tenant UIDs to existing certificate and token records by looking up their
 // slugs. It runs once, when the state reaches bindingLevel. Revoked certificates and used or
 // revoked tokens are skipped, because they may belong to an earlier tenant with the same slug.
-func (ch *change) stampBindings() error {
-	for _, c := range slices.Collect(ch.certificates()) {
-		c.TenantUID = ch.bindingUID(c.Tenant)
+func (ex *execution) stampBindings() error {
+	for _, c := range slices.Collect(ex.certificates()) {
+		c.TenantUID = ex.bindingUID(c.Tenant)
 		if c.TenantUID == "" || c.Revoked {
 			continue
 		}
-		if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
+		if err := ex.PutSystem(CertPath(c.Serial), c); err != nil {
 			return err
 		}
 	}
 
-	for _, t := range slices.Collect(records[mutation.TokenRecord](ch, TokensPrefix)) {
-		t.TenantUID = ch.bindingUID(t.Tenant)
+	for _, t := range slices.Collect(records[mutation.TokenRecord](ex, TokensPrefix)) {
+		t.TenantUID = ex.bindingUID(t.Tenant)
 		usedOrRevoked := t.UsedAt != 0 || t.RevokedAt != 0
 		if t.TenantUID == "" || usedOrRevoked {
 			continue
 		}
-		if err := ch.PutSystem(TokenPath(t.ID), t); err != nil {
+		if err := ex.PutSystem(TokenPath(t.ID), t); err != nil {
 			return err
 		}
 	}

@@ -16,28 +16,28 @@ const (
 
 // observeByHand collects a write for recordByHand. Every write counts as one by hand unless it is known
 // not to be, so that a new kind of mutation is covered too.
-func (ch *change) observeByHand(old, next *store.Doc) {
-	if ch.Level < mutation.ByHandLevel {
+func (ex *execution) observeByHand(old, next *store.Doc) {
+	if ex.Level < mutation.ByHandLevel {
 		return
 	}
-	isByHand := ch.Op != applyOp && ch.Actor != systemActor
+	isByHand := ex.Op != applyOp && ex.Actor != systemActor
 	if isByHand && strings.HasPrefix(cmp.Or(old, next).Path, "tenants/") {
-		ch.byHand = append(ch.byHand, byhand.Write{Old: old, New: next})
+		ex.byHand = append(ex.byHand, byhand.Write{Old: old, New: next})
 	}
 }
 
 // recordByHand records the collected writes of a mutation. A full restore is not a change by hand, so that
 // a pipeline can catch up after it, and neither is encrypting values with a new cluster key.
-func (ch *change) recordByHand(kind mutation.Kind) {
+func (ex *execution) recordByHand(kind mutation.Kind) {
 	exempt := kind == mutation.SysStageCommit || kind == mutation.SysRewrap
-	if len(ch.byHand) > 0 && !exempt {
-		byhand.Note(ch.Tx, ch.byHand, ch.revision)
+	if len(ex.byHand) > 0 && !exempt {
+		byhand.Note(ex.Tx, ex.byHand, ex.revision)
 	}
-	ch.byHand = nil
+	ex.byHand = nil
 }
 
 // settle applies sys.settle. It changes no object, so the revision stays the same.
-func (ch *change) settle(s mutation.Settle) error {
-	byhand.Settle(ch.Tx, s.Paths, s.Revision)
+func (ex *execution) settle(s mutation.Settle) error {
+	byhand.Settle(ex.Tx, s.Paths, s.Revision)
 	return nil
 }

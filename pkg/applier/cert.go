@@ -11,24 +11,24 @@ import (
 const expiredCertificateRetention = 24 * 60 * 60 * 1_000_000
 
 // recordCertificate applies sys.cert, which records a newly issued certificate.
-func (ch *change) recordCertificate(c mutation.Certificate) error {
-	if err := ch.checkCertificate(c); err != nil {
+func (ex *execution) recordCertificate(c mutation.Certificate) error {
+	if err := ex.checkCertificate(c); err != nil {
 		return err
 	}
-	return ch.storeCertificate(c)
+	return ex.storeCertificate(c)
 }
 
 // checkCertificate returns an error if the certificate c may not be issued. The name in c must not
 // belong to another node that has an unrevoked certificate, and the node in c must not have been
 // removed. If c renews an earlier certificate, the chain of renewals (c.Line) must be known and
 // must contain no revoked certificate.
-func (ch *change) checkCertificate(c mutation.Certificate) error {
-	if ch.Get(CertPath(c.Serial)) != nil {
+func (ex *execution) checkCertificate(c mutation.Certificate) error {
+	if ex.Get(CertPath(c.Serial)) != nil {
 		return store.Errorf(store.CodeExists, "certificate %s already exists", c.Serial)
 	}
 
 	known := c.Line == ""
-	for other := range ch.certificates() {
+	for other := range ex.certificates() {
 		if holdsName(other, c.Role, c.Name) && other.NodeID != c.NodeID {
 			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", c.Role, c.Name).
 				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s",
@@ -47,7 +47,7 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 			return store.Errorf(store.CodeDenied, "certificate %s %s", other.Serial, other.Fate()).
 				WithHint("log in again with a new token")
 		}
-		if other.TenantUID != "" && other.TenantUID != ch.TenantUID(other.Tenant) {
+		if other.TenantUID != "" && other.TenantUID != ex.TenantUID(other.Tenant) {
 			return FormerTenant("certificate "+other.Serial, other.Tenant)
 		}
 	}
@@ -64,12 +64,12 @@ func holdsName(c mutation.Certificate, role, name string) bool {
 }
 
 // storeCertificate stores the record of a certificate and deletes expired records.
-func (ch *change) storeCertificate(c mutation.Certificate) error {
-	c.TenantUID = ch.bindingUID(c.Tenant)
-	if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
+func (ex *execution) storeCertificate(c mutation.Certificate) error {
+	c.TenantUID = ex.bindingUID(c.Tenant)
+	if err := ex.PutSystem(CertPath(c.Serial), c); err != nil {
 		return err
 	}
-	ch.deleteExpiredCertificates(min(ch.Time, c.IssuedAt))
+	ex.deleteExpiredCertificates(min(ex.Time, c.IssuedAt))
 	return nil
 }
 
@@ -80,10 +80,10 @@ func (ch *change) storeCertificate(c mutation.Certificate) error {
 // The parameter now must come from the clock that is used to sign certificates, not from the
 // command's timestamp. Command timestamps never decrease, so a leader whose clock was far ahead
 // leaves them in the future. Certificates that are still valid would then appear to have expired.
-func (ch *change) deleteExpiredCertificates(now store.Time) {
+func (ex *execution) deleteExpiredCertificates(now store.Time) {
 	newest := map[string]mutation.Certificate{} // by node ID
 	var old []mutation.Certificate
-	for c := range ch.certificates() {
+	for c := range ex.certificates() {
 		if c.NodeID != "" {
 			if n, ok := newest[c.NodeID]; !ok || Newer(c, n) {
 				newest[c.NodeID] = c
@@ -96,7 +96,7 @@ func (ch *change) deleteExpiredCertificates(now store.Time) {
 
 	for _, c := range old {
 		if newest[c.NodeID].Serial != c.Serial {
-			ch.DeleteSystem(CertPath(c.Serial))
+			ex.DeleteSystem(CertPath(c.Serial))
 		}
 	}
 }
@@ -111,20 +111,20 @@ func Newer(a, b mutation.Certificate) bool {
 
 // revokeCertificates applies sys.revoke. It revokes every certificate in the renewal chain r.Line,
 // or every certificate of the node r.NodeID if r.Line is empty.
-func (ch *change) revokeCertificates(r mutation.Revoke) error {
+func (ex *execution) revokeCertificates(r mutation.Revoke) error {
 	var found []mutation.Certificate
-	for c := range ch.certificates() {
+	for c := range ex.certificates() {
 		if revocationChanges(r, c) {
 			found = append(found, c)
 		}
 	}
 
 	if r.Line == "" { // revoking all of a node's certificates is the last step of removing the node
-		if err := ch.deleteLeave(r.NodeID); err != nil {
+		if err := ex.deleteLeave(r.NodeID); err != nil {
 			return err
 		}
 	}
-	return ch.revoke(found, r.Line != "", r.Why)
+	return ex.revoke(found, r.Line != "", r.Why)
 }
 
 // revocationChanges reports whether r covers the certificate c and has not been applied to it yet.
@@ -138,12 +138,12 @@ func revocationChanges(r mutation.Revoke, c mutation.Certificate) bool {
 
 // revoke marks certificates as revoked. If the parameter line is true, the nodes that hold the
 // certificates remain members. If it is false, those nodes also count as removed from the cluster.
-func (ch *change) revoke(certificates []mutation.Certificate, line bool, why string) error {
+func (ex *execution) revoke(certificates []mutation.Certificate, line bool, why string) error {
 	for _, c := range certificates {
 		c.Revoked = true
 		c.LineRevoked = line
 		c.Why = why
-		if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
+		if err := ex.PutSystem(CertPath(c.Serial), c); err != nil {
 			return err
 		}
 	}
@@ -152,25 +152,25 @@ func (ch *change) revoke(certificates []mutation.Certificate, line bool, why str
 
 // revokeTenantBindings revokes the certificates and tokens that are bound to a deleted tenant, and
 // deletes its trusts, so that they are not valid for a future tenant with the same slug.
-func (ch *change) revokeTenantBindings(slug string) error {
-	if err := ch.deleteTenantTrusts(slug); err != nil {
+func (ex *execution) revokeTenantBindings(slug string) error {
+	if err := ex.deleteTenantTrusts(slug); err != nil {
 		return err
 	}
 
 	var certs []mutation.Certificate
-	for c := range ch.certificates() {
+	for c := range ex.certificates() {
 		if c.Tenant == slug && !c.Revoked {
 			certs = append(certs, c)
 		}
 	}
 
 	// The reason is stored in the replicated state, so its wording must not change.
-	if err := ch.revoke(certs, true, "tenant "+slug+" was deleted by "+ch.Actor); err != nil {
+	if err := ex.revoke(certs, true, "tenant "+slug+" was deleted by "+ex.Actor); err != nil {
 		return err
 	}
 
 	var tokens []mutation.TokenRecord
-	for t := range records[mutation.TokenRecord](ch, TokensPrefix) {
+	for t := range records[mutation.TokenRecord](ex, TokensPrefix) {
 		usedOrRevoked := t.UsedAt != 0 || t.RevokedAt != 0
 		if t.Tenant == slug && !usedOrRevoked {
 			tokens = append(tokens, t)
@@ -178,9 +178,9 @@ func (ch *change) revokeTenantBindings(slug string) error {
 	}
 
 	for _, t := range tokens {
-		t.RevokedAt = ch.Time
-		t.RevokedBy = ch.Actor
-		if err := ch.PutSystem(TokenPath(t.ID), t); err != nil {
+		t.RevokedAt = ex.Time
+		t.RevokedBy = ex.Actor
+		if err := ex.PutSystem(TokenPath(t.ID), t); err != nil {
 			return err
 		}
 	}

@@ -17,8 +17,8 @@ type replacement struct {
 
 // changeDocuments applies sys.change, which writes many documents atomically at one revision. Only
 // the final state is validated, so the documents may depend on each other.
-func (ch *change) changeDocuments(c mutation.Change) error {
-	docs, err := ch.documentsOf(&c)
+func (ex *execution) changeDocuments(c mutation.Change) error {
+	docs, err := ex.documentsOf(&c)
 	if err != nil {
 		return err
 	}
@@ -26,15 +26,15 @@ func (ch *change) changeDocuments(c mutation.Change) error {
 	for i, d := range docs {
 		paths[i] = d.Path
 	}
-	if ch.DigestOf(paths) != c.Before { // the documents have changed since the change was computed
+	if ex.DigestOf(paths) != c.Before { // the documents have changed since the change was computed
 		return errStale
 	}
-	if err := ch.replaceDocuments(docs); err != nil {
+	if err := ex.replaceDocuments(docs); err != nil {
 		return err
 	}
 
 	if c.Stage != "" {
-		ch.DropStage()
+		ex.DropStage()
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func (ch *change) changeDocuments(c mutation.Change) error {
 // document individually.
 func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.StageDoc) *store.Error {
 	tx := img.Overlay()
-	ch := &change{Tx: tx, Command: c, revision: tx.Counters().Revision + 1, checkOnly: true}
+	ex := &execution{Tx: tx, Command: c, revision: tx.Counters().Revision + 1, checkOnly: true}
 	wanted := make([]store.Staged, len(docs))
 	for i, d := range docs {
 		wanted[i].Path = d.Path
@@ -53,7 +53,7 @@ func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.Stage
 		}
 	}
 
-	err := ch.replaceDocuments(wanted)
+	err := ex.replaceDocuments(wanted)
 	if err == nil || errors.Is(err, errStale) {
 		return nil
 	}
@@ -65,13 +65,13 @@ func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.Stage
 }
 
 // replaceDocuments writes docs and validates the resulting state. It rolls back on error.
-func (ch *change) replaceDocuments(docs []store.Staged) error {
+func (ex *execution) replaceDocuments(docs []store.Staged) error {
 	// 1. Write all documents.
 	replaced := make([]replacement, len(docs))
 	errs := make([]error, len(docs))
 	parallel.Parts(len(docs), 256, func(_, from, to int) {
 		for i := from; i < to; i++ {
-			replaced[i], errs[i] = ch.prepareReplacement(docs[i])
+			replaced[i], errs[i] = ex.prepareReplacement(docs[i])
 		}
 	})
 	for _, err := range errs {
@@ -80,13 +80,13 @@ func (ch *change) replaceDocuments(docs []store.Staged) error {
 		}
 	}
 
-	before := ch.captureBaseline(replaced)
-	rollback := ch.Savepoint()
-	err := ch.putAll(replaced)
+	before := ex.captureBaseline(replaced)
+	rollback := ex.Savepoint()
+	err := ex.putAll(replaced)
 
 	// 2. Validate the resulting state.
 	if err == nil {
-		err = ch.validateChange(replaced, before)
+		err = ex.validateChange(replaced, before)
 	}
 	if err != nil {
 		rollback()
@@ -94,17 +94,17 @@ func (ch *change) replaceDocuments(docs []store.Staged) error {
 	}
 
 	for _, r := range replaced {
-		ch.recordChange(r.ref)
+		ex.recordChange(r.ref)
 	}
 	return nil
 }
 
 // documentsOf returns the documents of a change, sorted by path.
-func (ch *change) documentsOf(c *mutation.Change) ([]store.Staged, error) {
+func (ex *execution) documentsOf(c *mutation.Change) ([]store.Staged, error) {
 	var docs []store.Staged
 	if c.Stage == "" {
 		for _, d := range c.Docs {
-			doc, err := ch.checkStaged(d)
+			doc, err := ex.checkStaged(d)
 			if err != nil {
 				return nil, err
 			}
@@ -113,18 +113,18 @@ func (ch *change) documentsOf(c *mutation.Change) ([]store.Staged, error) {
 		return docs, nil
 	}
 
-	if err := ch.checkStage(c.Stage); err != nil {
+	if err := ex.checkStage(c.Stage); err != nil {
 		return nil, err
 	}
 
-	for s := range ch.StagedDocs() {
+	for s := range ex.StagedDocs() {
 		docs = append(docs, *s)
 	}
 	return docs, nil
 }
 
 // prepareReplacement pairs d with the current document at its path and sets d's revisions.
-func (ch *change) prepareReplacement(d store.Staged) (replacement, error) {
+func (ex *execution) prepareReplacement(d store.Staged) (replacement, error) {
 	ref, err := store.ParsePath(d.Path)
 	if err != nil {
 		return replacement{}, store.Errorf(store.CodeInvalid, "%v", err)
@@ -134,30 +134,30 @@ func (ch *change) prepareReplacement(d store.Staged) (replacement, error) {
 			"%s is generated from its keyset and cannot be changed directly", d.Path)
 	}
 
-	r := replacement{ref: ref, old: ch.Get(d.Path)}
+	r := replacement{ref: ref, old: ex.Get(d.Path)}
 	if d.Doc == nil {
 		return r, nil
 	}
-	r.now, err = ch.stampDocument(d.Doc, r.old)
+	r.now, err = ex.stampDocument(d.Doc, r.old)
 	return r, err
 }
 
 // repository returns the repository that holds ref, and the object's name within it.
-func (ch *change) repository(ref store.Ref) (in store.Repository, name string) {
+func (ex *execution) repository(ref store.Ref) (in store.Repository, name string) {
 	switch ref.Kind {
 	case kinds.Tenant:
-		return ch.Tenants(), ref.Tenant
+		return ex.Tenants(), ref.Tenant
 	case kinds.Client:
-		return ch.Clients(ref.Tenant), ref.Name
+		return ex.Clients(ref.Tenant), ref.Name
 	case kinds.Scope:
-		return ch.Scopes(ref.Tenant), ref.Name
+		return ex.Scopes(ref.Tenant), ref.Name
 	}
-	return ch.Keys(ref.Tenant), ref.Tenant
+	return ex.Keys(ref.Tenant), ref.Tenant
 }
 
-func (ch *change) putAll(replaced []replacement) error {
+func (ex *execution) putAll(replaced []replacement) error {
 	for _, r := range replaced {
-		in, name := ch.repository(r.ref)
+		in, name := ex.repository(r.ref)
 		switch {
 		case r.now != nil:
 			if err := in.Upsert(r.now); err != nil {

@@ -21,20 +21,20 @@ type baseline struct {
 
 type tenantCounts struct{ clients, registered, scopes int }
 
-func (ch *change) captureBaseline(replaced []replacement) baseline {
+func (ex *execution) captureBaseline(replaced []replacement) baseline {
 	s := baseline{counts: map[string]tenantCounts{}, issuers: map[string]string{}}
 	for _, r := range replaced {
 		slug := r.ref.Tenant
 		if _, known := s.counts[slug]; !known {
-			clients, registered := ch.countClients(slug)
-			s.counts[slug] = tenantCounts{clients: clients, registered: registered, scopes: ch.Count(slug, kinds.Scope)}
+			clients, registered := ex.countClients(slug)
+			s.counts[slug] = tenantCounts{clients: clients, registered: registered, scopes: ex.Count(slug, kinds.Scope)}
 		}
 
 		if r.now == nil || r.ref.Kind != kinds.Tenant {
 			continue
 		}
 		issuer := r.now.Head.(*store.Tenant).Issuer
-		if owner, taken := ch.IssuerOf(issuer); taken {
+		if owner, taken := ex.IssuerOf(issuer); taken {
 			s.issuers[issuer] = owner
 		}
 	}
@@ -43,7 +43,7 @@ func (ch *change) captureBaseline(replaced []replacement) baseline {
 
 // validator collects the errors in the state that results from a change.
 type validator struct {
-	*change
+	*execution
 	before      baseline
 	fieldErrors []store.Field
 	refused     int // number of errors for input that is well formed but not allowed
@@ -83,8 +83,8 @@ func (v *validator) addAll(ref store.Ref, fields []store.Field) {
 }
 
 // validateChange checks the rules that span several documents, after the change has been written.
-func (ch *change) validateChange(replaced []replacement, before baseline) error {
-	v := &validator{change: ch, before: before, cycles: cycleFinder{state: ch, scopes: map[string]*scopeVisit{}}}
+func (ex *execution) validateChange(replaced []replacement, before baseline) error {
+	v := &validator{execution: ex, before: before, cycles: cycleFinder{state: ex, scopes: map[string]*scopeVisit{}}}
 	for _, r := range replaced {
 		if err := v.checkObject(r); err != nil {
 			return err

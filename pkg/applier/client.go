@@ -10,37 +10,37 @@ import (
 )
 
 // createClient applies client.create.
-func (ch *change) createClient(m *mutation.Mutation) error {
-	t, _, err := ch.tenant(m.Tenant)
+func (ex *execution) createClient(m *mutation.Mutation) error {
+	t, _, err := ex.tenant(m.Tenant)
 	if err != nil {
 		return err
 	}
 	if err := store.CheckClientID(m.Name); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
-	if ch.Get(store.ClientPath(m.Tenant, m.Name)) != nil {
+	if ex.Get(store.ClientPath(m.Tenant, m.Name)) != nil {
 		return store.Errorf(store.CodeExists, "client %q already exists in tenant %q", m.Name, m.Tenant)
 	}
 
-	d, err := ch.clientDocument(m, t, nil)
+	d, err := ex.clientDocument(m, t, nil)
 	registered := err == nil && d.Head.(*store.ClientHead).Registered
 	// If the quota is exceeded, report that instead of any validation error, because all cpctl
 	// versions must return the same error code.
-	if full := ch.checkClientQuota(t, registered); full != nil {
+	if full := ex.checkClientQuota(t, registered); full != nil {
 		return full
 	}
 	if err != nil {
 		return err
 	}
 
-	ch.recordChange(m.Ref())
-	return ch.Clients(m.Tenant).Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Clients(m.Tenant).Upsert(d)
 }
 
 // checkClientQuota returns an error if the tenant has reached its client quota. Clients registered
 // over HTTP have a separate quota, so that anonymous callers cannot use up the operators' quota.
-func (ch *change) checkClientQuota(t *store.Tenant, registered bool) error {
-	own, others := ch.countClients(t.Slug)
+func (ex *execution) checkClientQuota(t *store.Tenant, registered bool) error {
+	own, others := ex.countClients(t.Slug)
 	switch {
 	case registered && others >= t.Quotas.MaxRegisteredClients:
 		return quotaError(t.Slug, "registered client", others, t.Quotas.MaxRegisteredClients)
@@ -52,19 +52,19 @@ func (ch *change) checkClientQuota(t *store.Tenant, registered bool) error {
 
 // countClients returns the number of a tenant's clients that were created by operators and the
 // number that were registered over HTTP.
-func (ch *change) countClients(slug string) (own, registered int) {
-	registered = ch.Count(slug, "registered")
-	return ch.Count(slug, kinds.Client) - registered, registered
+func (ex *execution) countClients(slug string) (own, registered int) {
+	registered = ex.Count(slug, "registered")
+	return ex.Count(slug, kinds.Client) - registered, registered
 }
 
 // updateClient applies client.update.
-func (ch *change) updateClient(m *mutation.Mutation) error {
-	t, _, err := ch.tenant(m.Tenant)
+func (ex *execution) updateClient(m *mutation.Mutation) error {
+	t, _, err := ex.tenant(m.Tenant)
 	if err != nil {
 		return err
 	}
 
-	old, err := ch.Clients(m.Tenant).Get(m.Name)
+	old, err := ex.Clients(m.Tenant).Get(m.Name)
 	if err != nil {
 		return err
 	}
@@ -72,22 +72,22 @@ func (ch *change) updateClient(m *mutation.Mutation) error {
 		return err
 	}
 
-	d, err := ch.clientDocument(m, t, old)
+	d, err := ex.clientDocument(m, t, old)
 	if err != nil {
 		return err
 	}
 
-	ch.recordChange(m.Ref())
-	return ch.Clients(m.Tenant).Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Clients(m.Tenant).Upsert(d)
 }
 
 // deleteClient applies client.delete.
-func (ch *change) deleteClient(m *mutation.Mutation) error {
-	if _, _, err := ch.tenant(m.Tenant); err != nil {
+func (ex *execution) deleteClient(m *mutation.Mutation) error {
+	if _, _, err := ex.tenant(m.Tenant); err != nil {
 		return err
 	}
 
-	old, err := ch.Clients(m.Tenant).Get(m.Name)
+	old, err := ex.Clients(m.Tenant).Get(m.Name)
 	if err != nil {
 		return err
 	}
@@ -96,14 +96,14 @@ func (ch *change) deleteClient(m *mutation.Mutation) error {
 			return err
 		}
 	}
-	ch.recordChange(m.Ref())
-	return ch.Clients(m.Tenant).Delete(m.Name)
+	ex.recordChange(m.Ref())
+	return ex.Clients(m.Tenant).Delete(m.Name)
 }
 
 // clientDocument decodes the payload and validates it against the tenant's policy and scopes. The
 // error lists every violation.
-func (ch *change) clientDocument(m *mutation.Mutation, t *store.Tenant, old *store.Doc) (*store.Doc, error) {
-	d, err := ch.decodePayload(m.Ref(), m, old)
+func (ex *execution) clientDocument(m *mutation.Mutation, t *store.Tenant, old *store.Doc) (*store.Doc, error) {
+	d, err := ex.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (ch *change) clientDocument(m *mutation.Mutation, t *store.Tenant, old *sto
 	if refusal, ok := store.CheckClientPolicy(clientForPolicy(h), t).(*store.Error); ok {
 		fieldErrors = refusal.Fields
 	}
-	fieldErrors = append(fieldErrors, ch.missingScopes(m.Tenant, "scopes", h.Scopes)...)
+	fieldErrors = append(fieldErrors, ex.missingScopes(m.Tenant, "scopes", h.Scopes)...)
 	if len(fieldErrors) > 0 {
 		return nil, store.Invalid(fmt.Sprintf("client %q", m.Name), fieldErrors)
 	}
@@ -126,19 +126,19 @@ func (ch *change) clientDocument(m *mutation.Mutation, t *store.Tenant, old *sto
 
 // MissingScopes returns a field error for each of scopes that does not exist in the tenant.
 func MissingScopes(img *store.Image, slug, field string, scopes []string) []store.Field {
-	return (&change{Tx: img.Overlay()}).missingScopes(slug, field, scopes)
+	return (&execution{Tx: img.Overlay()}).missingScopes(slug, field, scopes)
 }
 
 // missingScopes returns a field error for each of scopes that does not exist in the tenant.
-func (ch *change) missingScopes(slug, field string, scopes []string) []store.Field {
+func (ex *execution) missingScopes(slug, field string, scopes []string) []store.Field {
 	var fieldErrors []store.Field
 	var exist []string // loaded at the first missing scope, to suggest similar names
 	for i, s := range scopes {
-		if ch.Get(store.ScopePath(slug, s)) != nil {
+		if ex.Get(store.ScopePath(slug, s)) != nil {
 			continue
 		}
 		if exist == nil {
-			for d := range ch.Scopes(slug).List() {
+			for d := range ex.Scopes(slug).List() {
 				exist = append(exist, d.Head.(*store.ScopeHead).Name)
 			}
 		}

@@ -6,7 +6,7 @@ import "github.com/cpctl/cpctl/pkg/store"
 // algorithm for strongly connected components and caches the results, so checking every scope in a
 // change visits each dependency once. The state must not change while a cycleFinder is in use.
 type cycleFinder struct {
-	state  *change
+	state  *execution
 	scopes map[string]*scopeVisit // by path
 	open   []*scopeVisit          // visited scopes whose component is not complete yet
 }

@@ -9,16 +9,16 @@ import (
 // recordExport applies sys.export, which records that a private signing key is about to be
 // exported. It checks that the key exists and has a private part, so that the check and the record
 // refer to the same state. The key's name is added to the result.
-func (ch *change) recordExport(e mutation.Export) error {
+func (ex *execution) recordExport(e mutation.Export) error {
 	if err := store.CheckKeysetOwner(e.Tenant); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
 	if e.Tenant != store.GlobalOwner {
-		if _, _, err := ch.tenant(e.Tenant); err != nil {
+		if _, _, err := ex.tenant(e.Tenant); err != nil {
 			return err
 		}
 	}
-	d, err := ch.Keys(e.Tenant).Get(e.Tenant)
+	d, err := ex.Keys(e.Tenant).Get(e.Tenant)
 	if err != nil {
 		return err
 	}
@@ -34,12 +34,12 @@ func (ch *change) recordExport(e mutation.Export) error {
 	}
 
 	var all mutation.Exports
-	ch.System(ExportsPath(e.Tenant), &all)
+	ex.System(ExportsPath(e.Tenant), &all)
 	all.Total++
-	all.Last = append(all.Last, mutation.Exported{KID: k.KID, Actor: ch.Actor, Node: e.Node, At: ch.Time})
+	all.Last = append(all.Last, mutation.Exported{KID: k.KID, Actor: ex.Actor, Node: e.Node, At: ex.Time})
 	all.Last = all.Last[max(0, len(all.Last)-mutation.MaxExports):]
-	ch.names = append(ch.names, store.Ref{Kind: kinds.Key, Tenant: e.Tenant, Name: k.KID}.String())
-	return ch.PutSystem(ExportsPath(e.Tenant), all)
+	ex.names = append(ex.names, store.Ref{Kind: kinds.Key, Tenant: e.Tenant, Name: k.KID}.String())
+	return ex.PutSystem(ExportsPath(e.Tenant), all)
 }
 
 // Exportable returns the signing key with the given key ID, or the active key if kid is empty. It

@@ -7,16 +7,16 @@ import (
 
 // rotateKey applies key.rotate, which replaces a keyset with a new version computed by the leader.
 // The new version may rotate keys, revoke keys, or remove keys that have finished retiring.
-func (ch *change) rotateKey(m *mutation.Mutation) error {
+func (ex *execution) rotateKey(m *mutation.Mutation) error {
 	if err := store.CheckKeysetOwner(m.Tenant); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
 	if m.Tenant != store.GlobalOwner {
-		if _, _, err := ch.tenant(m.Tenant); err != nil {
+		if _, _, err := ex.tenant(m.Tenant); err != nil {
 			return err
 		}
 	}
-	old, err := ch.Keys(m.Tenant).Get(m.Tenant)
+	old, err := ex.Keys(m.Tenant).Get(m.Tenant)
 	before := new(store.Keyset)
 	if err == nil {
 		if err := checkRevision(m.Ref(), old, m); err != nil {
@@ -30,7 +30,7 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 		return errStale // the keyset that the leader started from has been deleted
 	}
 
-	d, err := ch.decodePayload(m.Ref(), m, old)
+	d, err := ex.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return err
 	}
@@ -46,19 +46,19 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 	if err := store.CheckKeyset(after); err != nil {
 		return err
 	}
-	if err := ch.checkTransition(before, after); err != nil {
+	if err := ex.checkTransition(before, after); err != nil {
 		return err
 	}
 
-	ch.recordChange(m.Ref())
-	return ch.Keys(m.Tenant).Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Keys(m.Tenant).Upsert(d)
 }
 
 // checkTransition validates each signing key's change of state. A key goes through the states
 // "next", "active" and "retiring" and is then removed; it can be revoked at any point. A key must
 // never return to an earlier state, or be removed while tokens that it signed may still need to be
 // verified.
-func (ch *change) checkTransition(before, after *store.Keyset) error {
+func (ex *execution) checkTransition(before, after *store.Keyset) error {
 	remaining := map[string]*store.Key{}
 	for _, k := range after.All() {
 		remaining[k.KID] = k
@@ -66,7 +66,7 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 
 	for _, was := range before.All() {
 		is, kept := remaining[was.KID]
-		if !kept && ch.mayRemoveKey(was) {
+		if !kept && ex.mayRemoveKey(was) {
 			continue
 		}
 		if !kept {
@@ -90,14 +90,14 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 }
 
 // mayRemoveKey reports whether no valid token can have been signed with k.
-func (ch *change) mayRemoveKey(k *store.Key) bool {
+func (ex *execution) mayRemoveKey(k *store.Key) bool {
 	switch k.State {
 	case store.KeyRevoked: // only the most recently revoked keys are kept
 		return true
 	case store.KeyNext: // the key has never signed a token
 		return true
 	case store.KeyRetiring:
-		return k.VerifyUntil <= ch.Time
+		return k.VerifyUntil <= ex.Time
 	}
 	return false
 }

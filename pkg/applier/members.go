@@ -15,46 +15,46 @@ const (
 
 // recordLeave applies sys.leave, which records the decision to remove a node. An existing record
 // for the node is kept, so that it still names the actor who first requested the removal.
-func (ch *change) recordLeave(l mutation.Leave) error {
-	if _, err := ch.memberCertificates(l.NodeID, l.Name); err != nil {
+func (ex *execution) recordLeave(l mutation.Leave) error {
+	if _, err := ex.memberCertificates(l.NodeID, l.Name); err != nil {
 		return err
 	}
 
-	ch.names = append(ch.names, "node/"+l.NodeID) // the response to a retry is built from these names
+	ex.names = append(ex.names, "node/"+l.NodeID) // the response to a retry is built from these names
 	var all mutation.LeavingNodes
-	ch.System(LeavingPath, &all)
+	ex.System(LeavingPath, &all)
 	if all.Of(l.NodeID) != nil {
 		return nil
 	}
 
-	all.Nodes = append(all.Nodes, mutation.Leaving{Leave: l, Actor: ch.Actor, At: ch.Time})
-	return ch.PutSystem(LeavingPath, all)
+	all.Nodes = append(all.Nodes, mutation.Leaving{Leave: l, Actor: ex.Actor, At: ex.Time})
+	return ex.PutSystem(LeavingPath, all)
 }
 
 // deleteLeave deletes a node's pending-removal record once the removal is complete.
-func (ch *change) deleteLeave(nodeID string) error {
+func (ex *execution) deleteLeave(nodeID string) error {
 	var all mutation.LeavingNodes
-	if !ch.System(LeavingPath, &all) || all.Of(nodeID) == nil {
+	if !ex.System(LeavingPath, &all) || all.Of(nodeID) == nil {
 		return nil
 	}
 
 	all.Nodes = slices.DeleteFunc(all.Nodes, func(l mutation.Leaving) bool { return l.NodeID == nodeID })
 	if len(all.Nodes) == 0 {
-		ch.DeleteSystem(LeavingPath)
+		ex.DeleteSystem(LeavingPath)
 		return nil
 	}
-	return ch.PutSystem(LeavingPath, all)
+	return ex.PutSystem(LeavingPath, all)
 }
 
 // recordVoteRequest applies sys.vote, which records that a non-voter should become a voter.
-func (ch *change) recordVoteRequest(v mutation.Vote) error {
-	certificates, err := ch.memberCertificates(v.NodeID, v.NodeID)
+func (ex *execution) recordVoteRequest(v mutation.Vote) error {
+	certificates, err := ex.memberCertificates(v.NodeID, v.NodeID)
 	if err != nil {
 		return err
 	}
 
 	var all mutation.LeavingNodes
-	if ch.System(LeavingPath, &all) && all.Of(v.NodeID) != nil {
+	if ex.System(LeavingPath, &all) && all.Of(v.NodeID) != nil {
 		return store.Errorf(store.CodeRefused, "node %q is about to be removed", all.Of(v.NodeID).Name)
 	}
 
@@ -63,7 +63,7 @@ func (ch *change) recordVoteRequest(v mutation.Vote) error {
 			continue
 		}
 		c.Voter = true
-		if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
+		if err := ex.PutSystem(CertPath(c.Serial), c); err != nil {
 			return err
 		}
 	}
@@ -73,8 +73,8 @@ func (ch *change) recordVoteRequest(v mutation.Vote) error {
 
 // memberCertificates returns a member's certificates. It returns a CodeNotFound error if the node
 // is unknown or has been removed.
-func (ch *change) memberCertificates(nodeID, name string) (certificates []mutation.Certificate, err error) {
-	for c := range ch.certificates() {
+func (ex *execution) memberCertificates(nodeID, name string) (certificates []mutation.Certificate, err error) {
+	for c := range ex.certificates() {
 		ofMember := c.NodeID != "" && !c.Removed()
 		if ofMember && c.NodeID == nodeID {
 			certificates = append(certificates, c)
@@ -90,14 +90,14 @@ func (ch *change) memberCertificates(nodeID, name string) (certificates []mutati
 
 // setAutoremove applies sys.autoremove, which sets how long a member may be unreachable before it
 // is removed automatically. A zero duration disables automatic removal.
-func (ch *change) setAutoremove(a mutation.Autoremove) error {
+func (ex *execution) setAutoremove(a mutation.Autoremove) error {
 	if a.After == 0 {
-		ch.DeleteSystem(AutoremovePath)
+		ex.DeleteSystem(AutoremovePath)
 		return nil
 	}
 	if a.MinVoters < 1 {
 		return store.Errorf(store.CodeInvalid,
 			"the minimum number of voters for automatic removal must be at least 1, got %d", a.MinVoters)
 	}
-	return ch.PutSystem(AutoremovePath, a)
+	return ex.PutSystem(AutoremovePath, a)
 }

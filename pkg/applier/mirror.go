@@ -15,20 +15,20 @@ func MirrorPath(id string) string { return MirrorsPrefix + id + ".json" }
 // createMirrorToken applies sys.token.mirror. It is idempotent, so a caller whose response was lost
 // can retry. Token names need not be unique, so a token and its replacement can be valid at the
 // same time under one name.
-func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
+func (ex *execution) createMirrorToken(t mutation.MirrorToken) error {
 	var existing mutation.MirrorRecord
-	exists := ch.System(MirrorPath(t.ID), &existing)
+	exists := ex.System(MirrorPath(t.ID), &existing)
 	if exists {
 		sameToken := existing.Hash == t.Hash && existing.Name == t.Name && existing.Gate == t.Gate
-		if sameToken && existing.CreatedBy == ch.Actor {
+		if sameToken && existing.CreatedBy == ex.Actor {
 			return nil // a retry
 		}
 	}
 
 	switch {
-	case exists, ch.Get(TokenPath(t.ID)) != nil:
+	case exists, ex.Get(TokenPath(t.ID)) != nil:
 		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
-	case t.ExpiresAt != 0 && t.ExpiresAt <= ch.Time:
+	case t.ExpiresAt != 0 && t.ExpiresAt <= ex.Time:
 		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
 	case t.AllTenants == (len(t.Tenants) > 0):
 		return store.Errorf(store.CodeInvalid, "a mirror token is either for a list of tenants or for all tenants")
@@ -39,11 +39,11 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 	record := mutation.MirrorRecord{
 		MirrorToken: t,
 		TenantUIDs:  map[string]string{},
-		CreatedAt:   ch.Time,
-		CreatedBy:   ch.Actor,
+		CreatedAt:   ex.Time,
+		CreatedBy:   ex.Actor,
 	}
 	for _, slug := range t.Tenants {
-		tenant, _, err := ch.tenant(slug)
+		tenant, _, err := ex.tenant(slug)
 		if err != nil {
 			return err
 		}
@@ -51,8 +51,8 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 	}
 
 	open := 0
-	for other := range records[mutation.MirrorRecord](ch, MirrorsPrefix) {
-		if other.State(ch.Time) == mutation.TokenOpen {
+	for other := range records[mutation.MirrorRecord](ex, MirrorsPrefix) {
+		if other.State(ex.Time) == mutation.TokenOpen {
 			open++
 		}
 	}
@@ -60,17 +60,17 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(open, "mirror token")).
 			WithHint("any number of mirrors can share one token; revoke the ones that are not needed: cpctl token list")
 	}
-	return ch.PutSystem(MirrorPath(t.ID), record)
+	return ex.PutSystem(MirrorPath(t.ID), record)
 }
 
 // revokeMirrorToken applies sys.token.revoke to a mirror token. An expired token can be revoked
 // too, because mirrors withdraw their published files when their token is revoked, but not when it
 // merely expires.
-func (ch *change) revokeMirrorToken(record mutation.MirrorRecord) error {
+func (ex *execution) revokeMirrorToken(record mutation.MirrorRecord) error {
 	if record.RevokedAt != 0 {
 		return nil
 	}
-	record.RevokedAt = ch.Time
-	record.RevokedBy = ch.Actor
-	return ch.PutSystem(MirrorPath(record.ID), record)
+	record.RevokedAt = ex.Time
+	record.RevokedBy = ex.Actor
+	return ex.PutSystem(MirrorPath(record.ID), record)
 }

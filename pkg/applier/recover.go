@@ -14,10 +14,10 @@ import (
 // valid. Documents staged for an unfinished restore or apply are dropped because no node can commit
 // them. Pending removals are dropped too: the other nodes are already gone, and the survivor must
 // remain a member.
-func (ch *change) recoverCluster(r mutation.Recover) error {
+func (ex *execution) recoverCluster(r mutation.Recover) error {
 	var f mutation.Found
 	switch {
-	case !ch.System(ClusterPath, &f):
+	case !ex.System(ClusterPath, &f):
 		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	case r.Generation != f.Generation+1:
 		return store.Errorf(store.CodeConflict,
@@ -25,12 +25,12 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 			f.Generation, r.Generation)
 	case r.Certificate.NodeID == "":
 		return store.Errorf(store.CodeInvalid, "recovery requires a node certificate")
-	case ch.Get(CertPath(r.Certificate.Serial)) != nil:
+	case ex.Get(CertPath(r.Certificate.Serial)) != nil:
 		return store.Errorf(store.CodeExists, "certificate %s already exists", r.Certificate.Serial)
 	}
 
 	var known []mutation.Certificate
-	for c := range ch.certificates() {
+	for c := range ex.certificates() {
 		if c.NodeID != "" {
 			known = append(known, c)
 		}
@@ -43,7 +43,7 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 			c.LineRevoked = false
 			// The reason is stored in the replicated state, so its wording must not change.
 			c.Why = fmt.Sprintf("the cluster was recovered from node %s as generation %d at %s",
-				r.Certificate.Name, r.Generation, ch.Time)
+				r.Certificate.Name, r.Generation, ex.Time)
 		case c.NodeID == r.Certificate.NodeID && c.Removed():
 			// The survivor had been removed, and becomes a member again.
 			c.LineRevoked = true
@@ -51,19 +51,19 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 			continue
 		}
 
-		if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
+		if err := ex.PutSystem(CertPath(c.Serial), c); err != nil {
 			return err
 		}
 	}
 
-	if ch.OpenStage() != nil {
-		ch.DropStage()
+	if ex.OpenStage() != nil {
+		ex.DropStage()
 	}
-	ch.DeleteSystem(LeavingPath)
+	ex.DeleteSystem(LeavingPath)
 	f.Generation = r.Generation
 	f.Recovery = r.Recovery
-	if err := ch.PutSystem(ClusterPath, f); err != nil {
+	if err := ex.PutSystem(ClusterPath, f); err != nil {
 		return err
 	}
-	return ch.storeCertificate(r.Certificate)
+	return ex.storeCertificate(r.Certificate)
 }

@@ -11,24 +11,24 @@ const RekeyPath = "system/rekey.json"
 // rotateClusterKey applies sys.rekey, which performs one step of a cluster key rotation. The keys
 // themselves never enter the log. The leader proposes a step only after the nodes have received
 // the keys that the step requires.
-func (ch *change) rotateClusterKey(r mutation.Rekey) error {
+func (ex *execution) rotateClusterKey(r mutation.Rekey) error {
 	var f mutation.Found
-	if !ch.System(ClusterPath, &f) {
+	if !ex.System(ClusterPath, &f) {
 		return store.Errorf(store.CodeConflict, "the cluster has not been initialized yet")
 	}
 
 	var roll mutation.Rollover
-	ch.System(RekeyPath, &roll)
+	ex.System(RekeyPath, &roll)
 	var err error
 	switch r.Step {
 	case mutation.RekeyBegin:
-		err = ch.beginRekey(&r, &f, &roll)
+		err = ex.beginRekey(&r, &f, &roll)
 	case mutation.RekeyKeep:
-		err = ch.keepKey(&r, &f, &roll)
+		err = ex.keepKey(&r, &f, &roll)
 	case mutation.RekeySwitch:
-		err = ch.switchKey(&r, &f, &roll)
+		err = ex.switchKey(&r, &f, &roll)
 	case mutation.RekeyRetire:
-		err = ch.retireKey(&r, &f, &roll)
+		err = ex.retireKey(&r, &f, &roll)
 	}
 	if err != nil {
 		return err
@@ -37,15 +37,15 @@ func (ch *change) rotateClusterKey(r mutation.Rekey) error {
 		roll.Past = []mutation.PastKey{}
 	}
 	roll.Past = roll.Past[max(0, len(roll.Past)-mutation.MaxPastKeys):]
-	if err := ch.PutSystem(ClusterPath, f); err != nil {
+	if err := ex.PutSystem(ClusterPath, f); err != nil {
 		return err
 	}
-	return ch.PutSystem(RekeyPath, roll)
+	return ex.PutSystem(RekeyPath, roll)
 }
 
 // beginRekey records the new cluster key. It can also replace the new key of an unfinished
 // rotation, which is necessary when no remaining node has that key.
-func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
+func (ex *execution) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	replacesNextKey := r.Replaces != "" && r.Replaces == roll.Next.ID
 	switch {
 	case roll.Phase == mutation.RollBegun && replacesNextKey:
@@ -54,7 +54,7 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 			Roll:     roll.Roll,
 			By:       r.Key.ID,
 			Replaced: true,
-			At:       ch.Time,
+			At:       ex.Time,
 		})
 	case roll.Phase != "" || r.Replaces != "":
 		return rolloverConflict(roll)
@@ -78,8 +78,8 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 		Phase: mutation.RollBegun,
 		Roll:  r.Roll,
 		Next:  r.Key,
-		Since: ch.Time,
-		Actor: ch.Actor,
+		Since: ex.Time,
+		Actor: ex.Actor,
 		Past:  roll.Past,
 	}
 	return nil
@@ -87,17 +87,17 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 
 // keepKey records an older cluster key that is still needed for decryption. It is used when a
 // cluster is initialized with two keys.
-func (ch *change) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
+func (ex *execution) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	everRotated := roll.Phase != "" || len(roll.Past) > 0
 	if everRotated || r.Key.ID == f.KeyID {
 		return rolloverConflict(roll)
 	}
-	*roll = mutation.Rollover{Phase: mutation.RollSwitched, Roll: r.Roll, Old: r.Key, Since: ch.Time, Actor: ch.Actor}
+	*roll = mutation.Rollover{Phase: mutation.RollSwitched, Roll: r.Roll, Old: r.Key, Since: ex.Time, Actor: ex.Actor}
 	return nil
 }
 
 // switchKey starts using the new cluster key for encryption.
-func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
+func (ex *execution) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	if !isInPhase(roll, r.Roll, mutation.RollBegun) || roll.Next != r.Key {
 		return rolloverConflict(roll)
 	}
@@ -110,17 +110,17 @@ func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 }
 
 // retireKey completes the rotation. It fails if any value is still encrypted with the old key.
-func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
+func (ex *execution) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	if !isInPhase(roll, r.Roll, mutation.RollSwitched) || roll.Old != r.Key {
 		return rolloverConflict(roll)
 	}
-	if path := findSealedUnder(ch.Tx, roll.Old.ID); path != "" {
+	if path := findSealedUnder(ex.Tx, roll.Old.ID); path != "" {
 		return store.Errorf(store.CodeRefused,
 			"%s contains a value encrypted with cluster key %s, so the key cannot be retired yet", path, roll.Old.ID).
 			WithHint("see: cpctl cluster rekey")
 	}
 
-	past := mutation.PastKey{KeyName: roll.Old, Roll: roll.Roll, By: f.KeyID, Values: roll.Values, At: ch.Time}
+	past := mutation.PastKey{KeyName: roll.Old, Roll: roll.Roll, By: f.KeyID, Values: roll.Values, At: ex.Time}
 	*roll = mutation.Rollover{Past: append(roll.Past, past)}
 	return nil
 }
@@ -164,7 +164,7 @@ func findSealedUnder(tx *store.Tx, keyID string) string {
 // use. It returns the ID of that key, or "" if there is no such value. The check keeps a command
 // that was prepared before a step of a key rotation from reintroducing the old key. It is skipped
 // if the cluster key has never been rotated, because then only one key exists.
-func (ch *change) unknownSealKey(path string, doc []byte) (keyID string) {
+func (ex *execution) unknownSealKey(path string, doc []byte) (keyID string) {
 	sealed := store.SealedIn(path, doc)
 	if len(sealed) == 0 {
 		return ""
@@ -172,7 +172,7 @@ func (ch *change) unknownSealKey(path string, doc []byte) (keyID string) {
 
 	var roll mutation.Rollover
 	var f mutation.Found
-	if !ch.System(RekeyPath, &roll) || !ch.System(ClusterPath, &f) {
+	if !ex.System(RekeyPath, &roll) || !ex.System(ClusterPath, &f) {
 		return ""
 	}
 

@@ -10,10 +10,10 @@ import (
 
 // resealValues applies sys.rewrap, which replaces encrypted values with copies that are encrypted
 // with the new cluster key. It fails if a document has changed since the leader decrypted it.
-func (ch *change) resealValues(w mutation.Rewrap) error {
+func (ex *execution) resealValues(w mutation.Rewrap) error {
 	var f mutation.Found
 	var roll mutation.Rollover
-	everRotated := ch.System(ClusterPath, &f) && ch.System(RekeyPath, &roll)
+	everRotated := ex.System(ClusterPath, &f) && ex.System(RekeyPath, &roll)
 	if !everRotated || !isInPhase(&roll, w.Roll, mutation.RollSwitched) {
 		return rolloverConflict(&roll)
 	}
@@ -23,7 +23,7 @@ func (ch *change) resealValues(w mutation.Rewrap) error {
 		if after[d.Path] != nil {
 			return store.Errorf(store.CodeInternal, "duplicate path %s", d.Path)
 		}
-		b, err := ch.reseal(&d, f.KeyID, roll.Old.ID)
+		b, err := ex.reseal(&d, f.KeyID, roll.Old.ID)
 		if err != nil {
 			return err
 		}
@@ -31,12 +31,12 @@ func (ch *change) resealValues(w mutation.Rewrap) error {
 		roll.Values += len(d.Values)
 	}
 
-	return ch.storeResealed(&w, after, &roll)
+	return ex.storeResealed(&w, after, &roll)
 }
 
 // reseal returns the bytes of a document with its re-encrypted values. It does not change the state.
-func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]byte, error) {
-	doc := ch.Get(w.Path)
+func (ex *execution) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]byte, error) {
+	doc := ex.Get(w.Path)
 	if doc == nil || doc.Sum.String() != w.Base {
 		return nil, errStale
 	}
@@ -64,11 +64,11 @@ func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]by
 	if strings.HasPrefix(w.Path, store.SystemPrefix) {
 		return b, nil
 	}
-	return ch.stampResealed(w.Path, b)
+	return ex.stampResealed(w.Path, b)
 }
 
 // stampResealed validates a re-encrypted document and sets its revision, update time and actor.
-func (ch *change) stampResealed(path string, b []byte) ([]byte, error) {
+func (ex *execution) stampResealed(path string, b []byte) ([]byte, error) {
 	d, err := store.NewDoc(path, b)
 	if err != nil {
 		return nil, err
@@ -83,33 +83,33 @@ func (ch *change) stampResealed(path string, b []byte) ([]byte, error) {
 		if err := store.CheckKeyset(ks); err != nil {
 			return nil, err
 		}
-		ch.setUpdated(&ks.Meta)
+		ex.setUpdated(&ks.Meta)
 		return store.Encode(ks), nil
 	case *store.Tenant:
-		return editDocument(ch, d, func(t *store.Tenant) *store.Meta { return &t.Meta })
+		return editDocument(ex, d, func(t *store.Tenant) *store.Meta { return &t.Meta })
 	case *store.ClientHead:
-		return editDocument(ch, d, func(c *store.Client) *store.Meta { return &c.Meta })
+		return editDocument(ex, d, func(c *store.Client) *store.Meta { return &c.Meta })
 	}
 	return nil, store.Errorf(store.CodeInternal, "%s cannot contain encrypted values", path)
 }
 
 // storeResealed writes the re-encrypted documents and the progress of the rotation.
-func (ch *change) storeResealed(w *mutation.Rewrap, after map[string][]byte, roll *mutation.Rollover) error {
+func (ex *execution) storeResealed(w *mutation.Rewrap, after map[string][]byte, roll *mutation.Rollover) error {
 	for _, d := range w.Docs {
 		b := after[d.Path]
 		ref, err := store.ParsePath(d.Path)
 		if err != nil { // a system document
-			if err := ch.PutSystem(d.Path, json.RawMessage(b)); err != nil {
+			if err := ex.PutSystem(d.Path, json.RawMessage(b)); err != nil {
 				return err
 			}
 			continue
 		}
 
-		ch.recordChange(ref)
-		if err := ch.storeDependent(ref, b); err != nil {
+		ex.recordChange(ref)
+		if err := ex.storeDependent(ref, b); err != nil {
 			return err
 		}
 	}
 
-	return ch.PutSystem(RekeyPath, *roll)
+	return ex.PutSystem(RekeyPath, *roll)
 }

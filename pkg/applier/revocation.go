@@ -10,67 +10,67 @@ const restoreOp = "restore"
 
 // observeDocuments collects the credentials that a write revokes and the tenants that it removes
 // or replaces. It is called for every document write, so no kind of mutation can skip a revocation.
-func (ch *change) observeDocuments(old, next *store.Doc) {
-	ch.observeByHand(old, next)
+func (ex *execution) observeDocuments(old, next *store.Doc) {
+	ex.observeByHand(old, next)
 	if old == nil {
 		return
 	}
 
 	if was, ok := old.Head.(*store.Tenant); ok {
 		if next == nil || next.Head.(*store.Tenant).UID != was.UID {
-			ch.removedTenants = append(ch.removedTenants, was)
+			ex.removedTenants = append(ex.removedTenants, was)
 		}
 		return
 	}
 
 	// The error is ignored: no server would accept a credential from an undecodable document.
 	entries, _ := revocation.Ended(old, next, revocation.Change{
-		Time:    ch.Time,
-		Actor:   ch.Actor,
-		Restore: ch.Op == restoreOp,
+		Time:    ex.Time,
+		Actor:   ex.Actor,
+		Restore: ex.Op == restoreOp,
 	})
-	ch.revoked = append(ch.revoked, entries...)
+	ex.revoked = append(ex.revoked, entries...)
 }
 
 // recordRevocations stores the revocations collected by observeDocuments.
-func (ch *change) recordRevocations() error {
-	for _, tenant := range ch.removedTenants {
-		if err := ch.revokeTenantBindings(tenant.Slug); err != nil {
+func (ex *execution) recordRevocations() error {
+	for _, tenant := range ex.removedTenants {
+		if err := ex.revokeTenantBindings(tenant.Slug); err != nil {
 			return err
 		}
-		if err := revocation.SaveSessions(ch.Tx, tenant, ch.Time); err != nil {
+		if err := revocation.SaveSessions(ex.Tx, tenant, ex.Time); err != nil {
 			return err
 		}
 	}
-	ch.removedTenants = nil
+	ex.removedTenants = nil
 
-	entries := ch.revoked
-	ch.revoked = nil
-	return revocation.Record(ch.Tx, entries)
+	entries := ex.revoked
+	ex.revoked = nil
+	return revocation.Record(ex.Tx, entries)
 }
 
 // checkRevoked rejects a document that would make a revoked credential valid again.
-func (ch *change) checkRevoked(old, next *store.Doc) error {
-	if ch.Level < revocation.Level {
+func (ex *execution) checkRevoked(old, next *store.Doc) error {
+	if ex.Level < revocation.Level {
 		return nil
 	}
-	return revocation.Check(ch.Tx, old, next, ch.Time)
+	return revocation.Check(ex.Tx, old, next, ex.Time)
 }
 
 // checkStageRevoked calls checkRevoked for each staged document of a restore. If reinstate is
 // true, it removes the documents' credentials from the revocation list instead.
-func (ch *change) checkStageRevoked(reinstate bool) error {
-	if reinstate && ch.Level < revocation.Level {
+func (ex *execution) checkStageRevoked(reinstate bool) error {
+	if reinstate && ex.Level < revocation.Level {
 		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires cluster level %d",
 			revocation.Level)
 	}
 
-	for s := range ch.StagedDocs() {
+	for s := range ex.StagedDocs() {
 		var err error
 		if reinstate {
-			err = revocation.Reinstate(ch.Tx, ch.Get(s.Path), s.Doc, ch.Time)
+			err = revocation.Reinstate(ex.Tx, ex.Get(s.Path), s.Doc, ex.Time)
 		} else {
-			err = ch.checkRevoked(ch.Get(s.Path), s.Doc)
+			err = ex.checkRevoked(ex.Get(s.Path), s.Doc)
 		}
 		if err != nil {
 			return err

@@ -7,9 +7,9 @@ import (
 
 // rotateCA applies sys.ca, which performs one step of a CA rotation. Repeating a step changes
 // nothing, and a step that is out of order is rejected.
-func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
+func (ex *execution) rotateCA(s mutation.Succession, payload []byte) error {
 	var f mutation.Found
-	if !ch.System(ClusterPath, &f) {
+	if !ex.System(ClusterPath, &f) {
 		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	}
 
@@ -21,7 +21,7 @@ func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 		if f.NextCA != "" || f.OldCA != "" {
 			return store.Errorf(store.CodeRefused, "another CA rotation is in progress")
 		}
-		if id := ch.unknownSealKey(ClusterPath, payload); id != "" {
+		if id := ex.unknownSealKey(ClusterPath, payload); id != "" {
 			return store.Errorf(store.CodeConflict,
 				"the new CA's private key is encrypted with cluster key %s, which has since been retired", id)
 		}
@@ -54,5 +54,5 @@ func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 		f.CrossCA = ""
 	}
 
-	return ch.PutSystem(ClusterPath, f)
+	return ex.PutSystem(ClusterPath, f)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // createScope applies scope.create. With the Replace flag, it updates an existing scope instead.
-func (ch *change) createScope(m *mutation.Mutation) error {
-	t, td, err := ch.tenant(m.Tenant)
+func (ex *execution) createScope(m *mutation.Mutation) error {
+	t, td, err := ex.tenant(m.Tenant)
 	if err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
-	old, err := ch.Scopes(m.Tenant).Get(m.Name)
+	old, err := ex.Scopes(m.Tenant).Get(m.Name)
 	switch replace := m.Flags&mutation.Replace != 0; {
 	case replace && err != nil:
 		return err
@@ -33,12 +33,12 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 	case err == nil:
 		return store.Errorf(store.CodeExists, "scope %q already exists in tenant %q", m.Name, m.Tenant)
 	default:
-		if n := ch.Count(m.Tenant, kinds.Scope); n >= t.Quotas.MaxScopes {
+		if n := ex.Count(m.Tenant, kinds.Scope); n >= t.Quotas.MaxScopes {
 			return quotaError(t.Slug, "scope", n, t.Quotas.MaxScopes)
 		}
 	}
 
-	d, err := ch.decodePayload(m.Ref(), m, old)
+	d, err := ex.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return err
 	}
@@ -50,14 +50,14 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 
 	// System scopes can only be created together with their tenant.
 	wasSystem := old != nil && old.Head.(*store.ScopeHead).System
-	createdWithTenant := old == nil && td.CreateRevision == ch.revision
+	createdWithTenant := old == nil && td.CreateRevision == ex.revision
 	if h.System != wasSystem && !createdWithTenant {
 		return store.Errorf(store.CodeRefused, "cannot change whether scope %q is a system scope", m.Name)
 	}
 
 	others := slices.DeleteFunc(slices.Clone(h.DependsOn), func(s string) bool { return s == m.Name })
-	fieldErrors := ch.missingScopes(m.Tenant, "depends_on", others)
-	if cycle := ch.findCycle(m.Tenant, m.Name, h.DependsOn); cycle != "" {
+	fieldErrors := ex.missingScopes(m.Tenant, "depends_on", others)
+	if cycle := ex.findCycle(m.Tenant, m.Name, h.DependsOn); cycle != "" {
 		fieldErrors = append(fieldErrors, store.Field{
 			Path:    "depends_on",
 			Message: "creates a dependency cycle: " + cycle,
@@ -67,14 +67,14 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 		return store.Invalid(fmt.Sprintf("scope %q", m.Name), fieldErrors)
 	}
 
-	ch.recordChange(m.Ref())
-	return ch.Scopes(m.Tenant).Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Scopes(m.Tenant).Upsert(d)
 }
 
 // findCycle describes the cycle that would result if the named scope had these dependencies, or
 // returns "" if there would be none. It avoids recursion because a dependency chain can be as long
 // as the tenant's scope quota.
-func (ch *change) findCycle(slug, name string, depends []string) string {
+func (ex *execution) findCycle(slug, name string, depends []string) string {
 	from := map[string]string{} // maps each visited scope to the scope through which the search first reached it
 	stack := make([]string, 0, len(depends))
 	visit := func(scopes []string, by string) {
@@ -92,7 +92,7 @@ func (ch *change) findCycle(slug, name string, depends []string) string {
 		if s == name {
 			return formatCycle(name, from)
 		}
-		if d := ch.Get(store.ScopePath(slug, s)); d != nil {
+		if d := ex.Get(store.ScopePath(slug, s)); d != nil {
 			visit(d.Head.(*store.ScopeHead).DependsOn, s)
 		}
 	}
@@ -117,12 +117,12 @@ func formatCycle(name string, from map[string]string) string {
 }
 
 // deleteScope applies scope.delete.
-func (ch *change) deleteScope(m *mutation.Mutation) error {
-	if _, _, err := ch.tenant(m.Tenant); err != nil {
+func (ex *execution) deleteScope(m *mutation.Mutation) error {
+	if _, _, err := ex.tenant(m.Tenant); err != nil {
 		return err
 	}
 
-	old, err := ch.Scopes(m.Tenant).Get(m.Name)
+	old, err := ex.Scopes(m.Tenant).Get(m.Name)
 	if err != nil {
 		return err
 	}
@@ -135,19 +135,19 @@ func (ch *change) deleteScope(m *mutation.Mutation) error {
 		return store.Errorf(store.CodeRefused, "scope %q is a system scope and cannot be deleted", m.Name)
 	}
 
-	users := slices.Collect(ch.UsersOf(m.Tenant, m.Name))
+	users := slices.Collect(ex.UsersOf(m.Tenant, m.Name))
 	if len(users) > 0 && m.Flags&mutation.Detach == 0 {
 		return scopeInUse(m, users)
 	}
 
-	ch.recordChange(m.Ref())
+	ex.recordChange(m.Ref())
 	for _, path := range users {
-		if err := ch.detach(path, m.Name); err != nil {
+		if err := ex.detach(path, m.Name); err != nil {
 			return err
 		}
 	}
 
-	return ch.Scopes(m.Tenant).Delete(m.Name)
+	return ex.Scopes(m.Tenant).Delete(m.Name)
 }
 
 // scopeInUse returns the error for deleting a scope that other objects still use.
@@ -175,8 +175,8 @@ func namesOf(paths []string) ([]string, error) {
 }
 
 // detach removes scope from the client or dependent scope at path.
-func (ch *change) detach(path, scope string) error {
-	d := ch.Get(path)
+func (ex *execution) detach(path, scope string) error {
+	d := ex.Get(path)
 	ref, err := store.ParsePath(path)
 	if err != nil {
 		return err
@@ -187,9 +187,9 @@ func (ch *change) detach(path, scope string) error {
 	}
 	var b []byte
 	if ref.Kind == kinds.Client {
-		b, err = ch.editClientScopes(d, without)
+		b, err = ex.editClientScopes(d, without)
 	} else {
-		b, err = editDocument(ch, d, func(s *store.Scope) *store.Meta {
+		b, err = editDocument(ex, d, func(s *store.Scope) *store.Meta {
 			s.DependsOn = without(s.DependsOn)
 			return &s.Meta
 		})
@@ -197,20 +197,20 @@ func (ch *change) detach(path, scope string) error {
 	if err != nil {
 		return err
 	}
-	return ch.storeDependent(ref, b)
+	return ex.storeDependent(ref, b)
 }
 
 // editClientScopes is [editDocument] for a client's scopes. From level 7, a client that its registrar changed
 // last keeps that actor, because an operator's name there means that an operator may have chosen its scopes.
-func (ch *change) editClientScopes(d *store.Doc, edit func([]string) []string) ([]byte, error) {
+func (ex *execution) editClientScopes(d *store.Doc, edit func([]string) []string) ([]byte, error) {
 	c, err := store.Stored[store.Client](d)
 	if err != nil {
 		return nil, err
 	}
 	previous := c.UpdatedBy
 	c.Scopes = edit(c.Scopes)
-	ch.setUpdated(&c.Meta)
-	if ch.Level >= 7 && strings.HasPrefix(previous, string(access.Registrar)+"/") {
+	ex.setUpdated(&c.Meta)
+	if ex.Level >= 7 && strings.HasPrefix(previous, string(access.Registrar)+"/") {
 		c.UpdatedBy = previous
 	}
 	return store.Encode(c), nil
@@ -219,38 +219,38 @@ func (ch *change) editClientScopes(d *store.Doc, edit func([]string) []string) (
 // editDocument decodes d, modifies it with edit, and returns the encoded result. It is used for
 // documents that change as a side effect of a command. edit returns the document's metadata, in
 // which editDocument sets the revision, update time and actor.
-func editDocument[T any](ch *change, d *store.Doc, edit func(*T) *store.Meta) ([]byte, error) {
+func editDocument[T any](ex *execution, d *store.Doc, edit func(*T) *store.Meta) ([]byte, error) {
 	doc, err := store.Stored[T](d)
 	if err != nil {
 		return nil, err
 	}
-	ch.setUpdated(edit(doc))
+	ex.setUpdated(edit(doc))
 	return store.Encode(doc), nil
 }
 
 // setUpdated sets the revision, update time and actor of a document that changes as a side effect.
-func (ch *change) setUpdated(m *store.Meta) {
-	m.Revision = ch.revision
-	m.UpdatedAt = ch.timeOfUpdate(m)
-	m.UpdatedBy = access.Author(ch.Actor)
+func (ex *execution) setUpdated(m *store.Meta) {
+	m.Revision = ex.revision
+	m.UpdatedAt = ex.timeOfUpdate(m)
+	m.UpdatedBy = access.Author(ex.Actor)
 }
 
 // timeOfUpdate returns the update time to store in a document. At cluster level 3 and above, the
 // result is never earlier than the document's creation time. The creation time can lie in the
 // future if the cluster time has since been set back.
-func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
-	if ch.Level < 3 {
-		return ch.Time
+func (ex *execution) timeOfUpdate(m *store.Meta) store.Time {
+	if ex.Level < 3 {
+		return ex.Time
 	}
-	return max(m.CreatedAt, ch.Time)
+	return max(m.CreatedAt, ex.Time)
 }
 
 // storeDependent stores a document that changes as a side effect of the command.
-func (ch *change) storeDependent(ref store.Ref, b []byte) error {
+func (ex *execution) storeDependent(ref store.Ref, b []byte) error {
 	d, err := store.NewDoc(ref.Path(), b)
 	if err != nil {
 		return err
 	}
-	in, _ := ch.repository(ref)
+	in, _ := ex.repository(ref)
 	return in.Upsert(d)
 }

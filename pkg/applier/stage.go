@@ -12,23 +12,23 @@ import (
 
 // stageBegin applies sys.stage.begin, which opens a stage. A stage collects the documents of a
 // restore or large change over several log entries, so that they can be committed at once.
-func (ch *change) stageBegin(b mutation.StageBegin) error {
-	if open := ch.OpenStage(); open != nil {
+func (ex *execution) stageBegin(b mutation.StageBegin) error {
+	if open := ex.OpenStage(); open != nil {
 		return store.Errorf(store.CodeConflict, "another restore is in progress, started at %s by %s",
 			open.Since, open.Actor).
 			WithHint("wait for it to finish, then try again")
 	}
-	return ch.BeginStage(store.Stage{ID: b.Stage, Actor: ch.Actor, Since: ch.Time})
+	return ex.BeginStage(store.Stage{ID: b.Stage, Actor: ex.Actor, Since: ex.Time})
 }
 
 // stagePut applies sys.stage.put, which validates documents and adds them to the open stage.
-func (ch *change) stagePut(p mutation.StagePut) error {
-	if err := ch.checkStage(p.Stage); err != nil {
+func (ex *execution) stagePut(p mutation.StagePut) error {
+	if err := ex.checkStage(p.Stage); err != nil {
 		return err
 	}
 
 	needsPackedLevel := p.Packed != nil || p.Complete
-	if needsPackedLevel && ch.Level < mutation.PackedLevel {
+	if needsPackedLevel && ex.Level < mutation.PackedLevel {
 		return store.Errorf(store.CodeRefused, "uploading objects in packed form requires cluster level %d",
 			mutation.PackedLevel)
 	}
@@ -46,9 +46,9 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 			_, err = store.ParsePath(d.Path)
 		case p.Packed != nil:
 			d.Bytes = bytes.Clone(d.Bytes) // don't let one document keep the whole batch in memory
-			staged[i], err = ch.checkStaged(d)
+			staged[i], err = ex.checkStaged(d)
 		default:
-			staged[i], err = ch.checkStaged(d)
+			staged[i], err = ex.checkStaged(d)
 		}
 		return err
 	})
@@ -56,7 +56,7 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 		return err
 	}
 
-	size := ch.StageBytes()
+	size := ex.StageBytes()
 	for _, d := range docs {
 		size += int64(len(d.Bytes))
 	}
@@ -66,14 +66,14 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	}
 
 	for _, s := range staged {
-		ch.Stage(s)
+		ex.Stage(s)
 	}
 	return nil
 }
 
 // checkStaged validates a single document, or only its path if it is a deletion, and converts it
-// to the store's representation. It is called concurrently, so it must not modify ch.
-func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
+// to the store's representation. It is called concurrently, so it must not modify ex.
+func (ex *execution) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	s.Path = d.Path
 	if d.Bytes == nil {
 		if _, err := store.ParsePath(d.Path); err != nil {
@@ -86,16 +86,16 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	if errors.Is(err, store.ErrNewer) {
 		return s, err
 	}
-	if err != nil && ch.Level < storedLevel {
+	if err != nil && ex.Level < storedLevel {
 		return s, err
 	}
 	if err == nil {
-		if level, member := store.LevelOf(decoded); level > ch.Level {
+		if level, member := store.LevelOf(decoded); level > ex.Level {
 			return s, store.Errorf(store.CodeRefused, "%s uses %s, which requires cluster level %d",
 				d.Path, member, level)
 		}
 	}
-	if id := ch.unknownSealKey(d.Path, d.Bytes); id != "" {
+	if id := ex.unknownSealKey(d.Path, d.Bytes); id != "" {
 		return s, store.Errorf(store.CodeConflict,
 			"%s is encrypted with cluster key %s, which has since been retired; nothing was changed", d.Path, id)
 	}
@@ -148,12 +148,12 @@ func storedDoc(d mutation.StageDoc, validationErr error) (*store.Doc, error) {
 // stageCommit applies sys.stage.commit, which commits all staged documents at one revision. The
 // state must not have changed since the leader compared it with the archive, and the result must
 // have the expected digest.
-func (ch *change) stageCommit(c mutation.StageCommit) error {
-	if err := ch.checkStage(c.Stage); err != nil {
+func (ex *execution) stageCommit(c mutation.StageCommit) error {
+	if err := ex.checkStage(c.Stage); err != nil {
 		return err
 	}
 
-	now := ch.Counters().Revision
+	now := ex.Counters().Revision
 	if c.Expect != nil {
 		if err := Expected(now, *c.Expect); err != nil {
 			return err
@@ -165,32 +165,32 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	}
 
 	docs := 0
-	for s := range ch.StagedDocs() {
+	for s := range ex.StagedDocs() {
 		docs++
-		if s.Doc != nil && s.Doc.Revision > max(ch.Counters().Revision, c.Revision) {
+		if s.Doc != nil && s.Doc.Revision > max(ex.Counters().Revision, c.Revision) {
 			return store.Errorf(store.CodeIntegrity,
 				"%s has revision %d, which is higher than the archive's revision %d; nothing was changed",
 				s.Path, s.Doc.Revision, c.Revision)
 		}
 	}
 
-	rollback := ch.Savepoint()
-	if err := ch.checkStageRevoked(c.Reinstate); err != nil {
+	rollback := ex.Savepoint()
+	if err := ex.checkStageRevoked(c.Reinstate); err != nil {
 		rollback()
 		return err
 	}
-	ch.CommitStage()
-	if got := ch.DataDigest(); got != c.Digest {
+	ex.CommitStage()
+	if got := ex.DataDigest(); got != c.Digest {
 		rollback()
 		return store.Errorf(store.CodeIntegrity,
 			"the restored objects have digest %s, expected %s; nothing was changed", got, c.Digest)
 	}
 
-	counters := ch.Counters()
+	counters := ex.Counters()
 	counters.Revision = max(counters.Revision, c.Revision) // the restore then gets the next revision after this one
-	ch.SetCounters(counters)
-	ch.modified = true
-	ch.unnamed = docs // report only the count, because there may be too many names to list
+	ex.SetCounters(counters)
+	ex.modified = true
+	ex.unnamed = docs // report only the count, because there may be too many names to list
 	return nil
 }
 
@@ -206,19 +206,19 @@ func Expected(now, want uint64) error {
 }
 
 // stageAbort applies sys.stage.abort, which discards the documents staged for a restore or apply.
-func (ch *change) stageAbort(a mutation.StageAbort) error {
-	if err := ch.checkStage(a.Stage); err != nil {
+func (ex *execution) stageAbort(a mutation.StageAbort) error {
+	if err := ex.checkStage(a.Stage); err != nil {
 		return err
 	}
 
-	ch.DropStage()
+	ex.DropStage()
 	return nil
 }
 
 // checkStage returns an error unless id identifies the open stage (the multi-entry upload of
 // documents that is in progress).
-func (ch *change) checkStage(id string) error {
-	if open := ch.OpenStage(); open == nil || open.ID != id {
+func (ex *execution) checkStage(id string) error {
+	if open := ex.OpenStage(); open == nil || open.ID != id {
 		return store.Errorf(store.CodeConflict,
 			"upload %s was canceled because a new leader was elected; nothing was changed", id)
 	}

@@ -30,11 +30,11 @@ func CertPath(serial string) string { return CertsPrefix + serial + ".json" }
 func ExportsPath(slug string) string { return exportsPrefix + slug + ".json" }
 
 // records yields the decoded system documents whose paths begin with prefix.
-func records[T any](ch *change, prefix string) iter.Seq[T] {
+func records[T any](ex *execution, prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for d := range ch.Scan(prefix) {
+		for d := range ex.Scan(prefix) {
 			var record T
-			if ch.System(d.Path, &record) && !yield(record) {
+			if ex.System(d.Path, &record) && !yield(record) {
 				return
 			}
 		}
@@ -42,12 +42,12 @@ func records[T any](ch *change, prefix string) iter.Seq[T] {
 }
 
 // certificates yields the records of all certificates.
-func (ch *change) certificates() iter.Seq[mutation.Certificate] {
-	return records[mutation.Certificate](ch, CertsPrefix)
+func (ex *execution) certificates() iter.Seq[mutation.Certificate] {
+	return records[mutation.Certificate](ex, CertsPrefix)
 }
 
 // applySystem applies a sys.* mutation.
-func (ch *change) applySystem(m *mutation.Mutation) error {
+func (ex *execution) applySystem(m *mutation.Mutation) error {
 	payload, err := m.System()
 	if err != nil {
 		return store.Errorf(store.CodeInternal, "%s: %v", m.Kind, err)
@@ -55,65 +55,65 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 
 	switch p := payload.(type) {
 	case *mutation.Epoch:
-		return ch.beginEpoch(*p)
+		return ex.beginEpoch(*p)
 	case *mutation.Found:
-		return ch.foundCluster(*p)
+		return ex.foundCluster(*p)
 	case *mutation.Recover:
-		return ch.recoverCluster(*p)
+		return ex.recoverCluster(*p)
 	case *mutation.Raise:
-		return ch.raiseLevel(*p)
+		return ex.raiseLevel(*p)
 	case *mutation.Certificate:
-		return ch.recordCertificate(*p)
+		return ex.recordCertificate(*p)
 	case *mutation.Revoke:
-		return ch.revokeCertificates(*p)
+		return ex.revokeCertificates(*p)
 	case *mutation.Succession:
-		return ch.rotateCA(*p, m.Payload)
+		return ex.rotateCA(*p, m.Payload)
 	case *mutation.Answered:
-		return ch.recordAnswer(*p)
+		return ex.recordAnswer(*p)
 	case *mutation.Export:
-		return ch.recordExport(*p)
+		return ex.recordExport(*p)
 	case *mutation.Token:
-		return ch.createToken(*p)
+		return ex.createToken(*p)
 	case *mutation.MirrorToken:
-		return ch.createMirrorToken(*p)
+		return ex.createMirrorToken(*p)
 	case *mutation.TokenRevoke:
-		return ch.revokeToken(*p)
+		return ex.revokeToken(*p)
 	case *mutation.Enrol:
-		return ch.redeemToken(*p)
+		return ex.redeemToken(*p)
 	case *mutation.Rekey:
-		return ch.rotateClusterKey(*p)
+		return ex.rotateClusterKey(*p)
 	case *mutation.Rewrap:
-		return ch.resealValues(*p)
+		return ex.resealValues(*p)
 	case *mutation.Leave:
-		return ch.recordLeave(*p)
+		return ex.recordLeave(*p)
 	case *mutation.Vote:
-		return ch.recordVoteRequest(*p)
+		return ex.recordVoteRequest(*p)
 	case *mutation.Autoremove:
-		return ch.setAutoremove(*p)
+		return ex.setAutoremove(*p)
 	case *mutation.StageBegin:
-		return ch.stageBegin(*p)
+		return ex.stageBegin(*p)
 	case *mutation.StagePut:
-		return ch.stagePut(*p)
+		return ex.stagePut(*p)
 	case *mutation.StageCommit:
-		return ch.stageCommit(*p)
+		return ex.stageCommit(*p)
 	case *mutation.StageAbort:
-		return ch.stageAbort(*p)
+		return ex.stageAbort(*p)
 	case *mutation.Change:
-		return ch.changeDocuments(*p)
+		return ex.changeDocuments(*p)
 	case *mutation.Settings:
-		return ch.updateSettings(*p)
+		return ex.updateSettings(*p)
 	case *mutation.TimeSet:
-		return ch.setTime(*p)
+		return ex.setTime(*p)
 	case *mutation.Trust:
-		return ch.createTrust(*p)
+		return ex.createTrust(*p)
 	case *mutation.TrustDelete:
-		return ch.deleteTrust(p.ID)
+		return ex.deleteTrust(p.ID)
 	case *mutation.Login:
-		return ch.recordLogin(*p)
+		return ex.recordLogin(*p)
 	case *mutation.LoginExpiry:
-		return ch.expireLogins()
+		return ex.expireLogins()
 	case *mutation.Settle:
-		return ch.settle(*p)
+		return ex.settle(*p)
 	}
 
 	// Unreachable: the decoder rejects unknown kinds.
@@ -122,37 +122,37 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 
 // beginEpoch applies sys.epoch, a new leader's first entry. It drops any documents that a previous
 // leader staged for a restore or apply, because no node can commit them.
-func (ch *change) beginEpoch(e mutation.Epoch) error {
-	if ch.OpenStage() != nil {
-		ch.DropStage()
+func (ex *execution) beginEpoch(e mutation.Epoch) error {
+	if ex.OpenStage() != nil {
+		ex.DropStage()
 	}
-	return ch.PutSystem(EpochPath, e)
+	return ex.PutSystem(EpochPath, e)
 }
 
 // foundCluster applies sys.found, the first command in a cluster's log.
-func (ch *change) foundCluster(f mutation.Found) error {
-	if ch.Get(ClusterPath) != nil {
+func (ex *execution) foundCluster(f mutation.Found) error {
+	if ex.Get(ClusterPath) != nil {
 		return store.Errorf(store.CodeExists, "the cluster is already initialized")
 	}
 
-	counters := ch.Counters()
+	counters := ex.Counters()
 	counters.Level = f.Level
-	ch.SetCounters(counters)
-	return ch.PutSystem(ClusterPath, f)
+	ex.SetCounters(counters)
+	return ex.PutSystem(ClusterPath, f)
 }
 
 // raiseLevel applies sys.level, which raises the cluster level. The level never decreases.
-func (ch *change) raiseLevel(r mutation.Raise) error {
-	counters := ch.Counters()
+func (ex *execution) raiseLevel(r mutation.Raise) error {
+	counters := ex.Counters()
 	if r.Level < counters.Level {
 		return store.Errorf(store.CodeRefused, "cannot lower the cluster level from %d to %d", counters.Level, r.Level)
 	}
 
 	from := counters.Level
 	counters.Level = r.Level
-	ch.SetCounters(counters)
+	ex.SetCounters(counters)
 	if from < bindingLevel && r.Level >= bindingLevel {
-		if err := ch.stampBindings(); err != nil {
+		if err := ex.stampBindings(); err != nil {
 			return err
 		}
 	}
@@ -162,27 +162,27 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 // setTime applies sys.time, which sets the cluster time back. The command must have no other
 // mutation and no request ID, and no documents may be staged. Any of these would carry a timestamp
 // from before the correction and move the time forward again.
-func (ch *change) setTime(t mutation.TimeSet) error {
+func (ex *execution) setTime(t mutation.TimeSet) error {
 	switch {
-	case ch.ID != "" || len(ch.Mutations) > 1:
+	case ex.ID != "" || len(ex.Mutations) > 1:
 		return store.Errorf(store.CodeInternal, "%s must be the only mutation in a command without a request ID",
 			mutation.SysTime)
-	case ch.OpenStage() != nil:
+	case ex.OpenStage() != nil:
 		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").
 			WithHint("try again when it has finished")
-	case t.Time <= 0 || t.Time >= ch.Counters().Time:
+	case t.Time <= 0 || t.Time >= ex.Counters().Time:
 		return store.Errorf(store.CodeRefused,
-			"cannot change the cluster time from %s to %s: the new time must be earlier", ch.Counters().Time, t.Time)
+			"cannot change the cluster time from %s to %s: the new time must be earlier", ex.Counters().Time, t.Time)
 	}
 
-	ch.SetBack(t.Time)
-	return ch.PutSystem(TimePath, t)
+	ex.SetBack(t.Time)
+	return ex.PutSystem(TimePath, t)
 }
 
 // updateSettings changes cluster-wide settings. A null value deletes a setting.
-func (ch *change) updateSettings(changed mutation.Settings) error {
+func (ex *execution) updateSettings(changed mutation.Settings) error {
 	all := map[string]json.RawMessage{}
-	ch.System(SettingsPath, &all)
+	ex.System(SettingsPath, &all)
 	for _, name := range slices.Sorted(maps.Keys(changed.Set)) {
 		if value := changed.Set[name]; string(value) == "null" {
 			delete(all, name)
@@ -193,12 +193,12 @@ func (ch *change) updateSettings(changed mutation.Settings) error {
 	if len(all) > maxSettings {
 		return store.Errorf(store.CodeRefused, "a cluster cannot have more than %d settings", maxSettings)
 	}
-	return ch.PutSystem(SettingsPath, all)
+	return ex.PutSystem(SettingsPath, all)
 }
 
 // recordAnswer applies sys.answer. The mutation changes no document. Its purpose is to store an
 // outcome in the request table under the command's ID, so that retries get the same outcome.
-func (ch *change) recordAnswer(a mutation.Answered) error {
+func (ex *execution) recordAnswer(a mutation.Answered) error {
 	if a.Refusal != nil {
 		return a.Refusal
 	}

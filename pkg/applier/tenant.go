@@ -14,26 +14,26 @@ import (
 const maxListed = 10
 
 // createTenant applies tenant.create.
-func (ch *change) createTenant(m *mutation.Mutation) error {
+func (ex *execution) createTenant(m *mutation.Mutation) error {
 	if err := store.CheckSlug(m.Tenant); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
 	}
-	if _, err := ch.Tenants().Get(m.Tenant); err == nil {
+	if _, err := ex.Tenants().Get(m.Tenant); err == nil {
 		return store.Errorf(store.CodeExists, "tenant %q already exists", m.Tenant)
 	}
 
-	d, err := ch.tenantDocument(m, nil)
+	d, err := ex.tenantDocument(m, nil)
 	if err != nil {
 		return err
 	}
 
-	ch.recordChange(m.Ref())
-	return ch.Tenants().Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Tenants().Upsert(d)
 }
 
 // updateTenant applies tenant.update.
-func (ch *change) updateTenant(m *mutation.Mutation) error {
-	_, old, err := ch.tenant(m.Tenant)
+func (ex *execution) updateTenant(m *mutation.Mutation) error {
+	_, old, err := ex.tenant(m.Tenant)
 	if err != nil {
 		return err
 	}
@@ -41,27 +41,27 @@ func (ch *change) updateTenant(m *mutation.Mutation) error {
 		return err
 	}
 
-	d, err := ch.tenantDocument(m, old)
+	d, err := ex.tenantDocument(m, old)
 	if err != nil {
 		return err
 	}
 
 	next := d.Head.(*store.Tenant)
-	if !revocation.KeepsSessions(old.Head.(*store.Tenant), next, ch.Time) {
+	if !revocation.KeepsSessions(old.Head.(*store.Tenant), next, ex.Time) {
 		return errStale // a restore can repeat the revision that the update is based on
 	}
-	if ch.Violates(next) {
-		if err := ch.listViolations(next); err != nil {
+	if ex.Violates(next) {
+		if err := ex.listViolations(next); err != nil {
 			return err
 		}
 	}
-	ch.recordChange(m.Ref())
-	return ch.Tenants().Upsert(d)
+	ex.recordChange(m.Ref())
+	return ex.Tenants().Upsert(d)
 }
 
 // tenantDocument decodes the payload and checks that no other tenant has its issuer.
-func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
-	d, err := ch.decodePayload(m.Ref(), m, old)
+func (ex *execution) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
+	d, err := ex.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.D
 	if t.Issuer == "" {
 		return d, nil
 	}
-	if owner, taken := ch.IssuerOf(t.Issuer); taken && owner != t.Slug {
+	if owner, taken := ex.IssuerOf(t.Issuer); taken && owner != t.Slug {
 		return nil, store.Invalid(fmt.Sprintf("tenant %q", t.Slug), []store.Field{{Path: "issuer",
 			Message: fmt.Sprintf("%s %s %q", t.Issuer, errtext.IssuerTaken, owner)}})
 	}
@@ -82,9 +82,9 @@ func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.D
 }
 
 // listViolations returns an error that lists the clients that violate t's policy, or nil if none do.
-func (ch *change) listViolations(t *store.Tenant) error {
+func (ex *execution) listViolations(t *store.Tenant) error {
 	var names []string
-	for d := range ch.Clients(t.Slug).List() {
+	for d := range ex.Clients(t.Slug).List() {
 		if store.CheckClientPolicy(clientForPolicy(d.Head.(*store.ClientHead)), t) != nil {
 			names = append(names, d.Head.(*store.ClientHead).ClientID)
 		}
@@ -99,8 +99,8 @@ func (ch *change) listViolations(t *store.Tenant) error {
 }
 
 // deleteTenant applies tenant.delete. It also deletes the tenant's clients, scopes and keyset.
-func (ch *change) deleteTenant(m *mutation.Mutation) error {
-	_, old, err := ch.tenant(m.Tenant)
+func (ex *execution) deleteTenant(m *mutation.Mutation) error {
+	_, old, err := ex.tenant(m.Tenant)
 	if err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (ch *change) deleteTenant(m *mutation.Mutation) error {
 		return protectedError(m.Tenant)
 	}
 
-	ch.recordChange(m.Ref())
-	for _, all := range []store.Repository{ch.Clients(m.Tenant), ch.Scopes(m.Tenant), ch.Keys(m.Tenant)} {
+	ex.recordChange(m.Ref())
+	for _, all := range []store.Repository{ex.Clients(m.Tenant), ex.Scopes(m.Tenant), ex.Keys(m.Tenant)} {
 		var gone []store.Ref
 		for d := range all.List() {
 			ref, err := store.ParsePath(d.Path)
@@ -128,14 +128,14 @@ func (ch *change) deleteTenant(m *mutation.Mutation) error {
 			if err := all.Delete(ref.Name); err != nil {
 				return err
 			}
-			ch.recordChange(ref)
+			ex.recordChange(ref)
 		}
 	}
 
-	if err := ch.revokeTenantBindings(m.Tenant); err != nil {
+	if err := ex.revokeTenantBindings(m.Tenant); err != nil {
 		return err
 	}
-	return ch.Tenants().Delete(m.Tenant)
+	return ex.Tenants().Delete(m.Tenant)
 }
 
 // protectedError returns the error for deleting a protected tenant.

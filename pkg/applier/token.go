@@ -25,69 +25,69 @@ const (
 func TokenPath(id string) string { return TokensPrefix + id + ".json" }
 
 // createToken applies sys.token. It is idempotent, so a caller whose response was lost can retry.
-func (ch *change) createToken(t mutation.Token) error {
+func (ex *execution) createToken(t mutation.Token) error {
 	var known mutation.TokenRecord
-	if ch.System(TokenPath(t.ID), &known) {
+	if ex.System(TokenPath(t.ID), &known) {
 		t.ExpiresAt = known.ExpiresAt // a retry may compute a later expiry; keep the original one
-		if known.Token == t && known.CreatedBy == ch.Actor {
+		if known.Token == t && known.CreatedBy == ex.Actor {
 			return nil
 		}
 		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
 	}
-	if ch.Get(MirrorPath(t.ID)) != nil {
+	if ex.Get(MirrorPath(t.ID)) != nil {
 		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
 	}
-	if t.ExpiresAt <= ch.Time {
+	if t.ExpiresAt <= ex.Time {
 		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
 	}
-	if err := ch.checkBinding(t.Tenant); err != nil {
+	if err := ex.checkBinding(t.Tenant); err != nil {
 		return err
 	}
-	if err := ch.checkNameFree(t.Role, t.Name); err != nil {
+	if err := ex.checkNameFree(t.Role, t.Name); err != nil {
 		return err
 	}
 
-	expired, kept := ch.expiredTokens()
+	expired, kept := ex.expiredTokens()
 	if kept >= MaxTokens {
 		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(kept, "token")).
 			WithHint("used, expired and revoked tokens count toward the limit for one day; see: cpctl token list")
 	}
 
-	ch.deleteTokens(expired)
-	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{
+	ex.deleteTokens(expired)
+	return ex.PutSystem(TokenPath(t.ID), mutation.TokenRecord{
 		Token:     t,
-		CreatedAt: ch.Time,
-		CreatedBy: ch.Actor,
-		TenantUID: ch.bindingUID(t.Tenant),
+		CreatedAt: ex.Time,
+		CreatedBy: ex.Actor,
+		TenantUID: ex.bindingUID(t.Tenant),
 	})
 }
 
 // revokeToken applies sys.token.revoke. A used token cannot be revoked; the caller must revoke the
 // certificate that was issued for it instead.
-func (ch *change) revokeToken(r mutation.TokenRevoke) error {
+func (ex *execution) revokeToken(r mutation.TokenRevoke) error {
 	var mirror mutation.MirrorRecord
-	if ch.System(MirrorPath(r.ID), &mirror) {
+	if ex.System(MirrorPath(r.ID), &mirror) {
 		if mirror.OfTrust() {
 			return store.Errorf(store.CodeRefused, "%s is the ID of a trust, not of a token", r.ID).
 				WithHint("to revoke it: cpctl trust delete %s", store.ShellWord(mirror.Name))
 		}
-		return ch.revokeMirrorToken(mirror)
+		return ex.revokeMirrorToken(mirror)
 	}
 
 	var t mutation.TokenRecord
-	if !ch.System(TokenPath(r.ID), &t) {
+	if !ex.System(TokenPath(r.ID), &t) {
 		return store.Errorf(store.CodeNotFound, "token %q not found", r.ID).WithHint("see: cpctl token list")
 	}
 
-	switch state, since := t.State(ch.Time); state {
+	switch state, since := t.State(ex.Time); state {
 	case mutation.TokenUsed:
 		return store.Errorf(store.CodeRefused, "token %s was already used at %s to issue a certificate to %s/%s",
 			t.ID, since, t.Role, t.Name).
 			WithHint("revoke the certificate instead: cpctl cert revoke %s", store.ShellWord(t.Serial))
 	case mutation.TokenOpen:
-		t.RevokedAt = ch.Time
-		t.RevokedBy = ch.Actor
-		return ch.PutSystem(TokenPath(t.ID), t)
+		t.RevokedAt = ex.Time
+		t.RevokedBy = ex.Actor
+		return ex.PutSystem(TokenPath(t.ID), t)
 	}
 
 	return nil // already expired or revoked
@@ -96,12 +96,12 @@ func (ch *change) revokeToken(r mutation.TokenRevoke) error {
 // redeemToken applies sys.enrol, which marks a token as used and records the certificate issued
 // for it. A retry with the same public key changes nothing: the token's record keeps the
 // certificate, so that it can be returned to a caller whose response was lost.
-func (ch *change) redeemToken(e mutation.Enrol) error {
+func (ex *execution) redeemToken(e mutation.Enrol) error {
 	var t mutation.TokenRecord
-	if !ch.System(TokenPath(e.Token), &t) {
+	if !ex.System(TokenPath(e.Token), &t) {
 		return UnknownToken(e.Token)
 	}
-	isRetry, err := Usable(&t, e.PublicKey, ch.Time)
+	isRetry, err := Usable(&t, e.PublicKey, ex.Time)
 	if err != nil {
 		return err
 	}
@@ -114,37 +114,37 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 		return store.Errorf(store.CodeInternal, "token %s is for %s/%s, but the certificate is for %s/%s",
 			t.ID, t.Role, t.Name, c.Role, c.Name)
 	}
-	if err := ch.checkBinding(t.Tenant); err != nil {
+	if err := ex.checkBinding(t.Tenant); err != nil {
 		return err
 	}
-	if !t.BoundTo(t.Tenant, ch.TenantUID(t.Tenant)) {
+	if !t.BoundTo(t.Tenant, ex.TenantUID(t.Tenant)) {
 		return FormerTenant("token "+t.ID, t.Tenant)
 	}
-	if err := ch.checkNameFree(c.Role, c.Name); err != nil {
+	if err := ex.checkNameFree(c.Role, c.Name); err != nil {
 		return err
 	}
-	if err := ch.checkCertificate(c); err != nil {
+	if err := ex.checkCertificate(c); err != nil {
 		return err
 	}
 
-	for other := range ch.certificates() {
+	for other := range ex.certificates() {
 		if c.NodeID != "" && other.NodeID == c.NodeID {
 			return store.Errorf(store.CodeExists, "node ID %s is already used by node %q", c.NodeID, other.Name).
 				WithHint("stop the node, move the contents of its data directory aside, and join it again")
 		}
 	}
 
-	expired, _ := ch.expiredTokens()
-	ch.deleteTokens(expired)
-	if err := ch.storeCertificate(c); err != nil {
+	expired, _ := ex.expiredTokens()
+	ex.deleteTokens(expired)
+	if err := ex.storeCertificate(c); err != nil {
 		return err
 	}
 
-	t.UsedAt = ch.Time
+	t.UsedAt = ex.Time
 	t.PublicKey = e.PublicKey
 	t.Serial = c.Serial
 	t.PEM = e.PEM
-	return ch.PutSystem(TokenPath(t.ID), t)
+	return ex.PutSystem(TokenPath(t.ID), t)
 }
 
 // UnknownToken returns the error for a token that has no record or whose secret is wrong.
@@ -177,18 +177,18 @@ func Usable(t *mutation.TokenRecord, publicKey string, now store.Time) (again bo
 
 // checkBinding checks that the tenant to which a token is bound exists. An empty tenant means that
 // the token is not bound.
-func (ch *change) checkBinding(tenant string) error {
+func (ex *execution) checkBinding(tenant string) error {
 	if tenant == "" {
 		return nil
 	}
-	_, _, err := ch.tenant(tenant)
+	_, _, err := ex.tenant(tenant)
 	return err
 }
 
 // checkNameFree returns an error if name is already in use for the role. A node holds its name
 // until it is removed. An operator holds a name until the certificate expires or is revoked.
-func (ch *change) checkNameFree(role, name string) error {
-	for c := range ch.certificates() {
+func (ex *execution) checkNameFree(role, name string) error {
+	for c := range ex.certificates() {
 		if !holdsName(c, role, name) {
 			continue
 		}
@@ -197,7 +197,7 @@ func (ch *change) checkNameFree(role, name string) error {
 				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s",
 					store.ShellWord(name))
 		}
-		if c.NotAfter > ch.Time {
+		if c.NotAfter > ex.Time {
 			return store.Errorf(store.CodeExists,
 				"name %q is already in use: the %s with that name has a certificate that expires at %s",
 				name, role, c.NotAfter).
@@ -211,13 +211,13 @@ func (ch *change) checkNameFree(role, name string) error {
 
 // expiredTokens returns the paths of the token records that have outlived TokenMemory, and the
 // number of records that remain.
-func (ch *change) expiredTokens() (paths []string, kept int) {
-	for d := range ch.Scan(TokensPrefix) {
+func (ex *execution) expiredTokens() (paths []string, kept int) {
+	for d := range ex.Scan(TokensPrefix) {
 		var t mutation.TokenRecord
-		if !ch.System(d.Path, &t) {
+		if !ex.System(d.Path, &t) {
 			continue
 		}
-		if state, since := t.State(ch.Time); state != mutation.TokenOpen && since.Add(TokenMemory) <= ch.Time {
+		if state, since := t.State(ex.Time); state != mutation.TokenOpen && since.Add(TokenMemory) <= ex.Time {
 			paths = append(paths, d.Path)
 		} else {
 			kept++
@@ -227,8 +227,8 @@ func (ch *change) expiredTokens() (paths []string, kept int) {
 	return paths, kept
 }
 
-func (ch *change) deleteTokens(paths []string) {
+func (ex *execution) deleteTokens(paths []string) {
 	for _, p := range paths {
-		ch.DeleteSystem(p)
+		ex.DeleteSystem(p)
 	}
 }

@@ -35,9 +35,9 @@ func UnknownTrust(name string) *store.Error {
 }
 
 // createTrust applies sys.trust. It is idempotent, so a caller whose response was lost can retry.
-func (ch *change) createTrust(t mutation.Trust) error {
+func (ex *execution) createTrust(t mutation.Trust) error {
 	var existing mutation.TrustRecord
-	exists := ch.System(TrustPath(t.Name), &existing)
+	exists := ex.System(TrustPath(t.Name), &existing)
 	switch {
 	case exists && existing.ID == t.ID:
 		return nil
@@ -45,13 +45,13 @@ func (ch *change) createTrust(t mutation.Trust) error {
 		return store.Errorf(store.CodeExists, "trust %q already exists", t.Name).
 			WithHint("to change a trust, delete it and create it again; see: cpctl trust get %s",
 				store.ShellWord(t.Name))
-	case ch.Get(TrustStatusPath(t.ID)) != nil:
+	case ex.Get(TrustStatusPath(t.ID)) != nil:
 		return store.Errorf(store.CodeExists, "trust ID %s was already used", t.ID)
 	}
-	if err := ch.checkBinding(t.Tenant); err != nil {
+	if err := ex.checkBinding(t.Tenant); err != nil {
 		return err
 	}
-	if count := len(slices.Collect(ch.Scan(TrustsPrefix))); count >= maxTrusts {
+	if count := len(slices.Collect(ex.Scan(TrustsPrefix))); count >= maxTrusts {
 		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(count, "trust")).
 			WithHint("delete the ones that are not needed: cpctl trust list")
 	}
@@ -66,23 +66,23 @@ func (ch *change) createTrust(t mutation.Trust) error {
 			SigningKeys: m.SigningKeys,
 			Gate:        t.Role == "gate",
 		}
-		if err := ch.createMirrorToken(token); err != nil {
+		if err := ex.createMirrorToken(token); err != nil {
 			return err
 		}
 	}
 
-	status := mutation.TrustStatus{Name: t.Name, Tenant: t.Tenant, TenantUID: ch.bindingUID(t.Tenant)}
-	if err := ch.PutSystem(TrustStatusPath(t.ID), status); err != nil {
+	status := mutation.TrustStatus{Name: t.Name, Tenant: t.Tenant, TenantUID: ex.bindingUID(t.Tenant)}
+	if err := ex.PutSystem(TrustStatusPath(t.ID), status); err != nil {
 		return err
 	}
-	return ch.PutSystem(TrustPath(t.Name), mutation.TrustRecord{Trust: t, CreatedAt: ch.Time, CreatedBy: ch.Actor})
+	return ex.PutSystem(TrustPath(t.Name), mutation.TrustRecord{Trust: t, CreatedAt: ex.Time, CreatedBy: ex.Actor})
 }
 
 // deleteTrust applies sys.trust.delete, which also revokes the trust's certificates. It is
 // idempotent.
-func (ch *change) deleteTrust(id string) error {
+func (ex *execution) deleteTrust(id string) error {
 	var status mutation.TrustStatus
-	if !ch.System(TrustStatusPath(id), &status) {
+	if !ex.System(TrustStatusPath(id), &status) {
 		return store.Errorf(store.CodeNotFound, "no trust has the ID %q", id).WithHint("see: cpctl trust list")
 	}
 	if status.DeletedAt != 0 {
@@ -90,23 +90,23 @@ func (ch *change) deleteTrust(id string) error {
 	}
 
 	var mirror mutation.MirrorRecord
-	if ch.System(MirrorPath(id), &mirror) && mirror.OfTrust() {
-		if err := ch.revokeMirrorToken(mirror); err != nil {
+	if ex.System(MirrorPath(id), &mirror) && mirror.OfTrust() {
+		if err := ex.revokeMirrorToken(mirror); err != nil {
 			return err
 		}
 	}
-	ch.DeleteSystem(TrustPath(status.Name))
-	status.DeletedAt, status.DeletedBy = ch.Time, ch.Actor
-	return ch.PutSystem(TrustStatusPath(id), status)
+	ex.DeleteSystem(TrustPath(status.Name))
+	status.DeletedAt, status.DeletedBy = ex.Time, ex.Actor
+	return ex.PutSystem(TrustStatusPath(id), status)
 }
 
 // deleteTenantTrusts deletes the trusts that are bound to a tenant.
-func (ch *change) deleteTenantTrusts(slug string) error {
-	for _, t := range slices.Collect(records[mutation.TrustRecord](ch, TrustsPrefix)) {
+func (ex *execution) deleteTenantTrusts(slug string) error {
+	for _, t := range slices.Collect(records[mutation.TrustRecord](ex, TrustsPrefix)) {
 		if t.Tenant != slug {
 			continue
 		}
-		if err := ch.deleteTrust(t.ID); err != nil {
+		if err := ex.deleteTrust(t.ID); err != nil {
 			return err
 		}
 	}
@@ -115,20 +115,20 @@ func (ch *change) deleteTenantTrusts(slug string) error {
 
 // recordLogin applies sys.login. Of several logins with one JWT, only the first succeeds. A retry
 // with the same trust and public key changes nothing.
-func (ch *change) recordLogin(l mutation.Login) error {
+func (ex *execution) recordLogin(l mutation.Login) error {
 	var status mutation.TrustStatus
-	if !ch.System(TrustStatusPath(l.Trust), &status) || status.DeletedAt != 0 {
+	if !ex.System(TrustStatusPath(l.Trust), &status) || status.DeletedAt != 0 {
 		return store.Errorf(store.CodeDenied, "the trust was deleted")
 	}
 
 	// This also covers a JWT whose record was removed by a leader with a faster clock.
-	if l.ExpiresAt <= ch.Time {
+	if l.ExpiresAt <= ex.Time {
 		return store.Errorf(store.CodeDenied, "the JWT expired at %s", l.ExpiresAt)
 	}
 
 	var first mutation.Login
-	if !ch.System(LoginPath(l), &first) {
-		return ch.PutSystem(LoginPath(l), l)
+	if !ex.System(LoginPath(l), &first) {
+		return ex.PutSystem(LoginPath(l), l)
 	}
 	if first.Trust != l.Trust || first.PublicKey != l.PublicKey {
 		return store.Errorf(store.CodeDenied, "the JWT was already used")
@@ -137,16 +137,16 @@ func (ch *change) recordLogin(l mutation.Login) error {
 }
 
 // expireLogins applies sys.login.expire.
-func (ch *change) expireLogins() error {
+func (ex *execution) expireLogins() error {
 	var expired []string
-	for l := range records[mutation.Login](ch, LoginsPrefix) {
-		if l.ExpiresAt > ch.Time {
+	for l := range records[mutation.Login](ex, LoginsPrefix) {
+		if l.ExpiresAt > ex.Time {
 			break
 		}
 		expired = append(expired, LoginPath(l))
 	}
 	for _, path := range expired {
-		ch.DeleteSystem(path)
+		ex.DeleteSystem(path)
 	}
 	return nil
 }

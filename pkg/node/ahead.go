@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -67,7 +67,7 @@ func (n *Node) CheckReadIndex(request func() (uint64, error)) (uint64, error) {
 	if err == nil && applied > index {
 		err = n.stopAhead(applied)
 	}
-	n.checked.record(began, err == nil && n.followsLeader())
+	n.aheadCheck.record(began, err == nil && n.followsLeader())
 	return index, err
 }
 
@@ -79,7 +79,7 @@ func (n *Node) followsLeader() bool { return n.Image().Term >= n.raft().CurrentT
 // a log index tell whether the node has a change. It contacts the leader unless the latest
 // [Node.CheckReadIndex] has passed, and began within the last two seconds.
 func (n *Node) CheckNotAhead(ctx context.Context) error {
-	if n.checked.passedRecently() {
+	if n.aheadCheck.passedRecently() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -122,7 +122,7 @@ func (n *Node) stopAhead(index uint64) error {
 	if n.Stopping() { // the data directory may be unlocked already
 		return err
 	}
-	n.markedAhead.Do(func() { n.saveStopMarker(home.AheadFile, stopRecord{Index: index}) })
+	n.markedAhead.Do(func() { n.saveStopMarker(nodedir.AheadFile, stopRecord{Index: index}) })
 	n.fail(err)
 	return err
 }
@@ -134,5 +134,5 @@ func (n *Node) aheadError(finding string) error {
 			"recover from a member that was not reverted, which may not be this one\n"+
 			"see: docs/reference/recovery.md#revert-to-a-disk-snapshot\n"+
 			"to overrule this and start the node, which may erase those changes: rm %s",
-			store.ShellWord(n.dir.Path), store.ShellWord(n.dir.File(home.AheadFile)))
+			store.ShellWord(n.dir.Path), store.ShellWord(n.dir.File(nodedir.AheadFile)))
 }

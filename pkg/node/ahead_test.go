@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -81,7 +81,7 @@ func TestAheadNodeStopsAndKeepsItsLog(t *testing.T) {
 				c.close("n3")
 				c.must(tenantNamed("bystander"))
 
-				marker := filepath.Join(c.dirs["n3"], home.AheadFile)
+				marker := filepath.Join(c.dirs["n3"], nodedir.AheadFile)
 				_, err := Open(t.Context(), Config{Dir: c.dirs["n3"], Listen: c.listen("n3")})
 				if e, ok := errors.AsType[*store.Error](err); !ok || ExitCode(err) != 11 || !strings.Contains(e.Hint, marker) {
 					t.Fatalf("Open = %v, want exit code 11 and a hint that names the marker", err)

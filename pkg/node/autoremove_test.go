@@ -20,9 +20,9 @@ import (
 // setAutoremove stores the setting directly, bypassing the minimum delay.
 func (c *trio) setAutoremove(a mutation.Autoremove) {
 	c.t.Helper()
-	m, err := records.Change(mutation.SysAutoremove, a)
+	m, err := records.NewSystemMutation(mutation.SysAutoremove, a)
 	if err == nil {
-		_, _, err = c.leader().system(c.soon(), "", "unix/0", m)
+		_, _, err = c.leader().proposeSystemCommand(c.soon(), "", "unix/0", m)
 	}
 	if err != nil {
 		c.t.Fatal(err)
@@ -46,7 +46,7 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 		lost := func(n *Node, long time.Duration) {
 			t.Helper()
 			c.until(n.Name()+" is lost", func() error {
-				if s := leader.members.SilentFor(leader.lead.Load().over, n.ID()); s < long {
+				if s := leader.members.SilentFor(leader.currentTerm.Load().over, n.ID()); s < long {
 					return errors.New(s.String())
 				}
 				return nil
@@ -75,7 +75,7 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 			}
 			return errors.New("it is not")
 		})
-		if r := leader.records()[others[0].ID()]; !r.Removed() || r.Why != "removed by system: lost for more than 1s" {
+		if r := leader.nodeCertificates()[others[0].ID()]; !r.Removed() || r.Why != "removed by system: lost for more than 1s" {
 			t.Errorf("its certificate: %+v", r)
 		}
 

@@ -21,7 +21,7 @@ func (n *Node) revokeOrphanedBindings() {
 
 	changes, err := orphans.Revocations(core.System)
 	for batch := range slices.Chunk(changes, records.MaxRevocations) {
-		if _, _, err = n.system(n.alive, "", core.System, batch...); err != nil {
+		if _, _, err = n.proposeSystemCommand(n.alive, "", core.System, batch...); err != nil {
 			break
 		}
 	}

@@ -148,7 +148,7 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 		}
 		c.must(clientNamed("acme", "web"))
 		for _, n := range c.running() {
-			if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != first || !pki.Trusts(o.CAPEM, mustValue(o.Leaf())) || records.Certificate(n.Image(), o.ID.Serial).Authority != second {
+			if o := n.ownCertificate.Credentials(); pki.AuthorityID(o.CAPEM) != first || !pki.Trusts(o.CAPEM, mustValue(o.Leaf())) || records.Certificate(n.Image(), o.ID.Serial).Authority != second {
 				t.Errorf("%s has a certificate of %s", n.Name(), records.Certificate(n.Image(), o.ID.Serial).Authority)
 			}
 			c.takes(n)
@@ -177,7 +177,7 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 		}
 		c.until("every node trusts the new one only", func() error {
 			for _, n := range c.running() {
-				if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, mustValue(ana.Leaf())) {
+				if o := n.ownCertificate.Credentials(); pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, mustValue(ana.Leaf())) {
 					return errors.New(n.Name())
 				}
 			}
@@ -284,7 +284,7 @@ func TestRemovedNodeIsDisconnectedInBothDirections(t *testing.T) {
 		}
 		c.until("no connection of the removed node", func() error {
 			var err error
-			leader.open.CloseIf(func(c *port.Conn) bool {
+			leader.conns.CloseIf(func(c *port.Conn) bool {
 				if c.Peer.NodeID == gone.ID() {
 					err = fmt.Errorf("%s is open", c.RemoteAddr())
 				}

@@ -24,13 +24,13 @@ var wrongClocks = map[string]time.Duration{
 
 // checkCredentials returns an error if the node's certificate or CA is not currently valid.
 func (n *Node) checkCredentials() error {
-	now, own, f := n.cfg.Now(), n.holder.Credentials(), records.Found(n.Image())
+	now, own, f := n.cfg.Now(), n.ownCertificate.Credentials(), records.ClusterInfo(n.Image())
 	switch {
-	case n.standing() != "":
-		return fmt.Errorf("%s: %s", n.Name(), n.standing())
+	case n.certificateProblem() != "":
+		return fmt.Errorf("%s: %s", n.Name(), n.certificateProblem())
 	case now.Before(own.Begins), !now.Before(own.Ends):
 		return fmt.Errorf("the certificate of %s is good from %s to %s", n.Name(), own.Begins, own.Ends)
-	case n.holder.IsSelfSigned():
+	case n.ownCertificate.IsSelfSigned():
 		return fmt.Errorf("the certificate of %s is not on record yet", n.Name())
 	case !own.SignedBy([]byte(f.CA)), string(own.CAPEM) != f.Bundle():
 		return fmt.Errorf("%s has a certificate of another authority, or trusts others", n.Name())

@@ -24,18 +24,18 @@ const day = 24 * time.Hour
 func (c *trio) serials() map[string]string {
 	out := map[string]string{}
 	for _, n := range c.running() {
-		out[n.Name()] = n.holder.Credentials().ID.Serial
+		out[n.Name()] = n.ownCertificate.Credentials().ID.Serial
 	}
 	return out
 }
 
 // putCertificate stores a certificate record without issuing the certificate.
 func putCertificate(ctx context.Context, n *Node, record mutation.Certificate) error {
-	change, err := records.Change(mutation.SysCert, record)
+	change, err := records.NewSystemMutation(mutation.SysCert, record)
 	if err != nil {
 		return err
 	}
-	_, _, err = n.system(ctx, "", "test", change)
+	_, _, err = n.proposeSystemCommand(ctx, "", "test", change)
 	return err
 }
 
@@ -120,7 +120,7 @@ func TestCertificateIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
 		}
 		c.clock.Store(int64(59 * day))
 		for _, n := range c.running() {
-			if n.holder.IsDue() {
+			if n.ownCertificate.IsDue() {
 				t.Errorf("%s renews its certificate of 90 days after 59", n.Name())
 			}
 		}
@@ -129,8 +129,8 @@ func TestCertificateIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
 		c.renewed(before)
 		c.must(clientNamed("acme", "web"))
 		serial, _ = c.dialSerial(leader, other)
-		if serial != other.holder.Credentials().ID.Serial || serial == before[other.Name()] {
-			t.Errorf("the node presents %s, but has %s", serial, other.holder.Credentials().ID.Serial)
+		if serial != other.ownCertificate.Credentials().ID.Serial || serial == before[other.Name()] {
+			t.Errorf("the node presents %s, but has %s", serial, other.ownCertificate.Credentials().ID.Serial)
 		}
 		if !alive(old) {
 			t.Error("a connection that was open is gone")
@@ -139,12 +139,12 @@ func TestCertificateIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
 			t.Errorf("the renewals caused an election: term %d, then %d", term, now)
 		}
 		for _, n := range c.running() {
-			record := n.records()[n.ID()]
-			if record.Serial != n.holder.Credentials().ID.Serial || record.LineOf() != before[n.Name()] || record.Voter != (n.Name() != "n1") || record.Authority == "" {
+			record := n.nodeCertificates()[n.ID()]
+			if record.Serial != n.ownCertificate.Credentials().ID.Serial || record.LineOf() != before[n.Name()] || record.Voter != (n.Name() != "n1") || record.Authority == "" {
 				t.Errorf("%s has the record %+v", n.Name(), record)
 			}
 			_, files, err := n.dir.LoadSecrets(n.self)
-			if err != nil || string(files.CertPEM) != string(n.holder.Credentials().CertPEM) {
+			if err != nil || string(files.CertPEM) != string(n.ownCertificate.Credentials().CertPEM) {
 				t.Errorf("%s has other files than it uses: %v", n.Name(), err)
 			}
 			if _, err := os.Lstat(n.dir.File("tls.new")); !errors.Is(err, os.ErrNotExist) {
@@ -233,14 +233,14 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 		c.clock.Store(int64(400 * day))
 		c.renewed(before)
 		gone := c.open("n3", false)
-		if !gone.holder.IsSelfSigned() {
+		if !gone.ownCertificate.IsSelfSigned() {
 			t.Fatal("it did not make a certificate for itself")
 		}
 		for _, n := range c.running() {
 			if n == gone {
 				continue
 			}
-			id := gone.holder.Credentials().ID
+			id := gone.ownCertificate.Credentials().ID
 			if why, removed := n.Farewell(id.Serial, id.NodeID); why == nil || !removed {
 				t.Errorf("%s tells it %v, removed %v", n.Name(), why, removed)
 			}
@@ -252,7 +252,7 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 				t.Errorf("%s connected to the removed node", n.Name())
 			}
 		}
-		if _, err := c.leader().Renew(ctx, nil, access.Actor{Role: access.Node, Name: "n3", Serial: gone.holder.Credentials().ID.Serial}); !errors.Is(err, store.ErrDenied) {
+		if _, err := c.leader().Renew(ctx, nil, access.Actor{Role: access.Node, Name: "n3", Serial: gone.ownCertificate.Credentials().ID.Serial}); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("it asks for a certificate: %v, want denied", err)
 		}
 	})
@@ -265,7 +265,7 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 		n := c.leader()
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if _, _, err := n.Revoke(ctx, n.holder.Credentials().ID.Serial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
+		if _, _, err := n.Revoke(ctx, n.ownCertificate.Credentials().ID.Serial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a voter's certificate: %v, want refused", err)
 		}
 		if _, _, err := n.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {

@@ -33,12 +33,12 @@ func (n *Node) loadCredentials() error {
 	n.keys = n.newKeys()
 	n.keys.Use(ring)
 
-	n.open = &port.Conns{Dialer: n.dialTCP, Lookup: n.network().LookupHost, Now: n.cfg.Now}
+	n.conns = &port.Conns{Dialer: n.dialTCP, Lookup: n.network().LookupHost, Now: n.cfg.Now}
 	options := certs.Options{
 		Node:        host{n},
 		Identity:    n.self,
 		Dir:         n.dir,
-		Conns:       n.open,
+		Conns:       n.conns,
 		Log:         n.cfg.Log,
 		TTL:         n.cfg.CertTTL,
 		Clock:       n.cfg.Now,
@@ -53,17 +53,17 @@ func (n *Node) loadCredentials() error {
 		AskLeader:   n.cfg.Renew,
 		Record:      n.cfg.Record,
 	}
-	n.holder = certs.NewHolder(options)
-	n.issuer = certs.NewIssuer(options, n.holder)
+	n.ownCertificate = certs.NewHolder(options)
+	n.issuer = certs.NewIssuer(options, n.ownCertificate)
 	n.trusts = trusts.New(n.issuer)
 
-	n.open.Check = n.holder.CheckPeer
-	n.open.Met = func(peer pki.Identity, err error) {
+	n.conns.Check = n.ownCertificate.CheckPeer
+	n.conns.Met = func(peer pki.Identity, err error) {
 		if !n.stopIfSuperseded(err) {
-			n.holder.Met(peer, err)
+			n.ownCertificate.Met(peer, err)
 		}
 	}
-	return n.holder.Use(credentials)
+	return n.ownCertificate.Use(credentials)
 }
 
 // recentStatus returns the recent status of a member, which may be this node.
@@ -71,7 +71,7 @@ func (n *Node) recentStatus(nodeID string) (cluster.Progress, bool) {
 	if nodeID == n.self.NodeID {
 		return n.Progress(), true
 	}
-	return n.heard(nodeID)
+	return n.latestProgress(nodeID)
 }
 
 // lockMembers blocks membership changes until unlock is called.
@@ -141,10 +141,10 @@ func (n *Node) Rotate(ctx context.Context, req cluster.RotateRequest, by access.
 	return n.issuer.Rotate(ctx, req, by)
 }
 
-// may checks on the leader that the actor's certificate is valid and that its role allows the
+// authorize checks on the leader that the actor's certificate is valid and that its role allows the
 // action. The node that accepted the connection has already checked the certificate, but it may not
 // have applied a recent revocation. The leader has applied every acknowledged revocation.
-func (n *Node) may(by access.Actor, do access.Action, tenant string) error {
+func (n *Node) authorize(by access.Actor, do access.Action, tenant string) error {
 	if err := n.Good(by); err != nil {
 		return err
 	}
@@ -163,10 +163,10 @@ func (n *Node) stopIfSuperseded(err error) bool {
 	return true
 }
 
-// standing returns the status code for a problem with this node's certificate, or "" if it is valid.
-func (n *Node) standing() string {
+// certificateProblem returns the status code for a problem with this node's certificate, or "" if it is valid.
+func (n *Node) certificateProblem() string {
 	if n.membership.IsRevoked() {
 		return "certificate_revoked"
 	}
-	return n.holder.Standing()
+	return n.ownCertificate.Standing()
 }

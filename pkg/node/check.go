@@ -29,9 +29,9 @@ func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 		Log:          n.cfg.Log,
 		Settled:      n.settled.Load,
 		ClusterKey:   func() []byte { return n.keys.Ring().Encode() },
-		Credentials:  n.holder.CompareFiles,
+		Credentials:  n.ownCertificate.CompareFiles,
 		TakeSnapshot: n.takeSnapshot,
-		Advice:       n.recovery,
+		Advice:       n.recoveryInstructions,
 	}
 	result := checker.Check(ctx, repair)
 	if err := n.checkSettled(); err != nil && result.Unchecked != "" && result.Drift == nil {
@@ -117,7 +117,7 @@ func (n *Node) PublishedKeySet(tenant string) (*cluster.KeySet, error) {
 		}
 		return nil, store.Errorf(store.CodeUnavailable, "node %s is joining the cluster or starting, and has not published its files yet", n.self.Name)
 	}
-	return check.PublishedKeySet(n.place.Config.Dir, tenant)
+	return check.PublishedKeySet(n.filesLocation.Config.Dir, tenant)
 }
 
 // awaitsFirstFiles reports whether the node has no published files yet, although nothing has failed.
@@ -126,6 +126,6 @@ func (n *Node) awaitsFirstFiles() bool {
 	if files := n.files.Status(); files.Ready || files.Degraded {
 		return false
 	}
-	applied, err := publish.ReadApplied(filepath.Join(n.place.Config.Dir, "data"))
+	applied, err := publish.ReadApplied(filepath.Join(n.filesLocation.Config.Dir, "data"))
 	return err != nil || applied.Index == 0
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -100,7 +100,7 @@ func TestCheckReportsWhatItCannotRepair(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		n, dir := c.leader(), c.dirs["n1"]
 		c.until("the end of the bootstrap phase in node.json", func() error {
-			if id := files.Read(t, filepath.Join(dir, "node.json")); strings.Contains(string(id), home.PhaseFounding) {
+			if id := files.Read(t, filepath.Join(dir, "node.json")); strings.Contains(string(id), nodedir.PhaseFounding) {
 				return errors.New(string(id))
 			}
 			return nil

@@ -25,21 +25,21 @@ func TestSlowClockDoesNotDiscardAValidCertificate(t *testing.T) {
 		})
 
 		n := c.node(name)
-		c.until("a certificate of the leader", func() error { return n.holder.Renew(n.issuer.RenewOwn) })
-		given := n.holder.Credentials()
+		c.until("a certificate of the leader", func() error { return n.ownCertificate.Renew(n.issuer.RenewOwn) })
+		given := n.ownCertificate.Credentials()
 		if !n.cfg.Now().Before(given.Begins) {
 			t.Fatalf("the certificate is valid from %s, and the clock is at %s", given.Begins, n.cfg.Now())
 		}
-		if err := n.holder.SignOwn(); err != nil {
+		if err := n.ownCertificate.SignOwn(); err != nil {
 			t.Fatal(err)
 		}
-		if n.holder.Credentials() != given {
+		if n.ownCertificate.Credentials() != given {
 			t.Error("another certificate has taken the place of the leader's")
 		}
 
 		c.close(name)
 		n = c.open(name, false)
-		if own := n.holder.Credentials(); !time.Now().Before(own.Ends) {
+		if own := n.ownCertificate.Credentials(); !time.Now().Before(own.Ends) {
 			t.Errorf("for the others the certificate has expired at %s", own.Ends)
 		}
 	})

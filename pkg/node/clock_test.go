@@ -109,7 +109,7 @@ func TestLeaderWithASkewedClockExpiresNoKeys(t *testing.T) {
 			return nil
 		})
 		done := make(chan bool)
-		go func() { done <- leader.writer.RetireKeys(leader.lead.Load().over) }() // the leader does this four times a second
+		go func() { done <- leader.writer.RetireKeys(leader.currentTerm.Load().over) }() // the leader does this four times a second
 		select {
 		case <-done:
 		case <-time.After(patience):
@@ -151,7 +151,7 @@ func TestLeaderExpiresNoKeysBeforeComparingClocks(t *testing.T) {
 			c.mu.Unlock()
 
 			leader.clock.Forget()
-			lead := leader.lead.Load()
+			lead := leader.currentTerm.Load()
 			if leader.clock.Known() || lead == nil {
 				return errors.New("it has heard others, or leads no longer")
 			}
@@ -161,7 +161,7 @@ func TestLeaderExpiresNoKeysBeforeComparingClocks(t *testing.T) {
 			if _, is, ok := leader.Image().NextExpiry(); !ok || is != at {
 				t.Errorf("the next key to end is that of %s, %v, it was that of %s", is, ok, at)
 			}
-			if leader.lead.Load() != lead {
+			if leader.currentTerm.Load() != lead {
 				return errors.New("it leads no longer")
 			}
 			return nil

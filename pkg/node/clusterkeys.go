@@ -52,7 +52,7 @@ func (n *Node) convertKeys() error {
 }
 
 // pollSoon makes watch poll the members without waiting for its next tick.
-func (n *Node) pollSoon() { loop.Wake(n.look) }
+func (n *Node) pollSoon() { loop.Wake(n.pollNow) }
 
 // onDisk waits until the published files have reached the given log index. It then syncs
 // raft/committed, so that a power failure cannot roll this node back to an earlier index. It

@@ -51,10 +51,10 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 // for such a retry.
 func (n *Node) setTimeBack(ctx context.Context) error {
 	// 1. Check that the clocks are correct.
-	if _, err := n.leading(ctx); err != nil {
+	if _, err := n.awaitLeaderTerm(ctx); err != nil {
 		return err
 	}
-	if err := n.confirmed(ctx); err != nil {
+	if err := n.confirmLeadership(ctx); err != nil {
 		return err
 	}
 	if err := n.checkClocks(); err != nil {
@@ -67,7 +67,7 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	// 2. Commit the new time while other writes are blocked.
 	was := n.Image().Counters().Time
 	set := mutation.TimeSet{Time: n.clock.ForCommand(), Was: was}
-	change, err := records.Change(mutation.SysTime, set)
+	change, err := records.NewSystemMutation(mutation.SysTime, set)
 	if err != nil {
 		return err
 	}

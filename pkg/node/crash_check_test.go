@@ -11,7 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/test/support/crash"
@@ -109,7 +109,7 @@ func (m *remains) recover(dir string) (err error) {
 	} else if m.log.max > 0 || m.seen > 0 {
 		return fmt.Errorf("it founds another cluster, with the log up to index %d", m.log.max)
 	}
-	if (n.self.Phase == home.PhaseFounding) != (birth != nil) {
+	if (n.self.Phase == nodedir.PhaseFounding) != (birth != nil) {
 		return fmt.Errorf("in phase %s the founding is there: %v", n.self.Phase, birth != nil)
 	}
 	if !n.settled.Load() {
@@ -187,7 +187,7 @@ var ours = regexp.MustCompile(`^(lock|node\.json|cluster\.key|tls(/(node\.key|no
 func nothingLeft(dir, phase string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(dir, path)
-		if err != nil || name == "." || ours.MatchString(name) || name == founding.File && phase == home.PhaseFounding {
+		if err != nil || name == "." || ours.MatchString(name) || name == founding.File && phase == nodedir.PhaseFounding {
 			return err
 		}
 		return fmt.Errorf("%s is left behind", name)

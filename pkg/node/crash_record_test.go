@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/support/crash"
 )
@@ -62,12 +62,12 @@ func memoryDir(t testing.TB) string {
 // bootState starts a node up to the point where Raft would start.
 func bootState(cfg Config) (*Node, *founding.Record, error) {
 	cfg = cfg.withDefaults()
-	dir, err := home.Open(cfg.disk, cfg.Dir, false)
+	dir, err := nodedir.Open(cfg.disk, cfg.Dir, false)
 	if err != nil {
 		return nil, nil, err
 	}
 	n := &Node{cfg: cfg, dir: dir, closing: make(chan struct{}), failed: make(chan struct{}), restart: make(chan string, 1)}
-	birth, err := n.become(context.Background())
+	birth, err := n.loadOrCreateIdentity(context.Background())
 	if err == nil {
 		err = n.loadCredentials()
 	}
@@ -75,7 +75,7 @@ func bootState(cfg Config) (*Node, *founding.Record, error) {
 		err = n.openState()
 	}
 	if err != nil {
-		n.release()
+		n.closeAfterFailedOpen()
 		return nil, nil, err
 	}
 	return n, birth, nil

@@ -77,7 +77,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		gone := c.others()[0]
-		serial := gone.holder.Credentials().ID.Serial
+		serial := gone.ownCertificate.Credentials().ID.Serial
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}

@@ -54,7 +54,7 @@ func (c *trio) noted(full int) {
 		leader := c.leader()
 		short := 0
 		for _, n := range c.running() {
-			if p, _ := leader.heard(n.ID()); p.Short {
+			if p, _ := leader.latestProgress(n.ID()); p.Short {
 				short++
 			}
 		}

@@ -16,9 +16,9 @@ func (n *Node) Drifted() *cluster.Drift { return n.divergence.Divergence() }
 // Sound returns an error if this node's state has diverged and must not be served.
 func (n *Node) Sound() *store.Error { return n.divergence.Refusal() }
 
-// sound is like Sound, but its result has type error. Converting Sound's nil pointer to an error
+// checkNotDiverged is like Sound, but its result has type error. Converting Sound's nil pointer to an error
 // directly would produce a non-nil error.
-func (n *Node) sound() error {
+func (n *Node) checkNotDiverged() error {
 	if why := n.Sound(); why != nil {
 		return why
 	}

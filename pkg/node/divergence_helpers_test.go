@@ -141,7 +141,7 @@ func silent(t *testing.T, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	for what, err := range map[string]error{"a stale read": n.Readable(), "a read": n.WaitApplied(ctx, 1), "a call": n.sound()} {
+	for what, err := range map[string]error{"a stale read": n.Readable(), "a read": n.WaitApplied(ctx, 1), "a call": n.checkNotDiverged()} {
 		if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), n.Name()) {
 			t.Errorf("%s at %s: %v", what, n.Name(), err)
 		}
@@ -149,7 +149,7 @@ func silent(t *testing.T, n *Node) {
 	if err := n.WaitPublished(ctx, n.Image().Index); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("the files of %s: %v", n.Name(), err)
 	}
-	if _, err := n.leading(ctx); !errors.Is(err, store.ErrUnavailable) {
+	if _, err := n.awaitLeaderTerm(ctx); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("%s leads: %v", n.Name(), err)
 	}
 	if p := n.Progress(); !p.Drifted || !p.Degraded || p.Reason != "drift" || p.Split {

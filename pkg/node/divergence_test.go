@@ -204,7 +204,7 @@ func TestDivergenceIsDetectedOnANonVoter(t *testing.T) {
 		}
 		c.until("the leader to keep the vote from it", func() error {
 			for _, m := range c.leader().Members() {
-				if why := c.leader().members.NotReady(c.leader().lead.Load().over, m); m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
+				if why := c.leader().members.NotReady(c.leader().currentTerm.Load().over, m); m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
 					return fmt.Errorf("%+v", why)
 				}
 			}
@@ -257,7 +257,7 @@ func TestDivergedNodeNeverReportsPeersAsRemoved(t *testing.T) {
 				gone = m
 			}
 		}
-		serial := gone.holder.Credentials().ID.Serial
+		serial := gone.ownCertificate.Credentials().ID.Serial
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}

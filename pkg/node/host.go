@@ -26,25 +26,25 @@ func (h host) Image() *store.Image {
 }
 
 func (h host) Lead(ctx context.Context) (over <-chan struct{}, err error) {
-	l, err := h.leading(ctx)
+	l, err := h.awaitLeaderTerm(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return l.over, nil
 }
 
-func (h host) ConfirmLeadership(ctx context.Context) error { return h.confirmed(ctx) }
+func (h host) ConfirmLeadership(ctx context.Context) error { return h.confirmLeadership(ctx) }
 
 func (h host) Authorize(by access.Actor, do access.Action, tenant string) error {
-	return h.may(by, do, tenant)
+	return h.authorize(by, do, tenant)
 }
 
 func (h host) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-	return h.writer.ProposeRecordingMaxAge(ctx, h.proposer, build)
+	return h.writer.Propose(ctx, h.proposer, build)
 }
 
 func (h host) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
-	return h.system(ctx, id, actor, changes...)
+	return h.proposeSystemCommand(ctx, id, actor, changes...)
 }
 
 func (h host) Now() store.Time { return h.proposer.Now() }

@@ -32,8 +32,8 @@ func (h host) CommitIndex() uint64 { return h.raft().CommitIndex() }
 func (h host) LastIndex() uint64   { return h.raft().LastIndex() }
 
 func (h host) TransferLeadership(to cluster.Member) error {
-	h.running.Load().transport.BeginTransfer()
-	return h.change(func(r *raft.Raft) raft.Future {
+	h.raftInstance.Load().transport.BeginTransfer()
+	return h.runRaftOperation(func(r *raft.Raft) raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(to.ID), records.JoinAddress(to.ID, to.Address))
 	})
 }
@@ -43,7 +43,7 @@ func (h host) TransferLeadership(to cluster.Member) error {
 // a transfer before it checks the index, so the error reveals whether one is in progress.
 func (h host) RefusesChanges() bool {
 	const none = math.MaxUint64
-	err := h.change(func(r *raft.Raft) raft.Future { return r.RemoveServer("", none, enqueueTimeout) })
+	err := h.runRaftOperation(func(r *raft.Raft) raft.Future { return r.RemoveServer("", none, enqueueTimeout) })
 	return errors.Is(err, raft.ErrLeadershipTransferInProgress)
 }
 
@@ -92,7 +92,7 @@ func (h host) RemoveMember(m cluster.Member, index uint64) error {
 // reconfigure makes a membership change. If the change was based on an outdated Raft configuration,
 // it returns a [propose.NotProposed] error.
 func (h host) reconfigure(ask func(*raft.Raft) raft.IndexFuture) error {
-	err := h.change(func(r *raft.Raft) raft.Future { return ask(r) })
+	err := h.runRaftOperation(func(r *raft.Raft) raft.Future { return ask(r) })
 	if isStaleConfiguration(err) {
 		return propose.NotProposed(err.Error())
 	}

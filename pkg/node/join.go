@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -73,7 +73,7 @@ type Joiner interface {
 }
 
 // enrol obtains an identity from an existing cluster. It does not make the node a member.
-func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
+func (n *Node) enrol(ctx context.Context) (*nodedir.Identity, error) {
 	if err := n.cfg.Join.Ready(); err != nil {
 		return nil, fmt.Errorf("join the cluster: %w", err)
 	}
@@ -86,7 +86,7 @@ func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
 
 // warnIfRenamed warns if the configured name differs from the stored one. The stored name wins, because
 // it is in the node's certificate and in the cluster's records.
-func (n *Node) warnIfRenamed(id *home.Identity) {
+func (n *Node) warnIfRenamed(id *nodedir.Identity) {
 	if n.cfg.hostName || n.cfg.Name == id.Name {
 		return
 	}

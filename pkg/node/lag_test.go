@@ -53,7 +53,7 @@ func TestNonVotersPollEachOtherOnlyAsAFallback(t *testing.T) {
 		t.Cleanup(func() { c.close("r1"); c.close("r2") })
 		polls := func(from, to *Node) bool {
 			time.Sleep(members.LostAfter) // simulated time
-			_, fresh := from.heard(to.ID())
+			_, fresh := from.latestProgress(to.ID())
 			return fresh
 		}
 

@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -36,10 +36,10 @@ func (l *leaderTerm) end() {
 	time.AfterFunc(lostPatience, func() { close(l.lost) })
 }
 
-// leading waits until this leader has applied an entry of its own term. If this node is not the
+// awaitLeaderTerm waits until this leader has applied an entry of its own term. If this node is not the
 // leader, it fails instead of waiting for an election, which another node may win.
-func (n *Node) leading(ctx context.Context) (*leaderTerm, error) {
-	l := n.lead.Load()
+func (n *Node) awaitLeaderTerm(ctx context.Context) (*leaderTerm, error) {
+	l := n.currentTerm.Load()
 	if l == nil {
 		return nil, ErrNotLeader
 	}
@@ -77,40 +77,40 @@ func (n *Node) trackLeadership(birth *founding.Record) {
 	for {
 		leads := false
 		select {
-		case leads = <-n.notes:
+		case leads = <-n.leadershipChanges:
 		case <-n.deposed:
-			if _, _, elected := n.running.Load().transport.Successor(); !elected {
-				// Raft has learned about the new leader in the meantime, and reports it through n.notes.
+			if _, _, elected := n.raftInstance.Load().transport.Successor(); !elected {
+				// Raft has learned about the new leader in the meantime, and reports it through n.leadershipChanges.
 				continue
 			}
 		case <-n.closing:
-			if old := n.lead.Swap(nil); old != nil {
+			if old := n.currentTerm.Swap(nil); old != nil {
 				old.end()
 			}
 			return
 		}
 
-		if old := n.lead.Swap(nil); old != nil {
+		if old := n.currentTerm.Swap(nil); old != nil {
 			old.end()
 		}
 		n.proposer.Suspend()
 		if leads {
 			l := &leaderTerm{ready: make(chan struct{}), over: make(chan struct{}), lost: make(chan struct{})}
-			n.lead.Store(l)
-			n.done.Go(func() { n.begin(l, birth) })
+			n.currentTerm.Store(l)
+			n.done.Go(func() { n.runLeaderTerm(l, birth) })
 		}
 	}
 }
 
-// begin starts a leader term and then runs the leader's periodic tasks. It first commits the epoch
+// runLeaderTerm starts a leader term and then runs the leader's periodic tasks. It first commits the epoch
 // entry, which is the first command of every term. Once that entry is applied, all earlier entries
 // are applied too. In a new cluster, the same command stores the cluster's initial records.
-func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
+func (n *Node) runLeaderTerm(l *leaderTerm, birth *founding.Record) {
 	if birth == nil {
 		n.clock.AwaitOthers(n.pollMembers, l.over)
 	}
 	for {
-		err := n.epoch(birth)
+		err := n.commitEpochEntry(birth)
 		if err == nil {
 			break
 		}
@@ -131,15 +131,15 @@ func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 	close(l.ready)
 	n.pollSoon() // the members' disk usage may predate the previous leader's last writes
 	n.cfg.Log.Info("this node is the leader", "term", n.raft().CurrentTerm())
-	if n.self.Phase == home.PhaseFounding {
+	if n.self.Phase == nodedir.PhaseFounding {
 		if err := founding.End(n.dir, n.self); err != nil {
 			n.cfg.Log.Error("failed to record that the cluster is initialized", "error", err)
 		}
 	}
-	n.tend(l)
+	n.runLeaderTasks(l)
 }
 
-func (n *Node) epoch(birth *founding.Record) error {
+func (n *Node) commitEpochEntry(birth *founding.Record) error {
 	c, err := write.Epoch(n.Image(), n.self.NodeID, n.raft().CurrentTerm(), n.clock.ForCommand())
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ func (n *Node) epoch(birth *founding.Record) error {
 	case refusal == nil:
 		return nil
 	case founds && refusal.Code == store.CodeExists: // an entry written before this node restarted has already initialized the cluster
-		return n.epoch(nil)
+		return n.commitEpochEntry(nil)
 	}
 	return refusal
 }
@@ -174,13 +174,13 @@ func (n *Node) epoch(birth *founding.Record) error {
 // level returns the cluster level in this node's state.
 func (n *Node) level() uint32 { return complete.Level(n.Image()) }
 
-// system proposes mutations as one system command and returns its result and log index.
-func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Mutation) (applier.Result, uint64, error) {
+// proposeSystemCommand proposes mutations as one system command and returns its result and log index.
+func (n *Node) proposeSystemCommand(ctx context.Context, id, actor string, ms ...mutation.Mutation) (applier.Result, uint64, error) {
 	s := n.proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		switch ms[0].Kind {
 		case mutation.SysToken, mutation.SysTokenMirror, mutation.SysTokenRevoke, mutation.SysEnrol,
 			mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire: // tokens and JWTs expire by wall-clock time
-			now = complete.Real(now, n.clock.ForCommand())
+			now = complete.DocumentTime(now, n.clock.ForCommand())
 		}
 		return &mutation.Command{ID: id, Op: string(ms[0].Kind), Actor: actor, Time: now, Level: n.level(), Mutations: ms}, nil
 	})
@@ -193,8 +193,8 @@ func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Muta
 	return s.Result, s.Index, nil
 }
 
-// tend runs the leader's periodic tasks until its term ends.
-func (n *Node) tend(l *leaderTerm) {
+// runLeaderTasks runs the leader's periodic tasks until its term ends.
+func (n *Node) runLeaderTasks(l *leaderTerm) {
 	tick := time.NewTicker(leaderTaskInterval)
 	defer tick.Stop()
 	var yielding leadership.Backoff

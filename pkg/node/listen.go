@@ -65,7 +65,7 @@ func (n *Node) listen() error {
 			return err
 		}
 	}
-	n.mux = port.NewMux(ln, port.Config{TLS: n.holder.ServerTLS(), Conns: n.open, Refused: n.tellRefused, Log: n.cfg.Log})
+	n.mux = port.NewMux(ln, port.Config{TLS: n.ownCertificate.ServerTLS(), Conns: n.conns, Refused: n.tellRefused, Log: n.cfg.Log})
 
 	listen := ln.Addr().String()
 	advertise := cmp.Or(n.cfg.Advertise, listen)

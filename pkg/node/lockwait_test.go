@@ -30,7 +30,7 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 		if err := n.members.Lock(c.soon()); err != nil {
 			t.Fatal(err)
 		}
-		serial := n.holder.Credentials().ID.Serial
+		serial := n.ownCertificate.Credentials().ID.Serial
 		for what, ask := range map[string]func() error{
 			"a removal": func() error {
 				_, err := n.Remove(briefly(t), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0"))

@@ -18,7 +18,7 @@ func TestLeaderSearchDoesNotDeposeAHealthyLeader(t *testing.T) {
 		term := leader.raft().CurrentTerm()
 		for i := range 50 {
 			for _, n := range c.others() {
-				if err := n.running.Load().transport.LookForLeader(); err != nil {
+				if err := n.raftInstance.Load().transport.LookForLeader(); err != nil {
 					t.Error(err)
 				}
 			}

@@ -40,15 +40,15 @@ func (n *Node) Roster() ([]cluster.Member, uint64) {
 	return all, index
 }
 
-// records returns the newest certificate record of each node, by node ID.
-func (n *Node) records() map[string]mutation.Certificate { return records.Nodes(n.Image()) }
+// nodeCertificates returns the newest certificate record of each node, by node ID.
+func (n *Node) nodeCertificates() map[string]mutation.Certificate { return records.Nodes(n.Image()) }
 
 // NameOf returns the name of a node, or "" if it is unknown.
-func (n *Node) NameOf(nodeID string) string { return n.records()[nodeID].Name }
+func (n *Node) NameOf(nodeID string) string { return n.nodeCertificates()[nodeID].Name }
 
 // Leader returns the current leader, if known. Its Name is not set.
 func (n *Node) Leader() (cluster.Member, bool) {
-	addr, id, elected := n.running.Load().transport.Successor()
+	addr, id, elected := n.raftInstance.Load().transport.Successor()
 	if !elected {
 		addr, id = n.raft().LeaderWithID()
 	}
@@ -64,11 +64,11 @@ func (n *Node) Leader() (cluster.Member, bool) {
 }
 
 // Leads reports whether this node believes that it leads.
-func (n *Node) Leads() bool { return n.lead.Load() != nil }
+func (n *Node) Leads() bool { return n.currentTerm.Load() != nil }
 
-// change starts a Raft operation and waits until it completes or Raft shuts down.
-func (n *Node) change(ask func(*raft.Raft) raft.Future) error {
-	r := n.running.Load()
+// runRaftOperation starts a Raft operation and waits until it completes or Raft shuts down.
+func (n *Node) runRaftOperation(ask func(*raft.Raft) raft.Future) error {
+	r := n.raftInstance.Load()
 	return r.await(ask(r.raft).Error)
 }
 
@@ -101,7 +101,7 @@ func (n *Node) openMembers() {
 		Record:    n.cfg.Record,
 		Probe:     n.cfg.Probe,
 		SteadyFor: n.cfg.steady,
-		Step:      n.step,
+		Step:      n.callStepHook,
 	})
 	n.membership = members.NewMembership(members.MembershipOptions{
 		Node:        h,
@@ -112,7 +112,7 @@ func (n *Node) openMembers() {
 		Identity:    n.self,
 		Log:         n.cfg.Log,
 		Joiner:      n.cfg.Join,
-		Credentials: func() pki.Credentials { return n.holder.Shown() },
+		Credentials: func() pki.Credentials { return n.ownCertificate.Shown() },
 		TellMoved:   n.cfg.Move,
 		Seek:        n.cfg.Seek,
 		Lookup:      n.cfg.Lookup,
@@ -120,12 +120,12 @@ func (n *Node) openMembers() {
 	n.levels = level.New(level.Options{Node: h, Members: h, LockMembers: n.lockMembers, Max: n.cfg.MaxLevel, Log: n.cfg.Log, Record: n.cfg.Record})
 }
 
-// step calls the test hook that can stop a leader in the middle of a removal.
-func (n *Node) step(at string) error {
-	if n.cfg.step == nil {
+// callStepHook calls the test hook that can stop a leader in the middle of a removal.
+func (n *Node) callStepHook(at string) error {
+	if n.cfg.stepHook == nil {
 		return nil
 	}
-	return n.cfg.step(n, at)
+	return n.cfg.stepHook(n, at)
 }
 
 // Transfer transfers leadership to a voter and waits until it has taken over. It runs only on the

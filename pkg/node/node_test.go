@@ -268,7 +268,7 @@ func TestRemoveShrinksTheClusterToOneVoter(t *testing.T) {
 			}
 			return nil
 		})
-		for id, r := range c.leader().records() {
+		for id, r := range c.leader().nodeCertificates() {
 			if r.Revoked != (r.Name == leader) {
 				t.Errorf("certificate of %s (%s): revoked %v", r.Name, id, r.Revoked)
 			}

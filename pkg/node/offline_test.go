@@ -12,8 +12,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -132,7 +132,7 @@ func TestOfflineRestoreChecksKeyAndDirectory(t *testing.T) {
 		{"in a directory that is not empty", &ring, []string{"notes.txt"}, store.CodeRefused, []string{"notes.txt"}},
 		{"in a node's directory", &ring, []string{"node.json", "raft"}, store.CodeRefused, []string{"node.json, raft", "without --offline"}},
 		{"beside a cluster key", &ring, []string{"cluster.key"}, store.CodeRefused, []string{"cluster.key", "--cluster-key-file"}},
-		{"over files beside those of an interrupted restore", &ring, []string{home.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains cluster.key, notes.txt"}},
+		{"over files beside those of an interrupted restore", &ring, []string{nodedir.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains cluster.key, notes.txt"}},
 		{"in a freshly formatted file system", &ring, []string{"lost+found", "lock"}, "", nil},
 	} {
 		dir := t.TempDir()
@@ -208,9 +208,9 @@ func checkForeignFilesAreRefused(t *testing.T, o *Offline) {
 func TestOfflineRestoreKeepsBackupsWhenItReplacesAnEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	archive, ring := archived(t)
-	d := &home.Dir{Path: t.TempDir(), Disk: disk.Real{}}
+	d := &nodedir.Dir{Path: t.TempDir(), Disk: disk.Real{}}
 	backup := packagedDataDir(t, d.Path)
-	err := errors.Join(d.SaveRecord(home.OfflineFile, map[string]string{"archive_sha256": archive.SHA256}),
+	err := errors.Join(d.SaveRecord(nodedir.OfflineFile, map[string]string{"archive_sha256": archive.SHA256}),
 		os.Mkdir(d.File("tls"), 0o700), os.WriteFile(d.File("cluster.key"), nil, 0o600))
 	if err != nil {
 		t.Fatal(err)
@@ -251,7 +251,7 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 			start := dir + "-started"
 			copyTo(t, start, dir)
 			if _, err := startsFounded(start, archive.Image); err == nil {
-				if _, left := os.Lstat(filepath.Join(start, home.OfflineFile)); left == nil {
+				if _, left := os.Lstat(filepath.Join(start, nodedir.OfflineFile)); left == nil {
 					t.Errorf("killed after %d steps, a node starts on what is half done", n)
 				}
 			} else if !strings.Contains(err.Error(), "was interrupted") {
@@ -278,7 +278,7 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 		if generation, err := startsFounded(dir, archive.Image); err != nil || generation != 1 {
 			t.Fatalf("killed after %d steps, and done again: of generation %d, %v", n, generation, err)
 		}
-		if names, _ := filepath.Glob(filepath.Join(dir, "*.*")); slices.Contains(names, filepath.Join(dir, home.OfflineFile)) {
+		if names, _ := filepath.Glob(filepath.Join(dir, "*.*")); slices.Contains(names, filepath.Join(dir, nodedir.OfflineFile)) {
 			t.Errorf("after %d steps there is %v", n, names)
 		}
 		if _, err := os.Stat(backup); err != nil {

@@ -32,7 +32,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 		c.mu.Unlock()
 		leader := c.leader()
 		c.until("nobody hears of n2", func() error {
-			if _, ok := leader.heard(n2.ID()); ok {
+			if _, ok := leader.latestProgress(n2.ID()); ok {
 				return errors.New("it was heard a moment ago")
 			}
 			return nil
@@ -40,7 +40,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 		if _, err := leader.Promote(c.soon(), "n2", access.Local("0")); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "respond") {
 			t.Errorf("promoted while it does not answer: %v", err)
 		}
-		if leader.records()[n2.ID()].Voter {
+		if leader.nodeCertificates()[n2.ID()].Voter {
 			t.Error("the refused promotion was stored")
 		}
 		c.mu.Lock()
@@ -66,7 +66,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 		if !p.Changed || p.Member.Name != "n2" || p.Voters != 2 || p.CanLose != 0 {
 			t.Errorf("promoted: %+v", p)
 		}
-		if !c.leader().records()[n2.ID()].Voter {
+		if !c.leader().nodeCertificates()[n2.ID()].Voter {
 			t.Error("its record is still that of a non-voter")
 		}
 		if p, err := promote(n2.ID(), access.Local("0")); err != nil || p.Changed {
@@ -96,7 +96,7 @@ func TestPromoteExplainsWhyAMemberIsNotReady(t *testing.T) {
 			if m, ok = members.Find(all, "n2"); !ok {
 				return errors.New("no member")
 			}
-			if not := leader.members.NotReady(leader.lead.Load().over, m); not != nil {
+			if not := leader.members.NotReady(leader.currentTerm.Load().over, m); not != nil {
 				return errors.New(not.Reason)
 			}
 			return nil
@@ -109,7 +109,7 @@ func TestPromoteExplainsWhyAMemberIsNotReady(t *testing.T) {
 			change(&p)
 			p.ID = m.ID
 			leader.peers.Set(members.State{Progress: p})
-			if not := leader.members.NotReady(leader.lead.Load().over, m); not != nil && !not.Soon {
+			if not := leader.members.NotReady(leader.currentTerm.Load().over, m); not != nil && !not.Soon {
 				return not.Reason
 			}
 			return ""
@@ -150,7 +150,7 @@ func TestPromoteRequiresAStableMember(t *testing.T) {
 		c.dirs["n2"] = t.TempDir() + "/n2"
 		n2 := c.open("n2", true)
 		c.until("it keeps up", func() error {
-			if leader.members.KeptUpFor(leader.lead.Load().over, n2.ID()) < 2*watchEvery {
+			if leader.members.KeptUpFor(leader.currentTerm.Load().over, n2.ID()) < 2*watchEvery {
 				return errors.New("not yet")
 			}
 			return nil

@@ -14,10 +14,10 @@ import (
 // starts now. It succeeds only on a leader that has applied an entry of its own term, and only
 // after a quorum has confirmed its leadership.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	if _, err := n.leading(ctx); err != nil {
+	if _, err := n.awaitLeaderTerm(ctx); err != nil {
 		return 0, err
 	}
-	return n.confirm.Index(ctx, func() (index uint64, err error) {
+	return n.confirmations.Index(ctx, func() (index uint64, err error) {
 		for err = leadership.ErrMembersChanged; err == leadership.ErrMembersChanged; { // retry with the new voters
 			index, err = n.confirmIndex()
 		}
@@ -28,14 +28,14 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 // NotifyCommit sends the commit index to a follower that may be waiting for it, without waiting for
 // the next log entry. It does nothing unless this node is the leader.
 func (n *Node) NotifyCommit(nodeID string) {
-	if r := n.running.Load(); r != nil {
+	if r := n.raftInstance.Load(); r != nil {
 		r.transport.NotifyCommit(raft.ServerID(nodeID))
 	}
 }
 
 // confirmIndex runs one round of leadership confirmation and returns the commit index.
 func (n *Node) confirmIndex() (uint64, error) {
-	r, l := n.running.Load(), n.lead.Load()
+	r, l := n.raftInstance.Load(), n.currentTerm.Load()
 	term := r.raft.CurrentTerm()
 	if l == nil || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
 		return 0, ErrNotLeader // rereading the term above proves that the leader state belongs to that term
@@ -66,9 +66,9 @@ func (n *Node) confirmIndex() (uint64, error) {
 	return index, nil
 }
 
-// confirmed confirms leadership and waits until this node has applied everything that was committed
+// confirmLeadership confirms leadership and waits until this node has applied everything that was committed
 // before the call.
-func (n *Node) confirmed(ctx context.Context) error {
+func (n *Node) confirmLeadership(ctx context.Context) error {
 	index, err := n.ReadIndex(ctx)
 	if err != nil {
 		return err

@@ -26,10 +26,10 @@ func TestReadIndexIsNotBlockedByARemoval(t *testing.T) {
 			case "decided":
 				c.network().Cut(leader.Name(), gone.Name())
 				c.network().Cut(gone.Name(), leader.Name())
-				before := n.confirm.Next(n.confirmIndex)
+				before := n.confirmations.Next(n.confirmIndex)
 				go func() { read <- before.Wait() }()
 				c.until("that read is under way", func() error {
-					if n.confirm.Waiting() {
+					if n.confirmations.Waiting() {
 						return errors.New("it waits for the one before")
 					}
 					return nil

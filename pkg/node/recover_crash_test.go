@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -32,7 +32,7 @@ func startsAs(dir string, shown *store.Image) (generation uint64, err error) {
 	if img.DataDigest() != shown.DataDigest() || img.Index < shown.Index {
 		err = fmt.Errorf("it shows %d, %.8s, and had shown %d, %.8s", img.Index, img.DataDigest(), shown.Index, shown.DataDigest())
 	}
-	if f := records.Found(img); err == nil && f.Generation != now {
+	if f := records.ClusterInfo(img); err == nil && f.Generation != now {
 		err = fmt.Errorf("its state is of generation %d, it of %d", f.Generation, now)
 	}
 	if closing := stopState(n); err == nil {
@@ -134,7 +134,7 @@ func TestRecoverSurvivesAPowerLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	recorder.Note("the directory is there")
-	d := &home.Dir{Path: dir, Disk: recorder}
+	d := &nodedir.Dir{Path: dir, Disk: recorder}
 	if r, err := recovery.Finish(d); err != nil || r == nil {
 		t.Fatal(err)
 	}

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func TestRecoverRejectsAFormerMember(t *testing.T) {
 	t.Parallel()
 	whole, _ := aloneNode(t)
-	for phase, says := range map[string]string{home.PhaseLeft: "it has left the cluster: as ana asked", home.PhaseRemoved: "it was removed from the cluster: as ana asked"} {
+	for phase, says := range map[string]string{nodedir.PhaseLeft: "it has left the cluster: as ana asked", nodedir.PhaseRemoved: "it was removed from the cluster: as ana asked"} {
 		dir := copyDir(t, whole)
-		d := &home.Dir{Path: dir, Disk: disk.Real{}}
+		d := &nodedir.Dir{Path: dir, Disk: disk.Real{}}
 		id, err := d.Load()
 		if err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -289,10 +289,10 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 				return errors.Join(err, os.WriteFile(filepath.Join(d, "cluster.key"), b, 0o600))
 			}, "encrypted with cluster key"},
 			{"a drifted state", func(d string) error {
-				return (&home.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
+				return (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
 			}, "differed from the majority at index 7"},
 			{"a flipped bit in the drift marker", func(d string) error {
-				err := (&home.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
+				err := (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
 				return errors.Join(err, flipIn(filepath.Join(d, check.File), "index"))
 			}, "drift.json is damaged"},
 		} {

@@ -34,32 +34,32 @@ func SurveyUnlocked(dir string, keys *unlock.Keys) (*Survivor, error) {
 // Judge chooses the best of a cluster's surviving data directories.
 func Judge(all []*Survivor) (*Outlook, error) { return recovery.Judge(all) }
 
-// advise adds recovery instructions to an integrity error.
-func (n *Node) advise(err error) error {
+// addRecoveryHint adds recovery instructions to an integrity error.
+func (n *Node) addRecoveryHint(err error) error {
 	var e *store.Error
 	if !errors.As(err, &e) || e.Code != store.CodeIntegrity || e.Hint != "" {
 		return err
 	}
-	return store.Errorf(store.CodeIntegrity, "%v", err).WithHint("%s", n.recovery())
+	return store.Errorf(store.CodeIntegrity, "%v", err).WithHint("%s", n.recoveryInstructions())
 }
 
-// recovery returns the instructions for recovering from a damaged data directory.
-func (n *Node) recovery() string {
+// recoveryInstructions returns the instructions for recovering from a damaged data directory.
+func (n *Node) recoveryInstructions() string {
 	name := n.cfg.Name
 	if n.self != nil {
 		name = n.self.Name
 	}
-	return recovery.Advice(name, n.dir.Path, n.others())
+	return recovery.Advice(name, n.dir.Path, n.countOtherNodes())
 }
 
-// others returns the number of other nodes whose certificates are not revoked. It returns -1 if the
+// countOtherNodes returns the number of other nodes whose certificates are not revoked. It returns -1 if the
 // state is not fully loaded, because nodes may have joined since the last snapshot.
-func (n *Node) others() (count int) {
+func (n *Node) countOtherNodes() (count int) {
 	if !n.loaded {
 		return -1
 	}
 
-	for id, record := range n.records() {
+	for id, record := range n.nodeCertificates() {
 		if id != n.self.NodeID && !record.Revoked {
 			count++
 		}

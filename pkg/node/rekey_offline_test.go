@@ -174,14 +174,14 @@ func TestMemberWithoutTheClusterKeyIsNotPromoted(t *testing.T) {
 		c.stale = old // as if it had enrolled just before the old key was retired
 		n := c.open("n3", true)
 		c.until("a member that has caught up", func() error {
-			p, ok := c.leader().heard(n.ID())
+			p, ok := c.leader().latestProgress(n.ID())
 			if !ok || p.Applied+members.MaxBehind < c.leader().raft().CommitIndex() || !p.KeyLess {
 				return fmt.Errorf("it says %+v", p)
 			}
 			return nil
 		})
 		leader := c.leader()
-		leader.members.PromoteReady(leader.lead.Load().over)
+		leader.members.PromoteReady(leader.currentTerm.Load().over)
 		for _, m := range c.leader().Members() {
 			if m.Name == "n3" && m.Voter {
 				t.Error("it votes without the key")
@@ -218,7 +218,7 @@ func TestRekeyWaitsForEveryVoter(t *testing.T) {
 		c.close(gone)
 		first := c.callRekey("first")
 		c.until("a leader that has not heard from it for long", func() error {
-			if _, ok := c.leader().heard(c.nodeID(gone)); ok {
+			if _, ok := c.leader().latestProgress(c.nodeID(gone)); ok {
 				return errors.New("it was heard of a moment ago")
 			}
 			return nil
@@ -243,7 +243,7 @@ func TestRekeyWaitsForEveryVoter(t *testing.T) {
 }
 
 func (c *trio) nodeID(name string) string {
-	for id, r := range c.leader().records() {
+	for id, r := range c.leader().nodeCertificates() {
 		if r.Name == name {
 			return id
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -99,7 +99,7 @@ func aloneCluster(t *testing.T, change func(*founding.Record), keyFile ...string
 			t.Fatal(err)
 		}
 	}
-	d, err := home.Open(disk.Real{}, dir, false)
+	d, err := nodedir.Open(disk.Real{}, dir, false)
 	if err != nil {
 		t.Fatal(err)
 	}

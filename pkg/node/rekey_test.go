@@ -180,7 +180,7 @@ func TestRekeyAndCARolloverCanOverlap(t *testing.T) {
 		done := c.rekey()
 		c.wantOneKey(done.KeyID)
 		c.until("the new CA to sign", func() error {
-			if f := records.Found(c.leader().Image()); f.OldCA == "" {
+			if f := records.ClusterInfo(c.leader().Image()); f.OldCA == "" {
 				return errors.New("the one before signs")
 			}
 			return nil

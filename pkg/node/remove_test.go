@@ -67,7 +67,7 @@ func (c *trio) goneFrom(name, id string) {
 		if n.isMember(id) {
 			return fmt.Errorf("%s is a member", name)
 		}
-		if r := n.records()[id]; !r.Removed() || r.Why != "removed by unix/0" {
+		if r := n.nodeCertificates()[id]; !r.Removed() || r.Why != "removed by unix/0" {
 			return fmt.Errorf("its certificate is %+v", r)
 		}
 		if l := records.Leaving(n.Image()); len(l.Nodes) > 0 {
@@ -364,7 +364,7 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	if _, err := c.leader().Remove(ctx, req, access.Local("0")); !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "it was decided that node") || !strings.Contains(err.Error(), "too few voters would remain") {
 		t.Fatalf("with one of two away: %v", err)
 	}
-	if !c.leader().isMember(followers[1].ID()) || c.leader().records()[followers[1].ID()].Revoked {
+	if !c.leader().isMember(followers[1].ID()) || c.leader().nodeCertificates()[followers[1].ID()].Revoked {
 		t.Error("the removal was partly executed")
 	}
 	// The lost voter can be removed too, but only by a caller who has seen the pending

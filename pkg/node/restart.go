@@ -93,7 +93,7 @@ func (n *Node) pauseRaft(change func() error) error {
 
 // stopRaft shuts Raft down and fences its stores, so that leftover goroutines cannot write to them.
 func (n *Node) stopRaft() error {
-	old := n.running.Load()
+	old := n.raftInstance.Load()
 	err := old.stop()
 	old.fence.Close()
 	if errors.Is(err, errStuck) {

@@ -326,11 +326,11 @@ func TestRestoreDropsAnAbandonedUpload(t *testing.T) {
 			gone()
 		}
 		// An upload that belongs to no running restore is dropped too.
-		m, err := records.Change(mutation.SysStageBegin, mutation.StageBegin{Stage: "forsaken"})
+		m, err := records.NewSystemMutation(mutation.SysStageBegin, mutation.StageBegin{Stage: "forsaken"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := c.leader().system(soon(t), "", "test", m); err != nil {
+		if _, _, err := c.leader().proposeSystemCommand(soon(t), "", "test", m); err != nil {
 			t.Fatal(err)
 		}
 		c.upToDate(false)

@@ -49,7 +49,7 @@ func (n *Node) noteApplied(c raft.Configuration) {
 func (n *Node) settleWhenReady(ctx context.Context) error {
 	for !n.settled.Load() && ctx.Err() == nil {
 		img := n.Image()
-		if err := n.holder.CheckCluster(img); err != nil { // another cluster's log would never admit this node
+		if err := n.ownCertificate.CheckCluster(img); err != nil { // another cluster's log would never admit this node
 			return err
 		}
 		members, err := n.logs.Membership()
@@ -70,15 +70,15 @@ func (n *Node) settleWhenReady(ctx context.Context) error {
 	return nil
 }
 
-// note writes a log index to raft/committed before the state at that index becomes visible. Until
-// [Node.settle] has run, note only remembers the value, because the node may have served a higher
+// recordCommitted writes a log index to raft/committed before the state at that index becomes visible. Until
+// [Node.settle] has run, it only remembers the value, because the node may have served a higher
 // index before it restarted. If the lower index were written, the next start would mistake it for
 // the highest one ever served.
-func (n *Node) note(c publish.Committed) error {
+func (n *Node) recordCommitted(c publish.Committed) error {
 	n.settling.Lock()
 	defer n.settling.Unlock()
 	if !n.settled.Load() {
-		n.unnoted = c
+		n.pendingCommitted = c
 		return nil
 	}
 	return n.committed.Write(c)
@@ -94,11 +94,11 @@ func (n *Node) settle() error {
 	if err := n.keys.Check(img); err != nil {
 		return err
 	}
-	if err := n.holder.CheckCA(img); err != nil {
+	if err := n.ownCertificate.CheckCA(img); err != nil {
 		return err
 	}
 
-	c := n.unnoted // may describe an image that is about to become visible
+	c := n.pendingCommitted // may describe an image that is about to become visible
 	if c.Index < img.Index {
 		c = publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: n.self.ClusterID}
 	}
@@ -117,5 +117,5 @@ func (n *Node) settle() error {
 // snapshot at startup, and was committed before any entry of a later term.
 func (n *Node) caughtUp() bool {
 	img := n.Image()
-	return img.Index >= n.ends.index || (img.Index > n.begun && img.Term > n.ends.term)
+	return img.Index >= n.lastEntryAtStart.index || (img.Index > n.startIndex && img.Term > n.lastEntryAtStart.term)
 }

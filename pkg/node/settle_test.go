@@ -39,8 +39,8 @@ func TestNodeIsCaughtUpOnlyAfterItsWholeLog(t *testing.T) {
 		{"a later term replaced the end of the log", 55, 4, true},
 	} {
 		img, _ := store.NewImage().Begin().Freeze(c.index, c.term)
-		n := &Node{fsm: fsm.New(fsm.Config{Image: img}), begun: 50}
-		n.ends.index, n.ends.term = 60, 3
+		n := &Node{fsm: fsm.New(fsm.Config{Image: img}), startIndex: 50}
+		n.lastEntryAtStart.index, n.lastEntryAtStart.term = 60, 3
 		if got := n.caughtUp(); got != c.caughtUp {
 			t.Errorf("%s: %v, want %v", c.fact, got, c.caughtUp)
 		}

@@ -36,7 +36,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		n.cfg.Log.Error("the log's disk is not responding; letting another voter take over leadership", "for", stands.Round(time.Second))
 		silent := n.cfg.standBackTime()
 		next = time.Now().Add(silent + standBackPause)
-		n.running.Load().transport.StandBack(silent)
+		n.raftInstance.Load().transport.StandBack(silent)
 	}
 }
 
@@ -51,7 +51,7 @@ func (n *Node) othersCanElect() bool {
 			continue
 		}
 		voters++
-		if p, fresh := n.heard(m.ID); fresh && !p.Short && m.ID != n.self.NodeID {
+		if p, fresh := n.latestProgress(m.ID); fresh && !p.Short && m.ID != n.self.NodeID {
 			answer++
 		}
 	}

@@ -24,9 +24,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/clustertime"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
@@ -57,10 +57,10 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	if err := diskspace.CheckNewFilesDir(cfg.Dir, cfg.FilesDir); err != nil {
 		return nil, err
 	}
-	if err := home.CheckUnlock(cfg.Dir, cfg.Unlock); err != nil {
+	if err := nodedir.CheckUnlock(cfg.Dir, cfg.Unlock); err != nil {
 		return nil, err
 	}
-	dir, err := home.Open(cfg.disk, cfg.Dir, cfg.Group != 0)
+	dir, err := nodedir.Open(cfg.disk, cfg.Dir, cfg.Group != 0)
 	if err != nil {
 		return nil, err
 	}
@@ -69,16 +69,16 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		cfg.Log.Warn("the data directory is accessible to other users", "path", cfg.Dir, "reason", dir.Warning)
 	}
 	n = &Node{
-		cfg:     cfg,
-		dir:     dir,
-		closing: make(chan struct{}),
-		failed:  make(chan struct{}),
-		notes:   make(chan bool, 64),
-		deposed: make(chan struct{}, 1),
-		restart: make(chan string, 1),
-		look:    make(chan struct{}, 1),
-		pauses:  make(chan raftPause),
-		peers:   members.NewTable(cfg.behind),
+		cfg:               cfg,
+		dir:               dir,
+		closing:           make(chan struct{}),
+		failed:            make(chan struct{}),
+		leadershipChanges: make(chan bool, 64),
+		deposed:           make(chan struct{}, 1),
+		restart:           make(chan string, 1),
+		pollNow:           make(chan struct{}, 1),
+		pauses:            make(chan raftPause),
+		peers:             members.NewTable(cfg.behind),
 
 		snapshotWanted: make(chan struct{}, 1),
 	}
@@ -88,13 +88,13 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	opened := n // keep a reference for cleanup, because returning an error sets n to nil
 	defer func() {
 		if err != nil {
-			err = opened.advise(err)
-			opened.release()
+			err = opened.addRecoveryHint(err)
+			opened.closeAfterFailedOpen()
 		}
 	}()
 
 	// 1. Load the node's identity, or create or join a cluster.
-	birth, err := n.become(ctx)
+	birth, err := n.loadOrCreateIdentity(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -114,22 +114,22 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		return nil, err
 	}
 
-	turn := new(staging.Turn)
+	stagingLock := new(staging.Lock)
 	n.archives = n.newKeptArchives()
 	save := func(img *store.Image) (*cluster.Saved, error) {
 		path, err := n.archives.restores.Save(img)
 		return &cluster.Saved{Node: n.Name(), Path: path}, err
 	}
 	n.restorer = restore.New(restore.Options{
-		Node:      host{n},
-		Keys:      n.keys,
-		Levels:    n.levels,
-		Turn:      turn,
-		HasRoom:   n.Changeable,
-		LeastRoom: func() (diskspace.Voter, bool) { return n.disk.Least() },
-		Save:      save,
-		Clock:     cfg.Now,
-		Log:       cfg.Log,
+		Node:        host{n},
+		Keys:        n.keys,
+		Levels:      n.levels,
+		StagingLock: stagingLock,
+		HasRoom:     n.Changeable,
+		LeastRoom:   func() (diskspace.Voter, bool) { return n.disk.Least() },
+		Save:        save,
+		Clock:       cfg.Now,
+		Log:         cfg.Log,
 	})
 	n.budget = budget.New(cfg.HistoryBudget, cfg.Now)
 	hashes := slowhash.New(runtime.GOMAXPROCS(0))
@@ -149,17 +149,17 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	})
 
 	n.manifests = reconcile.New(reconcile.Options{
-		Hashes:  hashes,
-		Node:    host{n},
-		Keys:    n.keys,
-		Gate:    &n.restorer.Writers,
-		Turn:    turn,
-		Levels:  n.levels,
-		Clock:   n.clock.ForCommand,
-		HasRoom: n.Changeable,
-		Save:    save,
-		Log:     cfg.Log,
-		Budget:  n.budget,
+		Hashes:      hashes,
+		Node:        host{n},
+		Keys:        n.keys,
+		Gate:        &n.restorer.Writers,
+		StagingLock: stagingLock,
+		Levels:      n.levels,
+		Clock:       n.clock.ForCommand,
+		HasRoom:     n.Changeable,
+		Save:        save,
+		Log:         cfg.Log,
+		Budget:      n.budget,
 
 		Deletions: n.archives.deletions,
 	})
@@ -169,7 +169,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		return nil, err
 	}
 	n.loadBaseline()
-	n.holder.Prepare()
+	n.ownCertificate.Prepare()
 	if err := n.openRaft(birth != nil); err != nil {
 		return nil, err
 	}
@@ -182,15 +182,15 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Level:   n.level,
 		Charge:  n.disk.Charge,
 		Release: n.disk.Release,
-		Before:  cfg.before,
+		Before:  cfg.beforePropose,
 	})
 
 	// 4. Start the background goroutines.
-	joining, admitted := n.self.Phase == home.PhaseJoining, n.admitted // read before a goroutine can change them
+	joining, admitted := n.self.Phase == nodedir.PhaseJoining, n.admitted // read before a goroutine can change them
 	n.done.Go(n.proposer.Run)
 	n.done.Go(func() { n.trackLeadership(birth) })
 	n.done.Go(n.watch)
-	currentTransport := func() *transport.Transport { return n.running.Load().transport }
+	currentTransport := func() *transport.Transport { return n.raftInstance.Load().transport }
 	n.done.Go(func() { transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
 	n.done.Go(func() { transport.WatchDistance(n.closing, n.cfg.HeartbeatTimeout, currentTransport, n.cfg.Log) })
 	host{n}.Go(func(ctx context.Context) {
@@ -203,7 +203,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	host{n}.Go(n.replaceDeletedSnapshots)
 	host{n}.Go(n.handover.WatchTransfers)
 	host{n}.Go(leadership.Reporter{Self: n.self.NodeID, Leader: n.Leader, NameOf: n.NameOf, Term: host{n}.Term, Log: cfg.Log}.Run)
-	n.done.Go(func() { n.holder.CloseRevoked(n.alive) })
+	n.done.Go(func() { n.ownCertificate.CloseRevoked(n.alive) })
 	host{n}.Go(raftlog.Limit{
 		Store:    n.logs,
 		Kept:     cfg.keptLog,
@@ -212,7 +212,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Paused:   func() bool { return n.Image().OpenStage() != nil }, // a snapshot taken now would include the staged documents
 		Log:      cfg.Log,
 	}.Run)
-	n.done.Go(func() { n.holder.KeepValid(n.alive, n.issuer.RenewOwn) })
+	n.done.Go(func() { n.ownCertificate.KeepValid(n.alive, n.issuer.RenewOwn) })
 	host{n}.Go(n.keys.Watch)
 	n.done.Go(func() { n.divergence.Run(n.alive) })
 	n.done.Go(func() { n.divergence.RunRepairs(n.alive) })
@@ -278,9 +278,9 @@ func (c Config) timings() transport.Timings {
 		SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold, TrailingLogs: c.TrailingLogs}
 }
 
-// become loads this node's identity, or creates one in an empty directory. For a new cluster, it
+// loadOrCreateIdentity loads this node's identity, or creates one in an empty directory. For a new cluster, it
 // returns the initial records that still have to be committed.
-func (n *Node) become(ctx context.Context) (*founding.Record, error) {
+func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, error) {
 	recovered, err := recovery.Finish(n.dir)
 	if err != nil {
 		return nil, err
@@ -292,7 +292,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	if err := n.checkStopMarkers(); err != nil {
 		return nil, err
 	}
-	if _, err := os.Lstat(n.dir.File(home.OfflineFile)); err == nil {
+	if _, err := os.Lstat(n.dir.File(nodedir.OfflineFile)); err == nil {
 		return nil, store.Errorf(store.CodeRefused, "the restore of an archive into %s was interrupted", n.dir.Path).
 			WithHint("run it again, which also cleans up the partial restore: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))
 	}
@@ -301,7 +301,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := tidy(n.dir); err != nil {
+	if err := cleanUpAfterCrash(n.dir); err != nil {
 		return nil, err
 	}
 	if err := n.dir.CheckModes(); err != nil {
@@ -310,7 +310,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	if err := members.CheckNotGone(n.dir, id); err != nil {
 		return nil, err
 	}
-	if id != nil && id.Phase != home.PhaseFounding { // a crash right after initialization may have left founding.json behind
+	if id != nil && id.Phase != nodedir.PhaseFounding { // a crash right after initialization may have left founding.json behind
 		if err := disk.Remove(n.cfg.disk, n.dir.File(founding.File)); err != nil {
 			return nil, err
 		}
@@ -359,14 +359,14 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 		if err != nil {
 			return nil, err
 		}
-	case n.cfg.Join != nil && id.Phase != home.PhaseJoining:
+	case n.cfg.Join != nil && id.Phase != nodedir.PhaseJoining:
 		n.cfg.Log.Info("this data directory already belongs to a cluster: --token-file is ignored, and --join is used only to find other members", "cluster", id.ClusterID, "node", id.NodeID)
 	}
 
-	if id.Phase == home.PhaseJoining && n.cfg.Join == nil {
+	if id.Phase == nodedir.PhaseJoining && n.cfg.Join == nil {
 		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining", id.ClusterID)
 	}
-	if id.Phase == home.PhaseFounding && birth == nil {
+	if id.Phase == nodedir.PhaseFounding && birth == nil {
 		birth = new(founding.Record)
 		if _, err := n.dir.LoadRecord(founding.File, birth); err != nil {
 			return nil, err
@@ -382,14 +382,14 @@ func (n *Node) raftConfig() *raft.Config {
 	cfg.NoSnapshotRestoreOnStart = true // openState has restored it and replayed the log
 	cfg.NoLegacyTelemetry = true
 	cfg.ShutdownOnRemove = true
-	cfg.NotifyCh = n.notes
+	cfg.NotifyCh = n.leadershipChanges
 	cfg.Logger = transport.NewLogger(n.cfg.Log)
 	return cfg
 }
 
-// release closes what a failed Open has opened.
-func (n *Node) release() {
-	if r := n.running.Load(); r != nil {
+// closeAfterFailedOpen closes what a failed Open has opened.
+func (n *Node) closeAfterFailedOpen() {
+	if r := n.raftInstance.Load(); r != nil {
 		_ = r.stop() // Open reports the error that matters
 	}
 	if n.mux != nil {
@@ -401,7 +401,7 @@ func (n *Node) release() {
 	if n.files != nil {
 		n.files.Close()
 	}
-	n.place.Close()
+	n.filesLocation.Close()
 	if n.committed != nil {
 		n.committed.Close()
 	}
@@ -411,8 +411,8 @@ func (n *Node) release() {
 	n.dir.Close()
 }
 
-// tidy finishes or removes what a crash has left behind in a data directory.
-func tidy(d *home.Dir) error {
+// cleanUpAfterCrash finishes or removes what a crash has left behind in a data directory.
+func cleanUpAfterCrash(d *nodedir.Dir) error {
 	if err := raftsnap.Tidy(d.Disk, d.File("raft", "snapshots")); err != nil {
 		return err
 	}

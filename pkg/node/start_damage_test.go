@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -231,7 +231,7 @@ func TestStartRejectsAFlippedBitInIdentityFiles(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	whole, _ := aloneNode(t)
-	d := &home.Dir{Path: whole, Disk: disk.Real{}}
+	d := &nodedir.Dir{Path: whole, Disk: disk.Real{}}
 	self, err := d.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestStartRejectsACorruptBootstrapFile(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "n1")
-	d := &home.Dir{Path: dir, Disk: disk.Real{}}
+	d := &nodedir.Dir{Path: dir, Disk: disk.Real{}}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/node/internal/diskspace"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
@@ -77,7 +77,7 @@ func (n *Node) openState() error {
 	}
 
 	n.committed.OnFail(n.stopMarker)
-	n.admitted = n.self.Phase == home.PhaseFounding
+	n.admitted = n.self.Phase == nodedir.PhaseFounding
 	logged := time.Now()
 	img, aside, err := n.newestSnapshot()
 	if err != nil {
@@ -85,22 +85,22 @@ func (n *Node) openState() error {
 	}
 
 	loaded := time.Now()
-	n.place, err = diskspace.ChooseFilesDir(diskspace.FilesOptions{DataDir: n.cfg.Dir, Wanted: n.cfg.FilesDir, Group: n.cfg.Group, Budget: n.disk, Space: n.cfg.space},
+	n.filesLocation, err = diskspace.ChooseFilesDir(diskspace.FilesOptions{DataDir: n.cfg.Dir, Wanted: n.cfg.FilesDir, Group: n.cfg.Group, Budget: n.disk, Space: n.cfg.space},
 		publish.Config{ClusterID: n.self.ClusterID, Log: n.cfg.Log, BootID: n.cfg.boot, Disk: n.cfg.disk, Owned: true}, img)
 	if err != nil {
 		return err
 	}
-	n.files, err = publish.Open(n.place.Config)
+	n.files, err = publish.Open(n.filesLocation.Config)
 	if err != nil {
 		return diskspace.ExplainGroup(err, n.cfg.Group)
 	}
-	n.fresh = freshness.NewWriter(freshness.Config{Dir: n.place.Config.Dir, Group: n.place.Config.Group, BootID: n.cfg.boot, Log: n.cfg.Log})
+	n.fresh = freshness.NewWriter(freshness.Config{Dir: n.filesLocation.Config.Dir, Group: n.filesLocation.Config.Group, BootID: n.cfg.boot, Log: n.cfg.Log})
 	if why := n.Sound(); why != nil {
 		n.files.Withdraw(why.Message)
 	}
-	n.fsm = fsm.New(fsm.Config{Image: img, ClusterID: func() string { return n.self.ClusterID }, Commit: n.note, Files: n.files, Hold: n.allowSnapshot, Trust: n.holder.TrustChanged, Stop: n.fail, Replayed: n.cfg.replayed, Changed: n.recordChanges, Observe: n.images.notify})
+	n.fsm = fsm.New(fsm.Config{Image: img, ClusterID: func() string { return n.self.ClusterID }, Commit: n.recordCommitted, Files: n.files, Hold: n.allowSnapshot, Trust: n.ownCertificate.TrustChanged, Stop: n.fail, Replayed: n.cfg.replayed, Changed: n.recordChanges, Observe: n.images.notify})
 	n.divergence.Attach(n.stores())
-	if err := n.bounds(img, aside); err != nil {
+	if err := n.findLogEnd(img, aside); err != nil {
 		return err
 	}
 	if known && shown.Index > img.Index {
@@ -108,12 +108,12 @@ func (n *Node) openState() error {
 			return err
 		}
 	}
-	if n.ends.index > 0 {
+	if n.lastEntryAtStart.index > 0 {
 		n.cfg.Log.Info("the state is loaded", "index", n.fsm.Image().Index, "snapshot", img.Index, slog.Group("took",
 			"log", logged.Sub(begun), "snapshot", loaded.Sub(logged), "replay", time.Since(loaded)))
 	}
 	n.loaded = true
-	if err := n.holder.CheckCluster(n.fsm.Image()); err != nil {
+	if err := n.ownCertificate.CheckCluster(n.fsm.Image()); err != nil {
 		return err
 	}
 
@@ -128,7 +128,7 @@ func (n *Node) openState() error {
 		return err
 	}
 
-	n.begun = n.fsm.Image().Index
+	n.startIndex = n.fsm.Image().Index
 	if n.committed.Damaged() {
 		n.cfg.Log.Warn("one of the two records in raft/committed is damaged: this node serves no data until it has caught up with a leader")
 	}
@@ -148,7 +148,7 @@ func (n *Node) checkLostLog() error {
 		return nil // raftlog.Open reports any other error
 	}
 
-	had := n.self.Phase == home.PhaseMember
+	had := n.self.Phase == nodedir.PhaseMember
 	for _, name := range []string{"committed", "tail"} { // these files are created after the log, so they prove that it existed
 		_, err := os.Lstat(n.dir.File("raft", name))
 		had = had || err == nil
@@ -159,8 +159,8 @@ func (n *Node) checkLostLog() error {
 	return nil
 }
 
-// bounds finds the end of the log, and fails if there is a gap between the snapshot and the log.
-func (n *Node) bounds(img *store.Image, aside []string) error {
+// findLogEnd finds the end of the log, and fails if there is a gap between the snapshot and the log.
+func (n *Node) findLogEnd(img *store.Image, aside []string) error {
 	first, last, err := n.logs.Bounds()
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (n *Node) bounds(img *store.Image, aside []string) error {
 		return err
 	}
 
-	n.ends.index, n.ends.term = last, e.Term
+	n.lastEntryAtStart.index, n.lastEntryAtStart.term = last, e.Term
 	switch {
 	case first <= img.Index+1:
 		return nil
@@ -192,8 +192,8 @@ func (n *Node) bounds(img *store.Image, aside []string) error {
 // replay applies the local log up to the last index that this node served, which is known to be
 // committed.
 func (n *Node) replay(shown publish.Committed) error {
-	if n.ends.index < shown.Index {
-		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has already served entry %d: the log was truncated or replaced", n.logs.Path(), n.ends.index, shown.Index)
+	if n.lastEntryAtStart.index < shown.Index {
+		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has already served entry %d: the log was truncated or replaced", n.logs.Path(), n.lastEntryAtStart.index, shown.Index)
 	}
 
 	var term uint64

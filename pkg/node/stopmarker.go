@@ -4,11 +4,11 @@ import (
 	"errors"
 	"os"
 
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// stopRecord is the content of [home.AheadFile] and [home.CopyFile]. A service manager restarts a node
+// stopRecord is the content of [nodedir.AheadFile] and [nodedir.CopyFile]. A service manager restarts a node
 // that has failed, and the evidence may be gone by then, so these files keep the node stopped. The
 // content is for people; only a file's presence counts.
 type stopRecord struct {
@@ -33,8 +33,8 @@ func (n *Node) checkStopMarkers() error {
 		file    string
 		refusal error
 	}{
-		{home.AheadFile, n.aheadError("this node stays stopped, because its leader lacked log entries that it has applied")},
-		{home.CopyFile, n.copyError("it stays stopped, because an earlier start found the original running")},
+		{nodedir.AheadFile, n.aheadError("this node stays stopped, because its leader lacked log entries that it has applied")},
+		{nodedir.CopyFile, n.copyError("it stays stopped, because an earlier start found the original running")},
 	} {
 		_, err := os.Lstat(n.dir.File(marker.file))
 		if err == nil {

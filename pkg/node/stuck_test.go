@@ -97,16 +97,16 @@ func TestStuckRaftIsRestarted(t *testing.T) {
 	c.found("n1", "n2", "n3")
 	hung, disk := c.hanging()
 	leader := c.leader()
-	rafts := map[*Node]*running{}
+	rafts := map[*Node]*raftInstance{}
 	for _, n := range c.running() {
-		rafts[n] = n.running.Load()
+		rafts[n] = n.raftInstance.Load()
 	}
 
 	// Call Raft directly, because HandTo would refuse. The number of transfers needed
 	// depends on timing.
 	c.until("another raft", func() error {
 		for n, was := range rafts {
-			if n.running.Load() != was {
+			if n.raftInstance.Load() != was {
 				return nil
 			}
 		}

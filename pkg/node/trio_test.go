@@ -150,7 +150,7 @@ func (c *trio) config(name string) Config {
 			return time.Now().Add(time.Duration(c.clock.Load()) + off.(time.Duration))
 		},
 		Stop:  func(err error) { c.mu.Lock(); c.stops[name] = append(c.stops[name], err); c.mu.Unlock() },
-		Probe: c.probe, ReadIndex: c.readIndex(name), FetchKey: c.fetchKey, DigestAt: c.digestAt, FetchState: c.fetchState, between: c.between[name], Move: c.move, step: c.stepped, Seek: c.seek[name],
+		Probe: c.probe, ReadIndex: c.readIndex(name), FetchKey: c.fetchKey, DigestAt: c.digestAt, FetchState: c.fetchState, wrapFSM: c.between[name], Move: c.move, stepHook: c.stepped, Seek: c.seek[name],
 		Lookup: func(_ context.Context, host string) ([]string, error) { return c.names[host], nil },
 		Renew: func(ctx context.Context, _ cluster.Member, csr []byte) (*cluster.Enrolment, error) {
 			return c.renew(ctx, name, csr)
@@ -170,7 +170,7 @@ func (c *trio) config(name string) Config {
 			}
 			return diskSize / 2, diskSize
 		}}
-	cfg.before = func(m *mutation.Command) {
+	cfg.beforePropose = func(m *mutation.Command) {
 		if f := c.before.Load(); f != nil {
 			(*f)(name, m)
 		}
@@ -265,7 +265,7 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 		return nil, ErrNotLeader
 	}
 	for _, leader := range c.running() {
-		e, err := leader.Renew(ctx, csr, access.Actor{Role: access.Node, Name: name, Serial: n.holder.Credentials().ID.Serial, Source: "test"})
+		e, err := leader.Renew(ctx, csr, access.Actor{Role: access.Node, Name: name, Serial: n.ownCertificate.Credentials().ID.Serial, Source: "test"})
 		if err == nil || !errors.Is(err, store.ErrUnavailable) {
 			return e, err
 		}

@@ -24,8 +24,8 @@ const (
 	relayLevel = 4
 )
 
-// heard returns a member's latest status and whether it is recent.
-func (n *Node) heard(nodeID string) (cluster.Progress, bool) {
+// latestProgress returns a member's latest status and whether it is recent.
+func (n *Node) latestProgress(nodeID string) (cluster.Progress, bool) {
 	p, ok := n.peers.Of(nodeID)
 	return p.Progress, ok && members.IsFresh(p.Progress)
 }
@@ -46,12 +46,12 @@ func (n *Node) Progress() cluster.Progress {
 		Term: n.raft().CurrentTerm(), Commit: host{n}.CommitIndex(), Applied: img.Index, Published: files.PublishedIndex,
 		Revision: img.Revision(), Digest: img.DataDigest(), StateDigest: img.StateDigest(), Degraded: files.Degraded, Reason: files.Reason,
 		KeyCheck: ring.First().Check(), KeyChecks: ring.Checks(), KeyLess: n.keys.Missing(img), LogDir: disk.Dir, LogFree: disk.Free, LogTotal: disk.Total, Short: disk.Left(diskspace.Changes) <= 0,
-		ContactMS: n.SinceContact().Milliseconds(), Standing: n.standing(), Clock: n.cfg.Now().UnixMicro(), SkewMS: n.clock.Skew().Milliseconds(), Drifted: n.Drifted() != nil, Split: n.divergence.Split(), Level: n.levels.Ready(), KnownLevel: mutation.Level,
+		ContactMS: n.SinceContact().Milliseconds(), Standing: n.certificateProblem(), Clock: n.cfg.Now().UnixMicro(), SkewMS: n.clock.Skew().Milliseconds(), Drifted: n.Drifted() != nil, Split: n.divergence.Split(), Level: n.levels.Ready(), KnownLevel: mutation.Level,
 		AheadMS: n.clock.Ahead(img.Counters().Time).Milliseconds()}
 	if !p.Degraded && n.readBack.Failed() != nil {
 		p.Reason = "snapshot"
 	}
-	credentials := n.holder.Credentials()
+	credentials := n.ownCertificate.Credentials()
 	p.Serial = credentials.ID.Serial
 	p.Trusts = pki.BundleID(credentials.CAPEM)
 	if n.SinceContact() < 0 {
@@ -66,7 +66,7 @@ func (n *Node) SinceContact() time.Duration {
 	if n.raft().State() == raft.Leader {
 		return 0
 	}
-	at := n.running.Load().transport.LastContact()
+	at := n.raftInstance.Load().transport.LastContact()
 	if at.IsZero() {
 		return -1
 	}
@@ -98,7 +98,7 @@ func (n *Node) watch() {
 		n.clock.LookAhead(n.Image().Counters().Time)
 		select {
 		case <-tick.C:
-		case <-n.look:
+		case <-n.pollNow:
 		case pause := <-n.pauses:
 			pause.done <- n.pauseRaft(pause.change)
 		case why := <-n.restart:
@@ -181,26 +181,26 @@ func (n *Node) probeRoutinely() {
 	}
 
 	began := time.Now()
-	n.probe(slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool { return !m.Voter }))
+	n.probeMembers(slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool { return !m.Voter }))
 	leader, _ := n.Leader()
 	report, _ := n.LastHeard(leader.ID)
 	if report.Seen.Before(began) || report.KnownLevel < relayLevel {
-		n.probe(slices.DeleteFunc(all, func(m cluster.Member) bool { return m.Voter }))
+		n.probeMembers(slices.DeleteFunc(all, func(m cluster.Member) bool { return m.Voter }))
 	}
 }
 
 // probeAll polls all other members. A leader also records their health.
 func (n *Node) probeAll() {
-	l, all := n.lead.Load(), n.Members()
-	answered, well := n.probe(all)
-	if l != nil && l == n.lead.Load() {
+	l, all := n.currentTerm.Load(), n.Members()
+	answered, well := n.probeMembers(all)
+	if l != nil && l == n.currentTerm.Load() {
 		n.members.NoteHealth(l.over, time.Now(), all, answered, well)
 	}
 }
 
-// probe polls members concurrently. It returns the IDs of those that responded and of those that are
+// probeMembers polls members concurrently. It returns the IDs of those that responded and of those that are
 // caught up. Both include this node.
-func (n *Node) probe(targets []cluster.Member) (answered, well map[string]bool) {
+func (n *Node) probeMembers(targets []cluster.Member) (answered, well map[string]bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*watchEvery)
 	defer cancel()
 	var asked sync.WaitGroup

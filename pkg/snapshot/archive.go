@@ -20,36 +20,36 @@ type archiveWriter struct {
 }
 
 // add writes one tar entry. It rejects a tar entry that [Read] would reject at this position.
-func (a *archiveWriter) add(m *member) error {
-	s, maxSize, err := sectionOf(m.name)
+func (a *archiveWriter) add(entry *tarEntry) error {
+	s, maxSize, err := sectionOf(entry.name)
 	if err != nil {
-		return store.Errorf(store.CodeInternal, "cannot archive the object at %q: unsupported path", m.name)
+		return store.Errorf(store.CodeInternal, "cannot archive the object at %q: unsupported path", entry.name)
 	}
-	if !comesAfter(s, m.name, a.lastSection, a.lastName) {
-		return store.Errorf(store.CodeInternal, "file %q is out of order", m.name)
+	if !comesAfter(s, entry.name, a.lastSection, a.lastName) {
+		return store.Errorf(store.CodeInternal, "file %q is out of order", entry.name)
 	}
 
-	size, err := m.size()
+	size, err := entry.size()
 	if err != nil {
 		return err
 	}
 	if size > maxSize {
-		return store.Errorf(store.CodeInternal, "file %q is too large: %d bytes, limit is %d", m.name, size, maxSize)
+		return store.Errorf(store.CodeInternal, "file %q is too large: %d bytes, limit is %d", entry.name, size, maxSize)
 	}
 
-	a.lastSection, a.lastName = s, m.name
-	a.sumsSize += int64(2*sha256.Size + len("  \n") + len(m.name))
-	a.header = appendHeader(a.header[:0], m.name, size)
+	a.lastSection, a.lastName = s, entry.name
+	a.sumsSize += int64(2*sha256.Size + len("  \n") + len(entry.name))
+	a.header = appendHeader(a.header[:0], entry.name, size)
 	if _, err := a.Write(a.header); err != nil {
 		return err
 	}
 
 	start := a.written
-	if err := m.writeTo(a); err != nil {
+	if err := entry.writeTo(a); err != nil {
 		return err
 	}
 	if n := a.written - start; n != size {
-		return store.Errorf(store.CodeInternal, "file %q: wrote %d bytes, expected %d", m.name, n, size)
+		return store.Errorf(store.CodeInternal, "file %q: wrote %d bytes, expected %d", entry.name, n, size)
 	}
 
 	_, err = a.Write(zeroBlock[:padding(size)])
@@ -58,7 +58,7 @@ func (a *archiveWriter) add(m *member) error {
 
 // finish writes SHA256SUMS and the tar end-of-archive marker.
 func (a *archiveWriter) finish(writeSums func(io.Writer) error) error {
-	if err := a.add(&member{name: sumsName, stream: writeSums, knownSize: a.sumsSize}); err != nil {
+	if err := a.add(&tarEntry{name: sumsName, stream: writeSums, knownSize: a.sumsSize}); err != nil {
 		return err
 	}
 
@@ -72,16 +72,16 @@ func (a *archiveWriter) finish(writeSums func(io.Writer) error) error {
 }
 
 // checksums is the content of SHA256SUMS. The first one is that of manifest.json.
-type checksums []memberSum
+type checksums []entrySum
 
-type memberSum struct {
+type entrySum struct {
 	name string
 	sum  [sha256.Size]byte
 }
 
 // pendingSum is a tar entry whose checksum a [parallelLoader] computes.
 type pendingSum struct {
-	member
+	tarEntry
 	index int // in the reader's checksums
 	sum   [sha256.Size]byte
 	err   error
@@ -98,15 +98,15 @@ func (c *checksums) set(p *pendingSum) error {
 	return p.err
 }
 
-// hashMembers hashes the tar entries of an archive on all CPUs, and calls use for each in order.
-func hashMembers(img *store.Image, head []byte, use func(memberSum) error) error {
+// hashEntries hashes the tar entries of an archive on all CPUs, and calls use for each in order.
+func hashEntries(img *store.Image, head []byte, use func(entrySum) error) error {
 	hasher := parallelLoader[*pendingSum]{
 		check: (*pendingSum).compute,
-		load:  func(p *pendingSum) error { return cmp.Or(p.err, use(memberSum{p.name, p.sum})) },
+		load:  func(p *pendingSum) error { return cmp.Or(p.err, use(entrySum{p.name, p.sum})) },
 	}
-	for m, err := range members(img, head) {
+	for entry, err := range tarEntries(img, head) {
 		if err == nil {
-			err = hasher.add(&pendingSum{member: *m}, len(m.bytes))
+			err = hasher.add(&pendingSum{tarEntry: *entry}, len(entry.bytes))
 		}
 		if err != nil {
 			return err
@@ -115,10 +115,10 @@ func hashMembers(img *store.Image, head []byte, use func(memberSum) error) error
 	return hasher.finish()
 }
 
-// checksumsOf collects the results of [hashMembers].
+// checksumsOf collects the results of [hashEntries].
 func checksumsOf(img *store.Image, head []byte) (sums checksums, err error) {
-	err = hashMembers(img, head, func(m memberSum) error {
-		sums = append(sums, m)
+	err = hashEntries(img, head, func(entry entrySum) error {
+		sums = append(sums, entry)
 		return nil
 	})
 	return sums, err
@@ -127,8 +127,8 @@ func checksumsOf(img *store.Image, head []byte) (sums checksums, err error) {
 // writeTo writes one line per tar entry.
 func (c checksums) writeTo(w io.Writer) error {
 	var line []byte
-	for _, m := range c {
-		line = appendSum(line[:0], m.sum[:], m.name)
+	for _, entry := range c {
+		line = appendSum(line[:0], entry.sum[:], entry.name)
 		if _, err := w.Write(line); err != nil {
 			return err
 		}

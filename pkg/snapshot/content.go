@@ -18,9 +18,9 @@ func (rd *reader) readContent(s section, name string, body io.Reader) error {
 		}
 	}
 	switch s {
-	case deletionsMember:
+	case deletionsEntry:
 		return rd.readDeletions(body)
-	case requestsMember:
+	case requestsEntry:
 		return rd.readRequests(body)
 	}
 
@@ -31,15 +31,15 @@ func (rd *reader) readContent(s section, name string, body io.Reader) error {
 
 	b := rd.buf.Bytes()
 	switch s {
-	case headMember:
+	case headEntry:
 		return rd.readHead(b)
 	case tenantDocs, keyDocs:
 		return rd.addDoc(name, b)
 	case systemDocs:
 		return rd.readSystemDoc(name, b)
-	case countersMember:
+	case countersEntry:
 		var c store.Counters
-		if err := decodeMember(b, &c); err != nil {
+		if err := decodeEntry(b, &c); err != nil {
 			return err
 		}
 		rd.tx.SetCounters(c)
@@ -95,7 +95,7 @@ func (rd *reader) readHead(b []byte) error {
 	if minor > hmacFormatMinor {
 		return nil // a newer minor version may have unknown fields
 	}
-	return decodeMember(b, m)
+	return decodeEntry(b, m)
 }
 
 // newerMajor reports whether the archive has a newer major format version. If so, it sets rd.newer.

@@ -59,7 +59,7 @@ func FuzzArchive(f *testing.F) {
 // FuzzHead checks that a manifest is rejected, is reported as newer, or round-trips.
 func FuzzHead(f *testing.F) {
 	for _, img := range []*store.Image{store.NewImage(), small(f), sample(f)} {
-		b, err := encodeMember(ManifestOf(img, testCluster))
+		b, err := encodeEntry(ManifestOf(img, testCluster))
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func FuzzHead(f *testing.F) {
 		if err := checkClusterID(rd.head.ClusterID); err != nil || rd.head.Level > rd.lim.MaxLevel || rd.head.Kind != kind {
 			t.Fatalf("%q was accepted as %+v, %v", b, rd.head, err)
 		}
-		again, err := encodeMember(rd.head)
+		again, err := encodeEntry(rd.head)
 		if err != nil || rd.head.FormatVersion == FormatVersion && !bytes.Equal(again, b) {
 			t.Fatalf("%q was accepted and is written as %q, %v", b, again, err)
 		}

@@ -23,7 +23,7 @@ const (
 	maxDoc       = 4 << 20  // a published or staged document; a log entry holds at most 1 MiB
 	maxLine      = 4 << 20  // a line of the request table
 	maxSystemDoc = 64 << 20 // a document under system/
-	maxOwnMember = 1 << 20  // limit for manifest.json and system/counters.json
+	maxOwnEntry  = 1 << 20  // limit for manifest.json and system/counters.json
 )
 
 // withDefaults returns l with zero fields set to their defaults.

@@ -113,7 +113,7 @@ func TestReadAcceptsAnyGzipHeaderAndAPlainTar(t *testing.T) {
 
 // digestToWrite returns the input of the HMAC for an archive of img with the given manifest.
 func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
-	head, err := encodeMember(manifest)
+	head, err := encodeEntry(manifest)
 	if err != nil {
 		return nil, err
 	}

@@ -85,8 +85,8 @@ func ManifestOf(img *store.Image, clusterID string) Manifest {
 	}
 }
 
-// encodeMember encodes v as JSON for a tar entry that is not a document.
-func encodeMember(v any) ([]byte, error) {
+// encodeEntry encodes v as JSON for a tar entry that is not a document.
+func encodeEntry(v any) ([]byte, error) {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return nil, err
@@ -94,14 +94,14 @@ func encodeMember(v any) ([]byte, error) {
 	return append(b, '\n'), nil
 }
 
-// decodeMember is the inverse of encodeMember. It accepts only the form that
-// encodeMember writes.
-func decodeMember(b []byte, v any) error {
+// decodeEntry is the inverse of encodeEntry. It accepts only the form that
+// encodeEntry writes.
+func decodeEntry(b []byte, v any) error {
 	if err := json.Unmarshal(b, v); err != nil {
 		return err
 	}
 
-	again, err := encodeMember(v)
+	again, err := encodeEntry(v)
 	if err != nil {
 		return err
 	}

@@ -42,8 +42,8 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 // computed in additional passes. Errors from w are wrapped. If the state cannot be represented as
 // an archive, Write returns a CodeInternal error, possibly after writing partial output.
 func Write(w io.Writer, img *store.Image, clusterID string) error {
-	m := ManifestOf(img, clusterID)
-	return write(w, img, &m, nil)
+	manifest := ManifestOf(img, clusterID)
+	return write(w, img, &manifest, nil)
 }
 
 // write writes an archive. If key is not nil, it first replaces the placeholder in manifest.HMAC.
@@ -59,18 +59,18 @@ func write(w io.Writer, img *store.Image, manifest *Manifest, key Key) error {
 
 	gz.ModTime = time.Unix(0, 0) // the zero time.Time would not be encoded as 0
 	out := &archiveWriter{blockWriter: blockWriter{w: gz}}
-	head, err := encodeMember(manifest)
+	head, err := encodeEntry(manifest)
 	if err != nil {
 		return err
 	}
 
-	if len(head) > maxOwnMember {
+	if len(head) > maxOwnEntry {
 		return store.Errorf(store.CodeInternal, "write archive: too many values of clients or tenants look like encrypted values; "+
 			"remove those that this command reports: cpctl lint")
 	}
 
 	writeSums := func(w io.Writer) error {
-		return hashMembers(img, head, func(m memberSum) error { return checksums{m}.writeTo(w) })
+		return hashEntries(img, head, func(entry entrySum) error { return checksums{entry}.writeTo(w) })
 	}
 	if key != nil { // the HMAC covers the checksums and is stored in the first tar entry
 		sums, err := checksumsOf(img, head)
@@ -78,16 +78,16 @@ func write(w io.Writer, img *store.Image, manifest *Manifest, key Key) error {
 			return fmt.Errorf("write archive: %w", err)
 		}
 		manifest.HMAC = hmacOf(key, sums.hmacInput(sums[0].sum))
-		if head, err = encodeMember(manifest); err != nil {
+		if head, err = encodeEntry(manifest); err != nil {
 			return err
 		}
 		sums[0].sum = sha256.Sum256(head)
 		writeSums = sums.writeTo
 	}
 
-	for m, err := range members(img, head) {
+	for entry, err := range tarEntries(img, head) {
 		if err == nil {
-			err = out.add(m)
+			err = out.add(entry)
 		}
 		if err != nil {
 			return fmt.Errorf("write archive: %w", err)
@@ -103,9 +103,9 @@ func write(w io.Writer, img *store.Image, manifest *Manifest, key Key) error {
 	return nil
 }
 
-// member is one file in an archive. Its content comes from either the bytes field or the stream
+// tarEntry is one file in an archive. Its content comes from either the bytes field or the stream
 // function. The function may be called more than once and must write the same output each time.
-type member struct {
+type tarEntry struct {
 	name   string
 	bytes  []byte
 	stream func(io.Writer) error
@@ -114,39 +114,39 @@ type member struct {
 }
 
 // writeTo writes the tar entry's content.
-func (m *member) writeTo(w io.Writer) error {
-	if m.stream != nil {
-		return m.stream(w)
+func (entry *tarEntry) writeTo(w io.Writer) error {
+	if entry.stream != nil {
+		return entry.stream(w)
 	}
-	_, err := w.Write(m.bytes)
+	_, err := w.Write(entry.bytes)
 	return err
 }
 
 // size returns the tar entry's size in bytes. For a streamed tar entry, it runs the stream to count
 // them.
-func (m *member) size() (int64, error) {
-	if m.stream == nil {
-		return int64(len(m.bytes)), nil
+func (entry *tarEntry) size() (int64, error) {
+	if entry.stream == nil {
+		return int64(len(entry.bytes)), nil
 	}
-	if m.knownSize > 0 {
-		return m.knownSize, nil
+	if entry.knownSize > 0 {
+		return entry.knownSize, nil
 	}
 	c := &countingWriter{w: io.Discard}
-	err := m.stream(c)
+	err := entry.stream(c)
 	return c.n, err
 }
 
-// members yields every tar entry except SHA256SUMS, in archive order.
-func members(img *store.Image, head []byte) iter.Seq2[*member, error] {
-	return func(yield func(*member, error) bool) {
-		var m member // reused, to save an allocation for each document
+// tarEntries yields every tar entry except SHA256SUMS, in archive order.
+func tarEntries(img *store.Image, head []byte) iter.Seq2[*tarEntry, error] {
+	return func(yield func(*tarEntry, error) bool) {
+		var entry tarEntry // reused, to save an allocation for each document
 		doc := func(name string, b []byte) bool {
-			m = member{name: name, bytes: b}
-			return yield(&m, nil)
+			entry = tarEntry{name: name, bytes: b}
+			return yield(&entry, nil)
 		}
 		stream := func(name string, lines iter.Seq[[]byte]) bool {
-			m = member{name: name, stream: func(w io.Writer) error { return writeLines(w, lines) }}
-			return yield(&m, nil)
+			entry = tarEntry{name: name, stream: func(w io.Writer) error { return writeLines(w, lines) }}
+			return yield(&entry, nil)
 		}
 		if !doc(headName, head) {
 			return
@@ -160,7 +160,7 @@ func members(img *store.Image, head []byte) iter.Seq2[*member, error] {
 			}
 		}
 
-		counters, err := encodeMember(img.Counters())
+		counters, err := encodeEntry(img.Counters())
 		if err != nil {
 			yield(nil, err)
 			return

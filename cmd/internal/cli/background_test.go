@@ -20,8 +20,8 @@ func TestBackgroundPriorityAppliesToAllThreads(t *testing.T) {
 		}
 		return
 	}
-	GiveWay()
-	GiveWay() // a second call must not lower the priority further
+	LowerPriority()
+	LowerPriority() // a second call must not lower the priority further
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil || len(threads) < 2 {
 		t.Fatalf("%d threads, %v", len(threads), err)

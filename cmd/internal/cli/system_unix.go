@@ -28,10 +28,10 @@ func RestrictUmask(e *Env) {
 // niceness is the priority of background work, see setpriority(2).
 const niceness = 10
 
-// GiveWay lowers the priority of the process, so that a long command does not slow down
+// LowerPriority lowers the priority of the process, so that a long command does not slow down
 // a node on the same machine. Errors are ignored. On Linux each thread has its own
 // priority, and new threads inherit it.
-func GiveWay() {
+func LowerPriority() {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// GiveWay does nothing, because nodes do not run on Windows.
-func GiveWay() {}
+// LowerPriority does nothing, because nodes do not run on Windows.
+func LowerPriority() {}
 
 // stopGracefully does nothing. Windows has no SIGTERM, so the process is killed at once.
 func stopGracefully(*exec.Cmd, bool) {}

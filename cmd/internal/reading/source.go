@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -49,20 +49,20 @@ func (f *FromFlag) Read(work func(context.Context, Source) error) error {
 			return cli.Usagef("--%s cannot be used with --from, which does not contact a cluster", name)
 		}
 	}
-	return WithState(f.env, f.Path, func(s *archived.State) error { return work(ctx, s) })
+	return WithState(f.env, f.Path, func(s *offlinesource.State) error { return work(ctx, s) })
 }
 
 // ReadWhole is like [FromFlag.Read], but provides the complete state. Downloading that from a
 // cluster requires the admin role.
-func (f *FromFlag) ReadWhole(work func(context.Context, *archived.State) error) error {
+func (f *FromFlag) ReadWhole(work func(context.Context, *offlinesource.State) error) error {
 	if f.Path != "" {
-		return f.Read(func(ctx context.Context, s Source) error { return work(ctx, s.(*archived.State)) })
+		return f.Read(func(ctx context.Context, s Source) error { return work(ctx, s.(*offlinesource.State)) })
 	}
 	return f.env.WithCluster(f.cmd.Context(), func(ctx context.Context, c cli.Cluster) error { return WithWhole(ctx, f.env, c, work) })
 }
 
 // WithWhole calls work with the whole state of a cluster.
-func WithWhole(ctx context.Context, e *cli.Env, c cli.Cluster, work func(context.Context, *archived.State) error) error {
+func WithWhole(ctx context.Context, e *cli.Env, c cli.Cluster, work func(context.Context, *offlinesource.State) error) error {
 	var archive bytes.Buffer
 	if _, err := c.Snapshot(ctx, &archive); err != nil {
 		return err
@@ -71,19 +71,19 @@ func WithWhole(ctx context.Context, e *cli.Env, c cli.Cluster, work func(context
 	if err != nil {
 		return err
 	}
-	return work(ctx, &archived.State{Image: contents.Image, Now: store.TimeOf(e.CurrentTime())})
+	return work(ctx, &offlinesource.State{Image: contents.Image, Now: store.TimeOf(e.CurrentTime())})
 }
 
 // WithState calls work with the state in an archive, or in the data directory of a stopped
 // node.
-func WithState(e *cli.Env, path string, work func(*archived.State) error) error {
+func WithState(e *cli.Env, path string, work func(*offlinesource.State) error) error {
 	now := store.TimeOf(e.CurrentTime())
 	if st, err := os.Stat(path); err == nil && st.IsDir() {
-		return archived.WithStoppedNode(path, func(img *store.Image) error { return work(&archived.State{Image: img, Now: now}) })
+		return offlinesource.WithStoppedNode(path, func(img *store.Image) error { return work(&offlinesource.State{Image: img, Now: now}) })
 	}
-	c, err := archived.Read(e, path)
+	c, err := offlinesource.Read(e, path)
 	if err != nil {
 		return err
 	}
-	return work(&archived.State{Image: c.Image, Now: now, ClusterID: c.Manifest.ClusterID, Proof: &c.Proof})
+	return work(&offlinesource.State{Image: c.Image, Now: now, ClusterID: c.Manifest.ClusterID, Proof: &c.Proof})
 }

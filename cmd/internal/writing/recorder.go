@@ -92,7 +92,7 @@ func (s *changeSet) waitAgainHint(e *cli.Env, cmd *cobra.Command) string {
 // The response reports the log index of the change in a field named Index. If it has none, --wait
 // waits for everything that is committed. If a field named RaisedLevel is set, Call prints a note.
 func Call[C, A, R any](ctx context.Context, e *cli.Env, c cli.Cluster, method func(C, context.Context, A) (*R, error), args A) (*R, error) {
-	r, recording := c.(recorder)
+	r, recording := c.(changeTrackingClient)
 	if recording {
 		c = r.Cluster
 	}
@@ -122,14 +122,14 @@ func field[T, R any](answer *R, name string) (value T) {
 	return value
 }
 
-// recorder is a client that adds its successful changes of documents, and their tenants, to a
+// changeTrackingClient is a client that adds its successful changes of documents, and their tenants, to a
 // changeSet. Other changes go through [Call].
-type recorder struct {
+type changeTrackingClient struct {
 	cli.Cluster
 	changes *changeSet
 }
 
-func (r recorder) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
+func (r changeTrackingClient) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
 	answer, err := r.Cluster.Write(ctx, req)
 	if err == nil && !req.DryRun {
 		r.changes.add(answer.Index)
@@ -139,7 +139,7 @@ func (r recorder) Write(ctx context.Context, req *mutation.Request) (*mutation.A
 	return answer, err
 }
 
-func (r recorder) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+func (r changeTrackingClient) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
 	if args.RequestID == "" { // the client would generate an ID, but not reveal it
 		if err := RequestID(&args.RequestID); err != nil {
 			return nil, err
@@ -172,7 +172,7 @@ func (r recorder) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.
 	return applied, nil
 }
 
-func (r recorder) Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
+func (r changeTrackingClient) Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	answer, err := r.Cluster.Restore(ctx, archive, args)
 	if err == nil && !args.DryRun {
 		r.changes.add(answer.Index)

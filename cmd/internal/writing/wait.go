@@ -121,7 +121,7 @@ func EnableWait(e *cli.Env, cmd *cobra.Command) {
 			return run(cmd, args)
 		}
 		dial := e.Dial
-		e.Dial = func(o rpc.Options) cli.Cluster { return recorder{dial(o), &w.changes} }
+		e.Dial = func(o rpc.Options) cli.Cluster { return changeTrackingClient{dial(o), &w.changes} }
 		w.againHint = func() string { return w.changes.waitAgainHint(e, cmd) }
 		return w.finish(cmd.Context(), e, run(cmd, args))
 	}

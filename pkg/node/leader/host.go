@@ -137,7 +137,7 @@ func (h *host) ConfirmLeadership(ctx context.Context) error {
 }
 
 func (h *host) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-	return h.writer.ProposeRecordingMaxAge(ctx, h.proposer, build)
+	return h.writer.Propose(ctx, h.proposer, build)
 }
 
 func (h *host) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
@@ -162,7 +162,7 @@ func (h *host) Raise(ctx context.Context, to uint32, because string) error {
 	if err := h.Check(ctx, to, because); err != nil || h.level() >= to {
 		return err
 	}
-	change, err := records.Change(mutation.SysLevel, mutation.Raise{Level: maxLevel})
+	change, err := records.NewSystemMutation(mutation.SysLevel, mutation.Raise{Level: maxLevel})
 	if err == nil {
 		_, _, err = h.ProposeOwn(ctx, "", core.System, change)
 	}

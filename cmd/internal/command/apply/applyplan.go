@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -60,7 +60,7 @@ func (m *manifests) pinToOrigin(ctx context.Context, e *cli.Env, source reading.
 	}
 	var id string
 	switch source := source.(type) {
-	case *archived.State:
+	case *offlinesource.State:
 		id = source.ClusterID // empty for a data directory
 	case cli.Cluster:
 		_, id, err = e.IsCluster(ctx, source, "")

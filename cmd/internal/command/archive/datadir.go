@@ -7,9 +7,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/node"
@@ -42,7 +42,7 @@ type foundedFrom struct {
 	Authenticity snapshot.Authenticity `json:"authenticity"`
 }
 
-func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlags, origin *archived.Origin, dryRun bool) error {
+func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlags, origin *offlinesource.Origin, dryRun bool) error {
 	dir, err := e.DataDir()
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 		next += " --unlock-file " + store.ShellWord(unlockKeys.File())
 	}
 
-	c, err := archived.Read(e, file)
+	c, err := offlinesource.Read(e, file)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 	out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 		ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
 		Counts: c.Image.Counts(), DryRun: dryRun, Next: next, Authenticity: checked.Authenticity}
-	return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
+	return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, offlinesource.OriginText(checked)) })
 }
 
 // hasLogin reports whether people can log in to any tenant.

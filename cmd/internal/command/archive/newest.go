@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -94,7 +94,7 @@ func listCandidates(e *cli.Env, dir string) (files, misnamed []candidate, err er
 			file.modified = info.ModTime()
 		}
 
-		file.Manifest, err = archived.ReadManifest(file.path)
+		file.Manifest, err = offlinesource.ReadManifest(file.path)
 		isArchive, hasSuffix := err == nil && file.ClusterID != "", strings.HasSuffix(file.path, ".tgz")
 		switch {
 		case isArchive && hasSuffix:

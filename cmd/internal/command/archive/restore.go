@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -59,7 +59,7 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 	fs.BoolVarP(&yes, "yes", "y", false, "do not prompt for confirmation")
 	only := addParts(cmd)
 	offline := addOffline(cmd)
-	origin := archived.NewOrigin(env, cmd)
+	origin := offlinesource.NewOrigin(env, cmd)
 	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, files []string) (err error) {
 		if err := offline.check(cmd); err != nil {
@@ -100,7 +100,7 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 			}, yes)
 		}
 
-		return archived.WithFile(env, files[0], func(path string) error {
+		return offlinesource.WithFile(env, files[0], func(path string) error {
 			info, err := snapshot.Verify(path)
 			if err != nil {
 				return fmt.Errorf("%s: %w", files[0], err)
@@ -108,7 +108,7 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 			if err := origin.Accept(cmd.Context(), files[0], info.Proof); err != nil {
 				return err
 			}
-			file := archived.Verified{Path: path, SHA256: info.SHA256}
+			file := offlinesource.Verified{Path: path, SHA256: info.SHA256}
 			if err := warnOfOtherCluster(cmd.Context(), env, files[0], info.ClusterID, args.RequestID); err != nil {
 				return err
 			}
@@ -127,7 +127,7 @@ The manual's page "Backups and restores" describes the limits and the JSON outpu
 // the name of the context, or the leader's name if there is no context, which guards against
 // restoring into the wrong cluster. The prompt is skipped if an earlier attempt has already
 // succeeded.
-func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, name string, args cluster.RestoreRequest, yes bool) error {
+func confirmRestore(ctx context.Context, e *cli.Env, file offlinesource.Verified, name string, args cluster.RestoreRequest, yes bool) error {
 	what := "replace the whole state with " + name
 	if args.WithoutKeys {
 		what = "replace all tenants, clients and scopes with those in " + name
@@ -168,7 +168,7 @@ func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, nam
 
 // sendArchive uploads an archive for a restore or its dry run. The parameter doing is the label of
 // the progress line.
-func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
+func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file offlinesource.Verified, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	f, err := file.Open()
 	if err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.V
 	return c.Restore(ctx, rewindableArchive{io.TeeReader(f, sent), f, sent}, args)
 }
 
-func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, name string, args cluster.RestoreRequest) error {
+func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file offlinesource.Verified, name string, args cluster.RestoreRequest) error {
 	r, err := sendArchive(ctx, e, c, file, "restoring", args)
 	if err != nil {
 		return writing.AddRetryHint(e, err, args.RequestID)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
@@ -39,7 +39,7 @@ func addParts(cmd *cobra.Command) *partFlags {
 
 // parts returns the parts of the archive that the user selected. The result some is false if the user
 // selected nothing, which means a full restore.
-func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts archived.Parts, some bool, err error) {
+func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts offlinesource.Parts, some bool, err error) {
 	if len(names) == 0 && !e.Flags.TenantGiven && len(f.only) == 0 {
 		if f.replace {
 			return parts, false, cli.Usagef("--replace applies only to a partial restore; a full restore always replaces everything")
@@ -78,9 +78,9 @@ func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts
 }
 
 // restoreParts restores selected objects from an archive, leaving all others untouched.
-func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived.Origin, parts archived.Parts, args cluster.ApplyRequest, yes bool) error {
+func restoreParts(ctx context.Context, e *cli.Env, file string, origin *offlinesource.Origin, parts offlinesource.Parts, args cluster.ApplyRequest, yes bool) error {
 	var wanted []plan.Wanted
-	err := reading.WithState(e, file, func(s *archived.State) (err error) {
+	err := reading.WithState(e, file, func(s *offlinesource.State) (err error) {
 		if err := origin.AcceptState(ctx, file, s); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 
 // noteNewerObjects points out that a restored tenant may still differ from the archive. After a break-in, it
 // still has the intruder's client.
-func noteNewerObjects(e *cli.Env, file string, parts archived.Parts) {
+func noteNewerObjects(e *cli.Env, file string, parts offlinesource.Parts) {
 	namesTenant := slices.ContainsFunc(parts.Objects, func(ref store.Ref) bool { return ref.Kind == kinds.Tenant })
 	if parts.Tenant == "" && !namesTenant {
 		return
@@ -135,7 +135,7 @@ func noteNewerObjects(e *cli.Env, file string, parts archived.Parts) {
 
 // withoutSealedHint explains how to restore the same parts without their signing keys and without
 // the secrets in their settings.
-func withoutSealedHint(file string, origin *archived.Origin, parts archived.Parts, replace bool, wanted []plan.Wanted) string {
+func withoutSealedHint(file string, origin *offlinesource.Origin, parts offlinesource.Parts, replace bool, wanted []plan.Wanted) string {
 	tenant := "SLUG"
 	if !slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.Ref().Tenant != wanted[0].Ref().Tenant }) {
 		tenant = wanted[0].Ref().Tenant

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/state/restorable"
@@ -190,15 +190,15 @@ const originKeyHelp = "\nPass the cluster key with --cluster-key-file. If you pa
 func newSnapshotInspect(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Show the contents of an archive", Args: cli.ExactArgs("FILE"),
-		Long:    "Show an archive's contents and origin, and whether it is intact.\n\n" + archived.OriginHelp + originKeyHelp,
+		Long:    "Show an archive's contents and origin, and whether it is intact.\n\n" + offlinesource.OriginHelp + originKeyHelp,
 		Example: "  cpctl snapshot inspect backup.tgz",
 	}
-	origin := archived.NewOrigin(env, cmd)
+	origin := offlinesource.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := origin.ReadKeys(); err != nil {
 			return err
 		}
-		return archived.WithFile(env, args[0], func(path string) error { return inspectArchive(cmd.Context(), env, path, args[0], origin) })
+		return offlinesource.WithFile(env, args[0], func(path string) error { return inspectArchive(cmd.Context(), env, path, args[0], origin) })
 	}
 	return cmd
 }
@@ -210,11 +210,11 @@ func newSnapshotVerify(env *cli.Env) *cobra.Command {
 			"the archive is intact, 11 if it is damaged, and 12 if a newer version created it.\n\n" +
 			"An archive is a usable backup only together with the cluster.key that encrypted its signing\n" +
 			"keys. If you pass a copy of that file, the command checks that it decrypts every key.\n\n" +
-			archived.OriginHelp + originKeyHelp,
+			offlinesource.OriginHelp + originKeyHelp,
 		Example: "  cpctl snapshot verify backup.tgz --cluster-key-file /safe/cluster.key --require-authentic",
 		Args:    cli.ExactArgs("FILE"),
 	}
-	origin := archived.NewOrigin(env, cmd)
+	origin := offlinesource.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := origin.ReadKeys(); err != nil {
 			return err
@@ -233,8 +233,8 @@ type verifiedArchive struct {
 
 // verifyArchive checks an archive and its origin. If cluster keys were given, it also checks that
 // they decrypt the signing keys.
-func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archived.Origin) error {
-	archive, err := archived.Read(e, name)
+func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *offlinesource.Origin) error {
+	archive, err := offlinesource.Read(e, name)
 	if err != nil {
 		return err
 	}
@@ -265,13 +265,13 @@ func verifyArchive(ctx context.Context, e *cli.Env, name string, origin *archive
 		if err := e.Line(line); err != nil {
 			return err
 		}
-		return e.Line(name + ": " + archived.OriginText(checked))
+		return e.Line(name + ": " + offlinesource.OriginText(checked))
 	})
 }
 
 // inspectArchive describes an archive. For a damaged or rejected one it prints the readable part
 // and returns an error.
-func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *archived.Origin) error {
+func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *offlinesource.Origin) error {
 	info, err := snapshot.Inspect(path)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", name, err)
@@ -286,7 +286,7 @@ func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *
 		var checked *cluster.Origin
 		if checked, err = origin.Check(ctx, name, info.Proof); checked != nil {
 			doc.Authenticity = checked.Authenticity
-			lines = slices.Insert(lines, 1, output.Pair{"origin", archived.OriginText(checked)})
+			lines = slices.Insert(lines, 1, output.Pair{"origin", offlinesource.OriginText(checked)})
 		}
 	}
 

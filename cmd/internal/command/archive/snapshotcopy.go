@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
@@ -36,7 +36,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 				}
 			}
 
-			return archived.WithFile(env, source, func(path string) error {
+			return offlinesource.WithFile(env, source, func(path string) error {
 				info, err := snapshot.Verify(path)
 				if err != nil {
 					return fmt.Errorf("%s: %w", cli.InputName(source), err)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -20,12 +20,12 @@ func newSnapshotDiff(env *cli.Env) *cobra.Command {
 		Use: "diff FILE [LATER-FILE]", Short: "Show what has changed since an archive was saved",
 		Long: "Show the differences between two archives, or between an archive and the cluster, by object\n" +
 			"and field. You can pass the data directory of a stopped node instead of an archive. Secrets\n" +
-			"are never shown.\n\n" + archived.OriginHelp,
+			"are never shown.\n\n" + offlinesource.OriginHelp,
 		Example: "  cpctl snapshot diff friday.tgz\n  cpctl snapshot diff friday.tgz monday.tgz --exit-code",
 		Args:    cli.SeveralArgs("FILE"),
 	}
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a difference")
-	origin := archived.NewOrigin(env, cmd)
+	origin := offlinesource.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if len(files) > 2 {
 			return cli.Usagef("expected at most two archives, got %d", len(files))
@@ -91,8 +91,8 @@ func shortenTenantNames(objects []plan.Object) {
 }
 
 // archivedItems returns all documents in the archive or data directory at path.
-func archivedItems(ctx context.Context, e *cli.Env, origin *archived.Origin, path string) (items []cluster.StateItem, err error) {
-	err = reading.WithState(e, path, func(s *archived.State) error {
+func archivedItems(ctx context.Context, e *cli.Env, origin *offlinesource.Origin, path string) (items []cluster.StateItem, err error) {
+	err = reading.WithState(e, path, func(s *offlinesource.State) error {
 		if err := origin.AcceptState(ctx, path, s); err != nil {
 			return err
 		}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
@@ -48,7 +48,7 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 			return err
 		}
 		secret = strings.TrimRight(secret, "\r\n")
-		verify := func(_ context.Context, s *archived.State) error { return verifySecret(env, s, ref, secret) }
+		verify := func(_ context.Context, s *offlinesource.State) error { return verifySecret(env, s, ref, secret) }
 		if from.Path != "" {
 			return from.ReadWhole(verify)
 		}
@@ -93,7 +93,7 @@ func verifySecretOnNode(ctx context.Context, e *cli.Env, c cli.Cluster, ref stor
 	return showSecret(e, ref, known)
 }
 
-func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) error {
+func verifySecret(e *cli.Env, s *offlinesource.State, ref store.Ref, secret string) error {
 	doc := s.Image.Get(ref.Path())
 	if doc == nil {
 		return store.NotFound(ref)

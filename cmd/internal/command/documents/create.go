@@ -46,7 +46,7 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			return err
 		}
 
-		all, err := in.Subjects(names)
+		all, err := in.Objects(names)
 		if err != nil {
 			return err
 		}
@@ -57,17 +57,17 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			return err
 		}
 
-		err = in.Prepare(cmd.Context(), all, func(s *input.Subject) error {
-			s.Request = w.Request(n.create, store.Ref{})
-			s.Request.IfRevision, s.Request.IfNotExists = nil, *ifNotExists
-			return n.fillRequest(env, in, s)
+		err = in.Prepare(cmd.Context(), all, func(obj *input.Object) error {
+			obj.Request = w.Request(n.create, store.Ref{})
+			obj.Request.IfRevision, obj.Request.IfNotExists = nil, *ifNotExists
+			return n.fillRequest(env, in, obj)
 		})
 		if err != nil {
 			return err
 		}
 
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-			if err := in.Rehearse(ctx, c, all); err != nil {
+			if err := in.DryRunAll(ctx, c, all); err != nil {
 				return err
 			}
 			if err := checkSecretsFirst(ctx, env, c, all); err != nil {
@@ -77,10 +77,10 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 				return err
 			}
 			var newTenants []string
-			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
-				err := createObject(ctx, env, c, n, s, secret)
+			err := cli.Each(ctx, env, all, func(obj *input.Object) error {
+				err := createObject(ctx, env, c, n, obj, secret)
 				if err == nil && n.kind == kinds.Tenant && !w.DryRun {
-					newTenants = append(newTenants, s.Request.Name)
+					newTenants = append(newTenants, obj.Request.Name)
 				}
 				return err
 			})
@@ -124,8 +124,8 @@ func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error 
 
 // createObject sends the request and prints the response. It writes a generated secret to
 // the requested file.
-func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *input.Subject, secret *secretFlags) error {
-	req := s.Request
+func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, obj *input.Object, secret *secretFlags) error {
+	req := obj.Request
 	out, err := secret.prepare(ctx, e, c, req)
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 	defer out.discard()
 
 	annotate := func(err error) error {
-		return s.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
+		return obj.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
 	}
 	if err := checkImportedSecret(ctx, e, c, req); err != nil {
 		return annotate(err)
@@ -146,9 +146,9 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 	return out.deliver(ctx, e, c, ans)
 }
 
-// subjectRef returns the object to create or update. The name comes from the command line or
+// objectRef returns the object to create or update. The name comes from the command line or
 // from the manifest. Only a create request may omit it and let the server generate one.
-func (n *noun) subjectRef(e *cli.Env, arg string, src *manifest.Document, creates bool) (store.Ref, error) {
+func (n *noun) objectRef(e *cli.Env, arg string, src *manifest.Document, creates bool) (store.Ref, error) {
 	if arg != "" {
 		return n.resolve(e, arg)
 	}
@@ -158,11 +158,11 @@ func (n *noun) subjectRef(e *cli.Env, arg string, src *manifest.Document, create
 		doc = output.RefOf(withKind(src.JSON, n.kind))
 	}
 	if doc.Tenant == "" || (n.inTenant() && e.Flags.TenantGiven) {
-		s, err := e.TenantSetting()
+		obj, err := e.TenantSetting()
 		if err != nil {
 			return doc, err
 		}
-		doc.Tenant = s.Value // the server checks that it matches the manifest
+		doc.Tenant = obj.Value // the server checks that it matches the manifest
 	}
 
 	switch {

@@ -177,7 +177,7 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 	req := &mutation.Request{Op: x.noun.update, Tenant: x.ref.Tenant, Name: x.ref.Name, IfRevision: &x.revision, Differ: true}
 	req.Patch, err = mergePatch(x.noun.kind, "", from, to)
 	if err == nil {
-		err = readReferencedSecret(x.env, &input.Subject{Document: after, Request: req})
+		err = readReferencedSecret(x.env, &input.Object{Document: after, Request: req})
 	}
 	if err == nil {
 		err = readSettingSecrets(x.env, req)

@@ -82,8 +82,8 @@ func (n *noun) fullName(e *cli.Env, arg string) (store.Ref, bool, error) {
 	if n.kind != kinds.Scope {
 		return ref, true, nil
 	}
-	s, err := e.TenantSetting()
-	return ref, s.Value == "", err
+	setting, err := e.TenantSetting()
+	return ref, setting.Value == "", err
 }
 
 // checkBareName rejects a name that contains a slash, such as the full name of another kind of
@@ -119,29 +119,29 @@ func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *c
 
 // fillRequest fills in the request from the name, the manifest and the field flags. Flags
 // override the manifest.
-func (n *noun) fillRequest(e *cli.Env, in *input.Fields, s *input.Subject) error {
+func (n *noun) fillRequest(e *cli.Env, in *input.Fields, obj *input.Object) error {
 	var patch []output.Member
-	if s.Document != nil {
+	if obj.Document != nil {
 		var err error
-		patch, err = s.Document.Members(n.kind)
+		patch, err = obj.Document.Members(n.kind)
 		if err != nil {
 			return err
 		}
 	}
 
-	ref, err := n.subjectRef(e, s.Name, s.Document, s.Request.Op == n.create)
+	ref, err := n.objectRef(e, obj.Name, obj.Document, obj.Request.Op == n.create)
 	if err != nil {
 		return err
 	}
 
-	s.Request.Tenant, s.Request.Name = ref.Tenant, ref.Name
-	if err := readReferencedSecret(e, s); err != nil {
+	obj.Request.Tenant, obj.Request.Name = ref.Tenant, ref.Name
+	if err := readReferencedSecret(e, obj); err != nil {
 		return err
 	}
-	if err := in.FillRequest(s.Request, patch); err != nil {
+	if err := in.FillRequest(obj.Request, patch); err != nil {
 		return err
 	}
-	return readSettingSecrets(e, s.Request)
+	return readSettingSecrets(e, obj.Request)
 }
 
 // readSettingSecrets reads the secret files that the settings in req refer to.
@@ -157,20 +157,20 @@ func readSettingSecrets(e *cli.Env, req *mutation.Request) (err error) {
 
 // readReferencedSecret reads the secret to which a document refers. All secrets are
 // read before the first request is sent.
-func readReferencedSecret(e *cli.Env, s *input.Subject) error {
-	if s.Document == nil || s.Document.Secret == nil {
+func readReferencedSecret(e *cli.Env, obj *input.Object) error {
+	if obj.Document == nil || obj.Document.Secret == nil {
 		return nil
 	}
-	if s.Request.Op != mutation.OpClientCreate {
-		e.Note("%s: client_secret is ignored for an existing client; to change the secret, rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", s.Document.Where())
+	if obj.Request.Op != mutation.OpClientCreate {
+		e.Note("%s: client_secret is ignored for an existing client; to change the secret, rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", obj.Document.Where())
 		return nil
 	}
 
-	secret, err := s.Document.Secret.Read(e)
+	secret, err := obj.Document.Secret.Read(e)
 	if err != nil {
 		return err
 	}
-	s.Request.Secret = &secret
+	obj.Request.Secret = &secret
 	return nil
 }
 

@@ -28,12 +28,12 @@ func checkImportedSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mu
 
 // checkSecretsFirst checks the secrets of several new clients before the first is created. It leaves
 // warnings and the leader's errors to [checkImportedSecret], because those do not affect the other clients.
-func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Subject) error {
+func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Object) error {
 	if len(all) < 2 {
 		return nil
 	}
-	for _, s := range all {
-		req := s.Request
+	for _, obj := range all {
+		req := obj.Request
 		if !hasSuspectSecret(req) || req.DryRun {
 			continue
 		}
@@ -41,7 +41,7 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 			continue
 		}
 		if isNew, _ := activatesSecret(ctx, c, *req); isNew {
-			return s.Document.Named(checkSuspectSecret(e, req, isNew))
+			return obj.Document.Named(checkSuspectSecret(e, req, isNew))
 		}
 	}
 	return nil
@@ -49,20 +49,20 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 
 // checkSettingsFirst warns about the secrets in the settings of all objects before the first is written. It
 // leaves the leader's refusals to the real requests.
-func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Subject) error {
-	for _, s := range all {
-		suspects := suspectSettings(s.Request)
+func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Object) error {
+	for _, obj := range all {
+		suspects := suspectSettings(obj.Request)
 		if len(suspects) == 0 {
 			continue
 		}
-		req := *s.Request
+		req := *obj.Request
 		req.DryRun = true
 		trial, err := c.Write(ctx, &req)
 		switch {
 		case cli.CodeOf(err) == store.CodeUnavailable:
 			return err
 		case err != nil: // the real request may still succeed, for example after an earlier one
-			err = suspects.Warn(e, s.String(), cli.CodeOf(err) != store.CodeExists, nil)
+			err = suspects.Warn(e, obj.String(), cli.CodeOf(err) != store.CodeExists, nil)
 		case trial.Replayed:
 			err = suspects.Warn(e, trial.Name, false, nil)
 		default:

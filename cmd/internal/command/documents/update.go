@@ -42,7 +42,7 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 			return err
 		}
 
-		all, err := in.Subjects(names)
+		all, err := in.Objects(names)
 		if err != nil {
 			return err
 		}
@@ -50,12 +50,12 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 			return err
 		}
 
-		err = in.Prepare(cmd.Context(), all, func(s *input.Subject) error {
-			s.Request = w.Request(n.update, store.Ref{})
-			if err := n.fillRequest(env, in, s); err != nil {
+		err = in.Prepare(cmd.Context(), all, func(obj *input.Object) error {
+			obj.Request = w.Request(n.update, store.Ref{})
+			if err := n.fillRequest(env, in, obj); err != nil {
 				return err
 			}
-			if s.Request.Patch == nil && s.Request.Set == nil && s.Request.Add == nil && s.Request.Remove == nil {
+			if obj.Request.Patch == nil && obj.Request.Set == nil && obj.Request.Add == nil && obj.Request.Remove == nil {
 				return cli.Usagef("nothing to change").WithHint("pass a field flag, -f FILE or --set PATH=VALUE; see: %s --help", cmd.CommandPath())
 			}
 			return nil
@@ -65,22 +65,22 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 		}
 
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-			if err := in.Rehearse(ctx, c, all); err != nil {
+			if err := in.DryRunAll(ctx, c, all); err != nil {
 				return err
 			}
 			if err := checkSettingsFirst(ctx, env, c, all); err != nil {
 				return err
 			}
 			var rotating []string // tenants for which this turns automatic rotation on or off
-			err := cli.Each(ctx, env, all, func(s *input.Subject) error {
-				ans, err := writing.Send(ctx, env, c, s.Request, expectedWarnings(s.Request)...)
+			err := cli.Each(ctx, env, all, func(obj *input.Object) error {
+				ans, err := writing.Send(ctx, env, c, obj.Request, expectedWarnings(obj.Request)...)
 				if err != nil {
-					ref := store.Ref{Kind: n.kind, Tenant: s.Request.Tenant, Name: s.Request.Name}
-					return s.Document.Locate(reading.Suggest(ctx, c, ref, err))
+					ref := store.Ref{Kind: n.kind, Tenant: obj.Request.Tenant, Name: obj.Request.Name}
+					return obj.Document.Locate(reading.Suggest(ctx, c, ref, err))
 				}
 				changesRotation := slices.ContainsFunc(ans.Difference, func(f store.FieldDifference) bool { return f.Path == "key_policy.rotates" })
 				if changesRotation && w.Wait.On() && !w.DryRun {
-					rotating = append(rotating, s.Request.Name)
+					rotating = append(rotating, obj.Request.Name)
 				}
 				noteReplacedLists(env, in, ans)
 				defer writing.WarnRejectedClient(ctx, env, c, ans)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/internal/files/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -86,7 +86,7 @@ func (k *Keeper) listBackups() (all []backupFile) {
 
 		f := backupFile{path: filepath.Join(k.Dir, e.Name())}
 		var err error
-		f.Manifest, err = archived.ReadManifest(f.path)
+		f.Manifest, err = offlinesource.ReadManifest(f.path)
 		unknownOrigin := err != nil && !own
 		otherCluster := err == nil && f.ClusterID != k.Node.ClusterID()
 		if unknownOrigin || otherCluster {

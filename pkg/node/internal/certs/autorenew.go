@@ -99,7 +99,7 @@ func (h *Holder) IsDue() bool {
 		return true
 	}
 
-	f := records.Found(h.Node.Image())
+	f := records.ClusterInfo(h.Node.Image())
 	return f.OldCA != "" && c.SignedBy([]byte(f.OldCA))
 }
 

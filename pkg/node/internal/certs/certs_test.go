@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -40,7 +40,7 @@ func (l *leader) Authorize(by access.Actor, do access.Action, tenant string) err
 func newLeader(t *testing.T) *leader {
 	t.Helper()
 	l := &leader{Leader: coretest.NewLeader(t), t: t}
-	dir := &home.Dir{Path: t.TempDir(), Disk: disk.Real{}}
+	dir := &nodedir.Dir{Path: t.TempDir(), Disk: disk.Real{}}
 	if err := dir.SaveSecrets(l.Keys, l.Credentials); err != nil {
 		t.Fatal(err)
 	}

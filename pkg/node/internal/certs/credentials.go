@@ -39,7 +39,7 @@ func (c *Credentials) shown() pki.Credentials {
 
 // newCredentials parses a certificate and builds its TLS server configurations.
 func (h *Holder) newCredentials(c pki.Credentials) (*Credentials, error) {
-	next := &Credentials{Credentials: c, cross: records.Found(h.Node.Image()).CrossCA}
+	next := &Credentials{Credentials: c, cross: records.ClusterInfo(h.Node.Image()).CrossCA}
 
 	var err error
 	next.ID, err = c.Identity()

@@ -56,7 +56,7 @@ func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.
 	if err != nil {
 		return nil, err
 	}
-	if _, err := core.Record(ctx, i.Node, by.String(), mutation.SysCert, record); err != nil {
+	if _, err := core.CommitSystemMutation(ctx, i.Node, by.String(), mutation.SysCert, record); err != nil {
 		return nil, err
 	}
 	return i.withKey(e, access.Node), nil
@@ -148,7 +148,7 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 	}
 
 	i.Log.Info("a token was used", "token", t.ID, "role", t.Role, "name", t.Name, "serial", t.Serial, "again", again)
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	return i.withKey(&cluster.Enrolment{
 		ClusterID:  f.ClusterID,
 		Generation: f.Generation,
@@ -166,7 +166,7 @@ func (i *Issuer) enrolWith(ctx context.Context, t *mutation.TokenRecord, req clu
 
 	use := mutation.Enrol{Token: t.ID, PublicKey: key, Certificate: record, PEM: string(e.CertPEM)}
 
-	change, err := records.Change(mutation.SysEnrol, use)
+	change, err := records.NewSystemMutation(mutation.SysEnrol, use)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (i *Issuer) enrolWith(ctx context.Context, t *mutation.TokenRecord, req clu
 
 // Now returns the time by which tokens and JWTs expire. It follows the wall clock.
 func (i *Issuer) Now() store.Time {
-	return complete.Real(i.Node.Now(), store.TimeOf(i.Clock().Add(-i.ClockOffset())))
+	return complete.DocumentTime(i.Node.Now(), store.TimeOf(i.Clock().Add(-i.ClockOffset())))
 }
 
 // checkBeforeLog rejects a change that the applier would reject, so that unauthenticated callers

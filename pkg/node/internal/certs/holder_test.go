@@ -146,7 +146,7 @@ func TestSingleNodeReplacesAnExpiredCA(t *testing.T) {
 			t.Log(err)
 		}
 	}
-	f := records.Found(l.Image())
+	f := records.ClusterInfo(l.Image())
 	if got := l.holder.Standing(); got != "" || f.OldCA != "" || f.NextCA != "" || l.holder.IsSelfSigned() {
 		t.Errorf("standing %q, and the rollover is not over: %+v", got, f)
 	}

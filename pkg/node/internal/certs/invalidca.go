@@ -58,7 +58,7 @@ const authorityAdvice = "check this node's clock; if it is correct and all membe
 
 // invalidCA returns the reason why the active CA is invalid, or nil.
 func (h *Holder) invalidCA() *invalidCA {
-	return checkCAAt(records.Found(h.Node.Image()).CA, h.Clock())
+	return checkCAAt(records.ClusterInfo(h.Node.Image()).CA, h.Clock())
 }
 
 // logInvalidCA logs an invalid CA that needs an operator's attention.
@@ -75,7 +75,7 @@ func (h *Holder) logInvalidCA() {
 // would expire before the current CA becomes valid. Such a clock has probably never been set, which
 // happens on machines without a clock battery.
 func (h *Holder) replacesAuthority(fault *invalidCA) bool {
-	if len(h.Node.Members()) != 1 || records.Found(h.Node.Image()).OldCA != "" {
+	if len(h.Node.Members()) != 1 || records.ClusterInfo(h.Node.Image()).OldCA != "" {
 		return false
 	}
 	return h.Clock().Add(pki.AuthorityLife).After(fault.from)
@@ -84,7 +84,7 @@ func (h *Holder) replacesAuthority(fault *invalidCA) bool {
 // CheckSigning returns an error if new tokens and certificates would be unusable. The code is
 // [store.CodeUnavailable] if this node is about to replace the CA or its own certificate.
 func (i *Issuer) CheckSigning() error {
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	fault := checkCAAt(f.CA, i.Clock())
 	if fault == nil {
 		if checkCAAt(f.OldCA, i.Clock()) != nil && !i.holder.signedBy(f.CA) {
@@ -103,7 +103,7 @@ func (i *Issuer) CheckSigning() error {
 // repeatedly: once this node has a certificate from the new CA, a later call retires the old CA.
 func (i *Issuer) replaceInvalidCA(ctx context.Context) {
 	now := i.Clock()
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	fault := checkCAAt(f.CA, now)
 	faultBefore := checkCAAt(f.OldCA, now)
 	bothValid := fault == nil && faultBefore == nil

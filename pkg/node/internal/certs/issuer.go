@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -54,7 +54,7 @@ func (i *Issuer) sign(csr []byte, id pki.Identity) (*cluster.Enrolment, mutation
 		return nil, mutation.Certificate{}, err
 	}
 
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	e := &cluster.Enrolment{
 		ClusterID:  id.ClusterID,
 		Generation: id.Generation,
@@ -90,15 +90,15 @@ func (i *Issuer) SignWithoutRecord(csr []byte, id pki.Identity, notAfter time.Ti
 	if err != nil {
 		return nil, err
 	}
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	return &cluster.Enrolment{ClusterID: id.ClusterID, Generation: id.Generation, CertPEM: certPEM, CAPEM: []byte(f.Bundle())}, nil
 }
 
 // Options configure a [Holder] and an [Issuer].
 type Options struct {
 	Node     core.Node
-	Identity *home.Identity
-	Dir      *home.Dir
+	Identity *nodedir.Identity
+	Dir      *nodedir.Dir
 	Conns    *port.Conns // open connections, closed when the peer's certificate becomes invalid
 	Log      *slog.Logger
 

@@ -53,7 +53,7 @@ func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest
 
 	i.rollover.Lock() // the CA that the token pins must not be retired before the token is recorded
 	defer i.rollover.Unlock()
-	token.Authority = pki.AuthorityID([]byte(records.Found(i.Node.Image()).CA))
+	token.Authority = pki.AuthorityID([]byte(records.ClusterInfo(i.Node.Image()).CA))
 	if req.TTL != 0 {
 		token.ExpiresAt = i.Now().Add(req.TTL)
 	}
@@ -90,7 +90,7 @@ func mirrorTokenAnswer(img *store.Image, id string, index uint64) *cluster.Token
 		return nil
 	}
 
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	a := &cluster.TokenAnswer{Index: index, Mirror: record, CA: f.CA}
 	if f.OldCA != "" && pki.AuthorityID([]byte(f.OldCA)) == record.Authority { // the token pins the previous CA, so return that CA
 		a.CA = f.OldCA

@@ -100,7 +100,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 
 	record.Voter = old.Voter
 	record.Line = old.LineOf()
-	if _, err := core.Record(ctx, i.Node, by.String(), mutation.SysCert, record); err != nil {
+	if _, err := core.CommitSystemMutation(ctx, i.Node, by.String(), mutation.SysCert, record); err != nil {
 		return nil, err
 	}
 	return e, nil
@@ -139,7 +139,7 @@ func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	span := i.TTL / renewalsSpan
 	since := store.TimeOf(i.Clock().Add(-span))
 	img := i.Node.Image()
-	active := pki.AuthorityID([]byte(records.Found(img).CA))
+	active := pki.AuthorityID([]byte(records.ClusterInfo(img).CA))
 	count := 0
 	for doc := range img.Scan(applier.CertsPrefix) {
 		var c mutation.Certificate

@@ -52,7 +52,7 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 	}
 
 	// 2. Commit the revocation.
-	index, err := core.Record(ctx, i.Node, by.String(), mutation.SysRevoke, mutation.Revoke{
+	index, err := core.CommitSystemMutation(ctx, i.Node, by.String(), mutation.SysRevoke, mutation.Revoke{
 		NodeID: c.NodeID,
 		Name:   c.Name,
 		Line:   c.LineOf(),

@@ -34,7 +34,7 @@ func (i *Issuer) Rotate(ctx context.Context, req cluster.RotateRequest, by acces
 
 	i.rollover.Lock()
 	defer i.rollover.Unlock()
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	var err error
 	switch {
 	case req.Look:
@@ -65,7 +65,7 @@ func NewestAuthority(f mutation.Found) string { return pki.AuthorityID([]byte(cm
 // have been updated.
 func (i *Issuer) addOutdatedTrusts(a *cluster.Authorities) {
 	img := i.Node.Image()
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	newest := NewestAuthority(f)
 	for doc := range img.Scan(applier.TrustsPrefix) {
 		var t mutation.TrustRecord
@@ -80,7 +80,7 @@ func (i *Issuer) addOutdatedTrusts(a *cluster.Authorities) {
 
 // authorities returns the progress of the CA rotation.
 func (i *Issuer) authorities() *cluster.Authorities {
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	a := &cluster.Authorities{Phase: cluster.CAOne, Signs: pki.AuthorityID([]byte(f.CA)), Waiting: []string{}}
 	switch {
 	case f.NextCA != "":
@@ -150,7 +150,7 @@ func (i *Issuer) AdvanceRollover(ctx context.Context) {
 // switchAuthority activates the next CA once every member trusts it. A member that did not trust it
 // yet would reject the new certificates of the other members.
 func (i *Issuer) switchAuthority(ctx context.Context) {
-	f := records.Found(i.Node.Image())
+	f := records.ClusterInfo(i.Node.Image())
 	if f.NextCA == "" || len(i.membersLackingCA(f)) > 0 {
 		return
 	}
@@ -300,6 +300,6 @@ func newestOfLines(img *store.Image) map[string]mutation.Certificate {
 }
 
 func (i *Issuer) changeAuthority(ctx context.Context, actor string, step mutation.Succession) error {
-	_, err := core.Record(ctx, i.Node, actor, mutation.SysCA, step)
+	_, err := core.CommitSystemMutation(ctx, i.Node, actor, mutation.SysCA, step)
 	return err
 }

@@ -76,7 +76,7 @@ func (h *Holder) signFor(ttl time.Duration, now time.Time) (pki.Credentials, err
 		return pki.Credentials{}, err
 	}
 
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	next, _, err := founding.Certify(ca, h.Identity, ttl, now)
 	next.CAPEM = []byte(f.Bundle())
 	return next, err

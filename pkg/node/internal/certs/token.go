@@ -98,7 +98,7 @@ func (i *Issuer) RevokeToken(ctx context.Context, id string, by access.Actor) (*
 
 // changeToken proposes a change of a token, and returns its record.
 func (i *Issuer) changeToken(ctx context.Context, id string, by access.Actor, kind mutation.Kind, change any) (*cluster.TokenAnswer, error) {
-	index, err := core.Record(ctx, i.Node, by.String(), kind, change)
+	index, err := core.CommitSystemMutation(ctx, i.Node, by.String(), kind, change)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (i *Issuer) changeToken(ctx context.Context, id string, by access.Actor, ki
 	if a := mirrorTokenAnswer(img, id, index); a != nil {
 		return a, nil
 	}
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	a := &cluster.TokenAnswer{Index: index, CA: f.CA}
 	if !img.System(applier.TokenPath(id), &a.Record) || f.ClusterID == "" {
 		return nil, store.Errorf(store.CodeConflict, "token %s was deleted in the meantime", id)

@@ -9,7 +9,7 @@ import (
 
 // CheckCluster verifies that img is a state of this node's cluster. The state may be of any age.
 func (h *Holder) CheckCluster(img *store.Image) error {
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	if f.ClusterID == "" {
 		return nil // the state does not identify a cluster yet
 	}
@@ -33,7 +33,7 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 // CheckCA verifies that this node's credentials and img trust a CA in common. One is enough, because
 // during a CA rotation either of them may be updated first. img must not be a replayed state.
 func (h *Holder) CheckCA(img *store.Image) error {
-	f := records.Found(img)
+	f := records.ClusterInfo(img)
 	if f.ClusterID != "" && !pki.Share([]byte(f.Bundle()), h.current.Load().CAPEM) {
 		return store.Errorf(store.CodeIntegrity, "%s is not this cluster's CA certificate", h.Dir.File("tls", "ca.crt"))
 	}
@@ -45,7 +45,7 @@ func (h *Holder) CheckCA(img *store.Image) error {
 func (h *Holder) trustCluster() error {
 	isReplayed := !h.Settled() // before reading the state, which may settle in between
 	c := h.current.Load()
-	f := records.Found(h.Node.Image())
+	f := records.ClusterInfo(h.Node.Image())
 	bundle := []byte(f.Bundle())
 	sameBundle := string(c.CAPEM) == string(bundle)
 	if sameBundle && c.cross == f.CrossCA {

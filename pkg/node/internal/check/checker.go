@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -30,7 +30,7 @@ const (
 // Checker checks the files of a node.
 type Checker struct {
 	ClusterID string
-	Dir       *home.Dir
+	Dir       *nodedir.Dir
 	Stores    Stores
 	Watcher   *Watcher
 	Log       *slog.Logger

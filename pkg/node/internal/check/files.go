@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -18,14 +18,14 @@ import (
 
 // checkIdentity validates node.json and compares the key and certificate files with memory.
 func (c *check) checkIdentity() {
-	_, err := c.Dir.LoadRecord("node.json", new(home.Identity))
+	_, err := c.Dir.LoadRecord("node.json", new(nodedir.Identity))
 	if err != nil {
 		c.result.Add("node.json", false, "%v", err)
 	}
 
-	c.checkKey(home.ClusterKeyFile, c.ClusterKey())
+	c.checkKey(nodedir.ClusterKeyFile, c.ClusterKey())
 	c.Credentials(func(credentials pki.Credentials) {
-		c.checkKey(home.TLSKeyFile, credentials.KeyPEM)
+		c.checkKey(nodedir.TLSKeyFile, credentials.KeyPEM)
 		c.checkContent("tls/node.crt", credentials.CertPEM)
 		c.checkContent("tls/ca.crt", credentials.CAPEM)
 	})

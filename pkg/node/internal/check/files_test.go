@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -34,7 +34,7 @@ func TestCheckCoversEveryIdentityFile(t *testing.T) {
 	l := coretest.NewLeader(t)
 	for _, name := range []string{"node.json", "cluster.key", "tls/node.key", "tls/node.crt", "tls/ca.crt"} {
 		t.Run(name, func(t *testing.T) {
-			dir := &home.Dir{Path: t.TempDir(), Disk: disk.Real{}}
+			dir := &nodedir.Dir{Path: t.TempDir(), Disk: disk.Real{}}
 			if err := dir.SaveSecrets(l.Keys, l.Credentials); err != nil {
 				t.Fatal(err)
 			}

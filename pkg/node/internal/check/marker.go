@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -22,7 +22,7 @@ var ErrNoSnapshot = errors.New("cannot take a snapshot: this node's state differ
 
 // Load returns the divergence recorded in [File], or nil if there is no such file. If the file is
 // damaged, Load returns both an error and an empty Drift.
-func Load(dir *home.Dir) (*cluster.Drift, error) {
+func Load(dir *nodedir.Dir) (*cluster.Drift, error) {
 	divergence := new(cluster.Drift)
 	found, err := dir.LoadRecord(File, divergence)
 	if !found {

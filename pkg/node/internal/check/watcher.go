@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/publish"
@@ -46,7 +46,7 @@ type Host interface {
 // Options configures a [Watcher].
 type Options struct {
 	ClusterID string
-	Dir       *home.Dir
+	Dir       *nodedir.Dir
 	Log       *slog.Logger
 	Record    func(audit.Event)
 	Stopping  <-chan struct{} // closed when the node stops

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -19,12 +19,12 @@ import (
 )
 
 // keyFile is the file in the data directory that stores the cluster keys.
-const keyFile = home.ClusterKeyFile
+const keyFile = nodedir.ClusterKeyFile
 
 // Options configure [Keys].
 type Options struct {
 	Node core.Node
-	Dir  *home.Dir
+	Dir  *nodedir.Dir
 	Log  *slog.Logger
 
 	// Fetch asks another member for a cluster key, by its ID. It may be nil.

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -24,7 +24,7 @@ import (
 // newKeys returns the Keys of a single-node cluster, in a new data directory.
 func newKeys(t *testing.T, l *coretest.Leader) *Keys {
 	t.Helper()
-	dir := &home.Dir{Path: t.TempDir(), Disk: disk.Real{}}
+	dir := &nodedir.Dir{Path: t.TempDir(), Disk: disk.Real{}}
 	if err := dir.SaveSecrets(l.Keys, l.Credentials); err != nil {
 		t.Fatal(err)
 	}

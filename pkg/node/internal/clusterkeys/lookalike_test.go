@@ -31,7 +31,7 @@ func withLookalikes(t *testing.T, doc *store.Doc, keyIDs ...string) []byte {
 		items = append(items, fmt.Sprintf(`{"private_key": {"ciphertext": "x", "enc": "x", "key_id": %q, "nonce": "x"}}`, id))
 	}
 	ref, _ := store.ParsePath(doc.Path)
-	decoded, err := complete.Stored(ref, bytes.Replace(doc.Bytes, []byte(placeholder), []byte(`"x_extra": [`+strings.Join(items, ",")+`]`), 1))
+	decoded, err := complete.DecodeStored(ref, bytes.Replace(doc.Bytes, []byte(placeholder), []byte(`"x_extra": [`+strings.Join(items, ",")+`]`), 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestLookalikesAreRefusedUnlessStoredAndDoNotStopARekey(t *testing.T) {
 	tenant, oldKey, otherKey := store.TenantPath("acme"), store.ClientPath("acme", "old-key"), store.ClientPath("acme", "other-key")
 	wantRefused := func(want bool, img *store.Image, what, path string, b []byte) {
 		t.Helper()
-		_, err := complete.Accept(img, []mutation.StageDoc{{Path: path, Bytes: b}})
+		_, err := complete.ValidateStaged(img, []mutation.StageDoc{{Path: path, Bytes: b}})
 		refusal, _ := errors.AsType[*store.Error](err)
 		refused := refusal != nil && strings.HasSuffix(refusal.Fields[0].Path, "x_extra[0].private_key")
 		if refused != want || (!want && err != nil) {

@@ -36,7 +36,7 @@ func (k *Keys) RequestKey(img *store.Image) (pki.RequestKey, error) {
 
 func (k *Keys) openRequestKey(img *store.Image) (pki.RequestKey, error) {
 	var none pki.RequestKey
-	found := records.Found(img)
+	found := records.ClusterInfo(img)
 	if found.ClusterID == "" {
 		return none, propose.NotProposed("the cluster is not initialized yet")
 	}
@@ -64,7 +64,7 @@ func (k *Keys) openRequestKey(img *store.Image) (pki.RequestKey, error) {
 
 // sealRequestKey returns the encrypted request key, or nil if the cluster already stores it.
 func (k *Keys) sealRequestKey(img *store.Image, under pki.ClusterKey) (*store.Sealed, error) {
-	found := records.Found(img)
+	found := records.ClusterInfo(img)
 	if found.RequestKey != nil {
 		return nil, nil
 	}

@@ -73,7 +73,7 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 		return []string{"a restore is in progress"}, nil
 	}
 
-	keyID, relabeled := records.Found(img).KeyID, false
+	keyID, relabeled := records.ClusterInfo(img).KeyID, false
 	namesAnotherKey := func(l lookalike.Field) bool { return l.Value.KeyID != keyID }
 	for doc := range img.Scan("tenants/") {
 		if !slices.ContainsFunc(lookalike.Find(doc.Path, doc.Bytes), namesAnotherKey) {
@@ -149,7 +149,7 @@ func (c *Call) relabelLookalikes(ctx context.Context, doc *store.Doc, keyID stri
 
 // ProposeResealed proposes a batch of re-encrypted values. It waits while a restore commits.
 func (c *Call) ProposeResealed(ctx context.Context, batch *mutation.Rewrap) propose.Outcome {
-	change, err := records.Change(mutation.SysRewrap, batch)
+	change, err := records.NewSystemMutation(mutation.SysRewrap, batch)
 	if err != nil {
 		return propose.Outcome{Err: err}
 	}
@@ -221,7 +221,7 @@ func (k *Keys) resealDoc(img *store.Image, doc *store.Doc, oldKey string, sealin
 func (k *Keys) resealValue(img *store.Image, doc *store.Doc, value store.Sealed, sealingKey pki.ClusterKey) (fresh store.Sealed, err error) {
 	// 1. The cluster's own secrets. Try each label, since only the right one decrypts the value.
 	if strings.HasPrefix(doc.Path, store.SystemPrefix) {
-		clusterID := records.Found(img).ClusterID
+		clusterID := records.ClusterInfo(img).ClusterID
 		for _, label := range []string{records.AuthorityLabel, records.RequestKeyLabel} {
 			fresh, err = k.reseal(value, sealingKey, label, clusterID)
 			if err == nil {

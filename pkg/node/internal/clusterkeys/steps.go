@@ -67,7 +67,7 @@ func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces strin
 
 // Step proposes one step of a cluster key rotation.
 func (c *Call) Step(ctx context.Context, step mutation.Rekey) error {
-	index, err := core.Record(ctx, c.Keys.node, c.Actor, mutation.SysRekey, step)
+	index, err := core.CommitSystemMutation(ctx, c.Keys.node, c.Actor, mutation.SysRekey, step)
 	c.index = max(c.index, index)
 	return err
 }

@@ -181,7 +181,7 @@ func (c *Clock) AtMost(command store.Time) store.Time {
 // wrong. It returns 0 if the difference is within [complete.MaxAhead].
 func (c *Clock) Ahead(command store.Time) time.Duration {
 	now := c.ForCommand()
-	if complete.Real(command, now) == command {
+	if complete.DocumentTime(command, now) == command {
 		return 0
 	}
 	return command.Std().Sub(now.Std())

@@ -9,10 +9,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Advise adds a hint to the error for a rejected OAuth client. The hint lists the commands that
+// AddClientHint adds a hint to the error for a rejected OAuth client. The hint lists the commands that
 // create the missing scopes and relax the tenant's policy. The applier's errors contain no such
 // hint.
-func (r *PendingRequest) Advise(img *store.Image, c *Completion, err error) error {
+func (r *PendingRequest) AddClientHint(img *store.Image, c *Completion, err error) error {
 	var refusal *store.Error
 	if !errors.As(err, &refusal) || refusal.Code != store.CodeInvalid || refusal.Hint != "" || c == nil || c.Command == nil {
 		return err

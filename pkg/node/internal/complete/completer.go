@@ -56,7 +56,7 @@ func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request
 	}
 	if !req.NoTime {
 		// Use command time, which keeps advancing even if the leader's clock is behind.
-		r.asked = now - store.Time(max(req.AgeUS, 0))
+		r.firstSentAt = now - store.Time(max(req.AgeUS, 0))
 	}
 	return r, nil
 }
@@ -79,10 +79,10 @@ func Level(img *store.Image) uint32 { return max(img.Counters().Level, mutation.
 // exceeds the clock skew that is allowed between two leaders.
 const MaxAhead = store.Duration(time.Minute)
 
-// Real returns the time that a command writes into documents, and from which lifetimes are
+// DocumentTime returns the time that a command writes into documents, and from which lifetimes are
 // measured. This is normally the command's timestamp. If a wrong clock has pushed the timestamp
-// more than [MaxAhead] into the future, Real returns clock instead.
-func Real(command, clock store.Time) store.Time {
+// more than [MaxAhead] into the future, DocumentTime returns clock instead.
+func DocumentTime(command, clock store.Time) store.Time {
 	if command > clock.Add(MaxAhead) {
 		return clock
 	}

@@ -32,7 +32,7 @@ func IssuersOf(docs []mutation.StageDoc) Issuers {
 		var tenant struct {
 			Issuer string `json:"issuer"`
 		}
-		_ = json.Unmarshal(d.Bytes, &tenant) // a deleted tenant has no document; Accept reports malformed ones
+		_ = json.Unmarshal(d.Bytes, &tenant) // a deleted tenant has no document; ValidateStaged reports malformed ones
 		all.slugs = append(all.slugs, ref.Tenant)
 		all.bySlug[ref.Tenant] = tenant.Issuer
 	}

@@ -49,7 +49,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	tenant := img.Get(store.TenantPath(owner))
 	policy := KeyPolicy(tenant)
 	cached := CachedKeySetsOf(img).For(owner)
-	r.taken = 0
+	r.keysUsed = 0
 	r.sealingKey, err = r.completer.Keys.SealingKey(img)
 	if err != nil {
 		return nil, err
@@ -205,12 +205,12 @@ func (r *PendingRequest) addMissingKey(keys *[]store.Key, tenant, alg, state str
 		return nil
 	}
 
-	k, err := r.signingKey(r.taken, tenant, alg)
+	k, err := r.signingKey(r.keysUsed, tenant, alg)
 	if err != nil {
 		return err
 	}
 
-	r.taken++
+	r.keysUsed++
 	k.State = state
 	k.CreatedAt = now
 	k.PublishedAt = now

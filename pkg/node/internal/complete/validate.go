@@ -17,7 +17,7 @@ const (
 	maxDocuments = 8_000_000
 
 	// StoredLevel is the lowest cluster level at which a restore accepts archived documents that
-	// [Accept] would reject.
+	// [ValidateStaged] would reject.
 	StoredLevel = 3
 
 	// sizeReserve is the room, in bytes, for the revision numbers that the applier adds.
@@ -28,13 +28,13 @@ const (
 	rotationReserve = 24 << 10
 )
 
-// Accept validates documents before they enter the log. Every document must pass through it: the
+// ValidateStaged validates documents before they enter the log. Every document must pass through it: the
 // applier checks few fields, and other versions could not read an archive with invalid ones. Errors
 // that the stored document already has are ignored, so that they do not block other changes.
 //
-// The returned [Need] is set even if there is an error.
-func Accept(img *store.Image, docs []mutation.StageDoc) (Need, error) {
-	need := Need{Level: Level(img)}
+// The returned [RequiredLevel] is set even if there is an error.
+func ValidateStaged(img *store.Image, docs []mutation.StageDoc) (RequiredLevel, error) {
+	need := RequiredLevel{Level: Level(img)}
 	var errs []store.Field
 	for _, d := range docs {
 		if d.Bytes == nil {
@@ -60,8 +60,8 @@ func Accept(img *store.Image, docs []mutation.StageDoc) (Need, error) {
 	return need, checkCount(img, docs, maxDocuments)
 }
 
-// Need is a required cluster level and the field that requires it, such as "protected of tenant/acme".
-type Need struct {
+// RequiredLevel is a required cluster level and the field that requires it, such as "protected of tenant/acme".
+type RequiredLevel struct {
 	Level   uint32
 	Because string
 
@@ -76,7 +76,7 @@ const maxBoundRaise = 5
 
 // CheckRaise returns an error if the caller may not raise the cluster to the level. Raising it prevents a
 // downgrade, which is not for one tenant to decide. boundSlug is the caller's tenant, or "".
-func (n Need) CheckRaise(img *store.Image, boundSlug string) error {
+func (n RequiredLevel) CheckRaise(img *store.Image, boundSlug string) error {
 	if boundSlug == "" || n.Level <= max(Level(img), maxBoundRaise) {
 		return nil
 	}
@@ -86,14 +86,14 @@ func (n Need) CheckRaise(img *store.Image, boundSlug string) error {
 
 // add raises n, if necessary, to the cluster level that document b needs. The parameter was is the
 // stored version of the document, or nil. decoded is the decoded form of b, or nil if b is invalid.
-func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
+func (n *RequiredLevel) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if n.Level == mutation.Level {
 		return
 	}
 	if decoded == nil {
-		stored, err := Stored(ref, b)
+		stored, err := DecodeStored(ref, b)
 		if err != nil {
-			return // Accept reports the error
+			return // ValidateStaged reports the error
 		}
 		decoded = stored
 	}
@@ -123,9 +123,9 @@ func endsSecret(was *store.Doc, next store.Client) bool {
 	return len(next.EndedSecrets) > 0
 }
 
-// Stored decodes a stored or archived document without validating it. It returns a *store.Tenant,
+// DecodeStored decodes a stored or archived document without validating it. It returns a *store.Tenant,
 // *store.Client, *store.Scope or *store.Keyset.
-func Stored(ref store.Ref, b []byte) (any, error) {
+func DecodeStored(ref store.Ref, b []byte) (any, error) {
 	doc := &store.Doc{Path: ref.Path(), Bytes: b}
 	switch ref.Kind {
 	case kinds.Tenant:

@@ -234,7 +234,7 @@ func TestNumberOfDocumentsIsLimited(t *testing.T) {
 	}
 }
 
-// The revisions that the applier adds can take a stored document beyond the size that Accept allows.
+// The revisions that the applier adds can take a stored document beyond the size that ValidateStaged allows.
 func TestAcceptRefusesALookalikeInAFullDocument(t *testing.T) {
 	path := store.ClientPath("acme", "web")
 	document := func(field string) []byte {
@@ -247,7 +247,7 @@ func TestAcceptRefusesALookalikeInAFullDocument(t *testing.T) {
 	img, _ := tx.Freeze(1, 1)
 
 	for field, want := range map[string]error{"other": nil, "private_key": store.ErrInvalid} {
-		if _, err := Accept(img, []mutation.StageDoc{{Path: path, Bytes: document(field)}}); !errors.Is(err, want) {
+		if _, err := ValidateStaged(img, []mutation.StageDoc{{Path: path, Bytes: document(field)}}); !errors.Is(err, want) {
 			t.Errorf("Accept(%s) = %v, want %v", field, err, want)
 		}
 	}
@@ -255,7 +255,7 @@ func TestAcceptRefusesALookalikeInAFullDocument(t *testing.T) {
 
 // The reason is shown to users, who do not know the field that apply adds.
 func TestAcceptNamesApplyAsTheReasonForItsLevel(t *testing.T) {
-	var need Need
+	var need RequiredLevel
 	need.add(store.Ref{Kind: "tenant", Name: "acme"}, nil, nil, &store.Tenant{Applied: &store.Applied{Owner: "git"}})
 	if need.Level != 2 || need.Because != "applying manifests" {
 		t.Errorf("need = %+v, want level 2 because of applying manifests", need)

@@ -77,9 +77,9 @@ type Levels interface {
 	Check(ctx context.Context, to uint32, because string) error
 }
 
-// Reach raises the cluster level to at least the given level. A dry run only checks that
+// RaiseLevel raises the cluster level to at least the given level. A dry run only checks that
 // this is possible.
-func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
+func RaiseLevel(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
 	if dryRun {
 		return levels.Check(ctx, to, because)
 	}
@@ -94,11 +94,11 @@ func RaisedSince(node Node, before *store.Image) uint32 {
 	return 0
 }
 
-// ReachRecord tries to raise the cluster to the level at which revocations are recorded,
-// and stores the result in effects. A dry run only checks that this is possible. ReachRecord
+// RaiseLevelForRevocations tries to raise the cluster to the level at which revocations are recorded,
+// and stores the result in effects. A dry run only checks that this is possible. RaiseLevelForRevocations
 // returns no error, because a revocation takes effect even if it cannot be recorded. The parameter
 // because names the object whose credential is revoked.
-func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool, effects *cluster.SideEffects) (reached bool) {
+func RaiseLevelForRevocations(ctx context.Context, levels Levels, because string, dryRun bool, effects *cluster.SideEffects) (reached bool) {
 	// Leave the caller at least half of its time for the revocation itself.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -106,7 +106,7 @@ func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool
 		defer cancel()
 	}
 
-	if Reach(ctx, levels, revocation.Level, "recording a revocation of "+because, dryRun) != nil {
+	if RaiseLevel(ctx, levels, revocation.Level, "recording a revocation of "+because, dryRun) != nil {
 		effects.RevocationUnrecorded = true
 		return false
 	}
@@ -114,9 +114,9 @@ func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool
 	return true
 }
 
-// Record commits a single system mutation and returns its log index.
-func Record(ctx context.Context, node Node, actor string, kind mutation.Kind, value any) (index uint64, err error) {
-	change, err := records.Change(kind, value)
+// CommitSystemMutation commits a single system mutation and returns its log index.
+func CommitSystemMutation(ctx context.Context, node Node, actor string, kind mutation.Kind, value any) (index uint64, err error) {
+	change, err := records.NewSystemMutation(kind, value)
 	if err != nil {
 		return 0, err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -28,7 +28,7 @@ import (
 // Leader is the only node of a new cluster. It leads until the test ends, and applies each command
 // immediately to an in-memory state.
 type Leader struct {
-	Identity    *home.Identity
+	Identity    *nodedir.Identity
 	Credentials pki.Credentials
 	Keys        pki.Keyring
 
@@ -105,7 +105,7 @@ func (l *Leader) PutSystem(path string, value any) {
 // PutRecord applies one mutation of a kind.
 func (l *Leader) PutRecord(kind mutation.Kind, value any) {
 	l.t.Helper()
-	change, err := records.Change(kind, value)
+	change, err := records.NewSystemMutation(kind, value)
 	if err != nil {
 		l.t.Fatal(err)
 	}

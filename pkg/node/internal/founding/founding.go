@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -33,7 +33,7 @@ type Record struct {
 
 // Mutations returns the mutations of the first command.
 func (r *Record) Mutations() ([]mutation.Mutation, error) {
-	found, err := records.Change(mutation.SysFound, r.Found)
+	found, err := records.NewSystemMutation(mutation.SysFound, r.Found)
 	if err != nil {
 		return nil, err
 	}
@@ -41,14 +41,14 @@ func (r *Record) Mutations() ([]mutation.Mutation, error) {
 	mutations := []mutation.Mutation{found}
 
 	if r.Keep != nil {
-		keep, err := records.Change(mutation.SysRekey, r.Keep)
+		keep, err := records.NewSystemMutation(mutation.SysRekey, r.Keep)
 		if err != nil {
 			return nil, err
 		}
 		mutations = append(mutations, keep)
 	}
 
-	certificate, err := records.Change(mutation.SysCert, r.Certificate)
+	certificate, err := records.NewSystemMutation(mutation.SysCert, r.Certificate)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (r *Record) Mutations() ([]mutation.Mutation, error) {
 }
 
 // Begin creates a cluster in a data directory. All files are synced before it returns.
-func Begin(d *home.Dir, name string, certTTL time.Duration, now time.Time) (*home.Identity, *Record, error) {
+func Begin(d *nodedir.Dir, name string, certTTL time.Duration, now time.Time) (*nodedir.Identity, *Record, error) {
 	ring, err := clusterKeys(d)
 	if err != nil {
 		return nil, nil, err
@@ -78,8 +78,8 @@ func Begin(d *home.Dir, name string, certTTL time.Duration, now time.Time) (*hom
 }
 
 // End records in the data directory that the cluster's first command has been applied.
-func End(d *home.Dir, id *home.Identity) error {
-	if err := d.SavePhase(id, home.PhaseMember); err != nil {
+func End(d *nodedir.Dir, id *nodedir.Identity) error {
+	if err := d.SavePhase(id, nodedir.PhaseMember); err != nil {
 		return err
 	}
 	// Remove the record last, because a restart needs it while node.json is in the founding phase.
@@ -90,9 +90,9 @@ func End(d *home.Dir, id *home.Identity) error {
 // never replaced, because the file may be the only copy: either an operator supplied it to restore
 // an archive, or an interrupted first start created it. If the file has two keys, the cluster starts
 // in the middle of a key rotation.
-func clusterKeys(d *home.Dir) (pki.Keyring, error) {
-	path := d.File(home.ClusterKeyFile)
-	b, _, err := d.ReadKey(home.ClusterKeyFile)
+func clusterKeys(d *nodedir.Dir) (pki.Keyring, error) {
+	path := d.File(nodedir.ClusterKeyFile)
+	b, _, err := d.ReadKey(nodedir.ClusterKeyFile)
 	if errors.Is(err, os.ErrNotExist) {
 		key, err := pki.NewClusterKey()
 		return pki.NewKeyring(key), err
@@ -111,14 +111,14 @@ func clusterKeys(d *home.Dir) (pki.Keyring, error) {
 
 // NewCluster returns the identity and credentials of a new cluster's only node, and the cluster's
 // Record, whose secrets are encrypted with ring. It writes nothing.
-func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.Time) (*home.Identity, pki.Credentials, *Record, error) {
-	id := &home.Identity{
+func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.Time) (*nodedir.Identity, pki.Credentials, *Record, error) {
+	id := &nodedir.Identity{
 		FormatVersion: store.FormatVersion,
 		NodeID:        uuid.NewString(),
 		Name:          name,
 		ClusterID:     uuid.NewString(),
 		Generation:    1,
-		Phase:         home.PhaseFounding,
+		Phase:         nodedir.PhaseFounding,
 		Voter:         true,
 	}
 
@@ -155,7 +155,7 @@ func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.T
 
 // Certify generates a TLS key for a node and issues its certificate with ca. It also returns the
 // certificate's record for the replicated state.
-func Certify(ca *pki.Authority, id *home.Identity, ttl time.Duration, now time.Time) (c pki.Credentials, record mutation.Certificate, err error) {
+func Certify(ca *pki.Authority, id *nodedir.Identity, ttl time.Duration, now time.Time) (c pki.Credentials, record mutation.Certificate, err error) {
 	csr, signer, err := pki.NewCSR(id.Name)
 	if err != nil {
 		return c, record, err
@@ -186,7 +186,7 @@ func Certify(ca *pki.Authority, id *home.Identity, ttl time.Duration, now time.T
 
 // newClusterRecord returns the record of the cluster itself. It contains the CA key and a new key
 // for request digests, both encrypted with the cluster key.
-func newClusterRecord(ca *pki.Authority, key pki.ClusterKey, id *home.Identity) (mutation.Found, error) {
+func newClusterRecord(ca *pki.Authority, key pki.ClusterKey, id *nodedir.Identity) (mutation.Found, error) {
 	private, err := ca.PrivateKey()
 	if err != nil {
 		return mutation.Found{}, err

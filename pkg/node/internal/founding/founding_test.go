@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/files"
@@ -18,7 +18,7 @@ import (
 // it.
 func TestBootstrapKeepsAnExistingClusterKey(t *testing.T) {
 	dir := t.TempDir()
-	d := &home.Dir{Path: dir, Disk: disk.Real{}}
+	d := &nodedir.Dir{Path: dir, Disk: disk.Real{}}
 	key, err := pki.NewClusterKey()
 	if err != nil {
 		t.Fatal(err)

@@ -102,7 +102,7 @@ func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 	}
 
 	// 3. Propose the new level.
-	change, err := records.Change(mutation.SysLevel, mutation.Raise{Level: to})
+	change, err := records.NewSystemMutation(mutation.SysLevel, mutation.Raise{Level: to})
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -20,25 +20,25 @@ import (
 type Applicant struct {
 	Name   string
 	Voter  bool // join as a voter
-	Dir    *home.Dir
+	Dir    *nodedir.Dir
 	Joiner Joiner
 	Log    *slog.Logger
 }
 
 // ApplicantFile stores the identity that an applicant requests.
-const ApplicantFile = home.JoiningFile
+const ApplicantFile = nodedir.JoiningFile
 
 // wantedIdentity is the identity that a joining node requests. It is kept on disk until the
 // cluster's response is saved. A join token is valid for only one TLS key, so a retry after a crash
 // must use the same key.
 type wantedIdentity struct {
-	NodeID string         `json:"node_id"`
-	Name   string         `json:"name"`
-	Key    home.StoredKey `json:"key"`
+	NodeID string            `json:"node_id"`
+	Name   string            `json:"name"`
+	Key    nodedir.StoredKey `json:"key"`
 }
 
 // ApplicantName returns the node name of an unfinished join in dir, or "" if there is none.
-func ApplicantName(dir *home.Dir) string {
+func ApplicantName(dir *nodedir.Dir) string {
 	var wanted wantedIdentity
 	found, err := dir.LoadRecord(ApplicantFile, &wanted)
 	if !found || err != nil {
@@ -49,7 +49,7 @@ func ApplicantName(dir *home.Dir) string {
 
 // Enrol obtains a certificate from the cluster and saves it with the cluster key and the node's
 // identity. It does not make the node a member.
-func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
+func (a Applicant) Enrol(ctx context.Context) (*nodedir.Identity, error) {
 	// 1. Request a certificate.
 	wanted, csr, err := a.wantedIdentity()
 	if err != nil {
@@ -79,11 +79,11 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 		return nil, err
 	}
 
-	id := &home.Identity{
+	id := &nodedir.Identity{
 		FormatVersion: store.FormatVersion,
 		NodeID:        wanted.NodeID,
 		Name:          wanted.Name,
-		Phase:         home.PhaseJoining,
+		Phase:         nodedir.PhaseJoining,
 		Voter:         a.Voter,
 		ClusterID:     answer.ClusterID,
 		Generation:    certified.Generation,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -19,7 +19,7 @@ import (
 // A joining node keeps its ID and key across retries, unless its name changes or its
 // saved record is damaged.
 func TestJoiningNodeGetsANewIdentityAfterARename(t *testing.T) {
-	dir, err := home.Open(disk.Or(nil), filepath.Join(t.TempDir(), "n2"), false)
+	dir, err := nodedir.Open(disk.Or(nil), filepath.Join(t.TempDir(), "n2"), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen
 			WithHint("see: cpctl cluster autoremove")
 	}
 
-	return core.Record(ctx, m.Node, by.String(), mutation.SysAutoremove, a)
+	return core.CommitSystemMutation(ctx, m.Node, by.String(), mutation.SysAutoremove, a)
 }
 
 // checkAutoremove rejects settings that could remove restarting members, or all members.

@@ -29,7 +29,7 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 		return nil, err
 	}
 
-	if _, err := core.Record(ctx, m.Node, leaving.Actor, mutation.SysRevoke, revocation(leaving.Leave)); err != nil {
+	if _, err := core.CommitSystemMutation(ctx, m.Node, leaving.Actor, mutation.SysRevoke, revocation(leaving.Leave)); err != nil {
 		return nil, err
 	}
 

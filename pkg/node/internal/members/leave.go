@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -26,10 +26,10 @@ func (m *Membership) HoldDeparture() (release func()) {
 // end stops a node that is no longer a member. It saves the reason in the data directory to prevent
 // a restart, because the node's data is stale and the members reject it.
 func (m *Membership) end(reason error) {
-	phase := home.PhaseRemoved
+	phase := nodedir.PhaseRemoved
 	text := strings.TrimPrefix(reason.Error(), ErrRemoved.Error()+": ")
 	if wasToldToLeave(reason) {
-		phase = home.PhaseLeft
+		phase = nodedir.PhaseLeft
 		text = strings.TrimPrefix(text, ErrLeft.Error()+": ")
 		if who, ok := errtext.CutNodeLeft(text); ok { // keep only who asked; ErrLeft already says that the node left
 			text = "as " + who
@@ -56,7 +56,7 @@ func wasToldToLeave(reason error) bool {
 }
 
 // howToRejoin returns the hint for a node that is no longer a member.
-func howToRejoin(d *home.Dir) string {
+func howToRejoin(d *nodedir.Dir) string {
 	return "its data is out of date. To rejoin as a new member with any unused name,\n" +
 		"move the contents of its data directory aside (" + d.Path + "),\n" +
 		"and start the node with --join (over the network, add --token-file; see: cpctl token create --help)"
@@ -64,12 +64,12 @@ func howToRejoin(d *home.Dir) string {
 
 // CheckNotGone refuses to start a node that is no longer a member. id is nil in an empty
 // directory.
-func CheckNotGone(d *home.Dir, id *home.Identity) error {
+func CheckNotGone(d *nodedir.Dir, id *nodedir.Identity) error {
 	switch {
 	case id == nil:
-	case id.Phase == home.PhaseLeft:
+	case id.Phase == nodedir.PhaseLeft:
 		return store.Errorf(store.CodeRefused, "node %q has left cluster %s: %s", id.Name, id.ClusterID, id.Gone).WithHint("%s", howToRejoin(d))
-	case id.Phase == home.PhaseRemoved:
+	case id.Phase == nodedir.PhaseRemoved:
 		return fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "node %q of cluster %s: %s", id.Name, id.ClusterID, id.Gone).WithHint("%s", howToRejoin(d)))
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -36,8 +36,8 @@ type MembershipOptions struct {
 	Raft     RaftState
 	Peers    core.Peers
 	Members  *Members
-	Dir      *home.Dir
-	Identity *home.Identity
+	Dir      *nodedir.Dir
+	Identity *nodedir.Identity
 	Log      *slog.Logger
 
 	// Joiner is required only while the node is joining.

@@ -182,7 +182,7 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 // promoteNow promotes a member that is ready.
 func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64, by access.Actor) (*cluster.Promotion, error) {
 	if !m.wantsVote(member) {
-		if _, err := core.Record(ctx, m.Node, by.String(), mutation.SysVote, mutation.Vote{NodeID: member.ID}); err != nil {
+		if _, err := core.CommitSystemMutation(ctx, m.Node, by.String(), mutation.SysVote, mutation.Vote{NodeID: member.ID}); err != nil {
 			return nil, err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -40,12 +40,12 @@ func (n *fakeNode) LastHeard(nodeID string) (cluster.Progress, bool) {
 // running while another member responds. If none does, it stops, but can be started
 // again.
 func TestRemovalReportedByOneMemberIsNotFinal(t *testing.T) {
-	dir, err := home.Open(disk.Or(nil), filepath.Join(t.TempDir(), "n1"), false)
+	dir, err := nodedir.Open(disk.Or(nil), filepath.Join(t.TempDir(), "n1"), false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	self := &home.Identity{FormatVersion: store.FormatVersion, NodeID: "n1-id", Name: "n1", Phase: home.PhaseMember}
+	self := &nodedir.Identity{FormatVersion: store.FormatVersion, NodeID: "n1-id", Name: "n1", Phase: nodedir.PhaseMember}
 	if err := dir.Save(self); err != nil {
 		t.Fatal(err)
 	}

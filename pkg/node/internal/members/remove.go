@@ -131,14 +131,14 @@ func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluste
 // decide commits a removal to the log. If the node is not in the Raft configuration, the same entry
 // revokes its certificates and so completes the removal.
 func (m *Members) decide(ctx context.Context, req cluster.RemoveRequest, actor string, leave mutation.Leave) error {
-	change, err := records.Change(mutation.SysLeave, leave)
+	change, err := records.NewSystemMutation(mutation.SysLeave, leave)
 	if err != nil {
 		return err
 	}
 
 	changes := []mutation.Mutation{change}
 	if !isMember(m.Node.Members(), leave.NodeID) {
-		revoke, err := records.Change(mutation.SysRevoke, revocation(leave))
+		revoke, err := records.NewSystemMutation(mutation.SysRevoke, revocation(leave))
 		if err != nil {
 			return err
 		}
@@ -179,7 +179,7 @@ func (m *Members) recordRefusal(ctx context.Context, req cluster.RemoveRequest, 
 		return err
 	}
 
-	answer, changeErr := records.Change(mutation.SysAnswer, mutation.Answered{Refusal: refusal})
+	answer, changeErr := records.NewSystemMutation(mutation.SysAnswer, mutation.Answered{Refusal: refusal})
 	if changeErr != nil {
 		return changeErr
 	}

@@ -84,7 +84,7 @@ func New(o Options) *Proposer {
 
 // Suspend rejects all queued commands, and new ones until Resume. The node calls it when it loses
 // leadership.
-func (p *Proposer) Suspend() { p.refuse(p.hold(), errNotLeading) }
+func (p *Proposer) Suspend() { p.refuse(p.suspend(), errNotLeading) }
 
 // SetBack commits a command that sets the cluster time back. Other commands are rejected meanwhile,
 // because their later timestamps would undo the change. The function newest returns the time of the
@@ -156,7 +156,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 		pr.time = c.Time
 		if c.ID == "" {
 			// A command without a request ID may carry a time that is earlier than its queue timestamp
-			// (see complete.Real), so order it by the queue timestamp.
+			// (see complete.DocumentTime), so order it by the queue timestamp.
 			pr.time = now
 		}
 		return pr.encode(c)
@@ -170,7 +170,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 
 	// 2. Wait for room in the queue.
 	select {
-	case p.room <- struct{}{}:
+	case p.slots <- struct{}{}:
 	case <-ctx.Done():
 		return NotProposed("the leader is busy")
 	case <-p.quit:
@@ -179,7 +179,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 	queued := false
 	defer func() {
 		if !queued { // free the slot in the queue, even after a panic
-			<-p.room
+			<-p.slots
 		}
 	}()
 
@@ -250,7 +250,7 @@ func (p *Proposer) Run() {
 		}()
 	}
 
-	p.refuse(p.hold(), NotProposed("this node is stopping"))
+	p.refuse(p.suspend(), NotProposed("this node is stopping"))
 	p.pending.Wait()
 }
 
@@ -273,7 +273,7 @@ func (p *Proposer) batch(inFlight chan struct{}) []*proposal {
 
 	for {
 		select {
-		case <-p.some:
+		case <-p.ready:
 		case <-p.quit:
 			return nil
 		}

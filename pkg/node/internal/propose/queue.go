@@ -14,22 +14,22 @@ import (
 // and needs a new timestamp, if one with the same or a later timestamp was already dequeued.
 type queue struct {
 	clock func() store.Time
-	room  chan struct{} // semaphore with one token per waiting command
-	some  chan struct{} // signals that commands are ready to be dequeued
+	slots chan struct{} // semaphore with one token per waiting command
+	ready chan struct{} // signals that commands are ready to be dequeued
 
-	mu      sync.Mutex
-	held    bool       // new commands are rejected, usually because this node is not the leader
-	given   store.Time // the latest timestamp issued
-	left    store.Time // the latest timestamp dequeued
-	waiting []*proposal
+	mu           sync.Mutex
+	suspended    bool       // new commands are rejected, usually because this node is not the leader
+	lastIssued   store.Time // the latest timestamp issued
+	lastDequeued store.Time // the latest timestamp dequeued
+	waiting      []*proposal
 
-	inFlight int           // dequeued commands that have no outcome yet
-	holds    int           // number of times the queue was suspended
-	idle     chan struct{} // closed when no command is in flight; nil if there is no waiter
+	inFlight    int           // dequeued commands that have no outcome yet
+	suspensions int           // number of times the queue was suspended
+	idle        chan struct{} // closed when no command is in flight; nil if there is no waiter
 }
 
 func newQueue(clock func() store.Time) *queue {
-	return &queue{clock: clock, held: true, room: make(chan struct{}, waitingCommands), some: make(chan struct{}, 1)}
+	return &queue{clock: clock, suspended: true, slots: make(chan struct{}, waitingCommands), ready: make(chan struct{}, 1)}
 }
 
 // Now returns a unique, increasing timestamp. It is the clock's time unless the clock has not
@@ -41,8 +41,8 @@ func (q *queue) Now() store.Time {
 }
 
 func (q *queue) next() store.Time {
-	q.given = max(q.clock(), q.given+1)
-	return q.given
+	q.lastIssued = max(q.clock(), q.lastIssued+1)
+	return q.lastIssued
 }
 
 // Resume starts accepting commands, once this node is the leader and has applied all earlier
@@ -55,9 +55,9 @@ func (q *queue) Resume(t store.Time) {
 }
 
 func (q *queue) resume(t store.Time) {
-	q.held = false
-	q.given = t
-	q.left = t
+	q.suspended = false
+	q.lastIssued = t
+	q.lastDequeued = t
 }
 
 // resumeAfter calls Resume unless the queue has been suspended again in the meantime. The parameter
@@ -65,7 +65,7 @@ func (q *queue) resume(t store.Time) {
 func (q *queue) resumeAfter(hold int, t store.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.holds == hold {
+	if q.suspensions == hold {
 		q.resume(t)
 	}
 }
@@ -75,14 +75,14 @@ func (q *queue) resumeAfter(hold int, t store.Time) {
 func (q *queue) drain() (waited []*proposal, hold int, idle <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.held {
+	if q.suspended {
 		return nil, 0, nil, errNotLeading
 	}
 	waited = q.holdBack()
 	q.idle = make(chan struct{})
 	idle = q.idle
 	q.noteIdle()
-	return waited, q.holds, idle, nil
+	return waited, q.suspensions, idle, nil
 }
 
 // noteIdle closes the channel returned by drain if no command is in flight.
@@ -93,9 +93,9 @@ func (q *queue) noteIdle() {
 	}
 }
 
-// hold suspends the queue until Resume. It removes and returns the waiting commands, because their
+// suspend suspends the queue until Resume. It removes and returns the waiting commands, because their
 // timestamps may precede those of the next leader.
-func (q *queue) hold() []*proposal {
+func (q *queue) suspend() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.holdBack()
@@ -103,25 +103,25 @@ func (q *queue) hold() []*proposal {
 
 func (q *queue) holdBack() []*proposal {
 	waited := q.waiting
-	q.held = true
-	q.holds++
+	q.suspended = true
+	q.suspensions++
 	q.waiting = nil
 	for range waited {
-		<-q.room
+		<-q.slots
 	}
 	return waited
 }
 
-// put enqueues a command. The caller must hold a token from q.room. If the command's timestamp is
+// put enqueues a command. The caller must hold a token from q.slots. If the command's timestamp is
 // too old, or was issued before the cluster time was set back, put does not enqueue the command and
 // returns true. The function admit is called in enqueue order and may reject the command.
 func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.held:
+	case q.suspended:
 		return false, errNotLeading
-	case pr.time <= q.left, pr.time > q.given:
+	case pr.time <= q.lastDequeued, pr.time > q.lastIssued:
 		return true, nil
 	}
 
@@ -132,7 +132,7 @@ func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 func (q *queue) putLast(pr *proposal, build func(store.Time) error, admit func() error) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.held {
+	if q.suspended {
 		return errNotLeading
 	}
 	if err := build(q.next()); err != nil {
@@ -150,7 +150,7 @@ func (q *queue) add(pr *proposal, admit func() error) error {
 	return nil
 }
 
-func (q *queue) wake() { loop.Wake(q.some) }
+func (q *queue) wake() { loop.Wake(q.ready) }
 
 // take dequeues the oldest commands that fit into one entry, or a single oversized command. It
 // returns nil if the queue is empty or too many commands are in flight. In the latter case,
@@ -183,11 +183,11 @@ func (q *queue) take() []*proposal {
 	}
 
 	batch := slices.Clone(q.waiting[:n])
-	q.left = batch[n-1].time
+	q.lastDequeued = batch[n-1].time
 	q.inFlight += n
 	q.waiting = slices.Delete(q.waiting, 0, n)
 	for range batch {
-		<-q.room
+		<-q.slots
 	}
 	if len(q.waiting) > 0 {
 		q.wake()

@@ -27,7 +27,7 @@ func TestQueueOrdersCommandsByTimestamp(t *testing.T) {
 				admit := func() error { return nil }
 				complete(q.Now())
 				runtime.Gosched() // let other callers overtake this one
-				q.room <- struct{}{}
+				q.slots <- struct{}{}
 				for tries := 0; ; tries++ {
 					if tries == maxLateRetries {
 						q.putLast(pr, complete, admit)
@@ -43,7 +43,7 @@ func TestQueueOrdersCommandsByTimestamp(t *testing.T) {
 	}
 	last, count := store.Time(0), 0
 	for count < callers*each {
-		<-q.some
+		<-q.ready
 		batch := q.take()
 		if len(batch) > entryCommands {
 			t.Fatalf("%d commands at once", len(batch))
@@ -57,8 +57,8 @@ func TestQueueOrdersCommandsByTimestamp(t *testing.T) {
 		q.answered(len(batch))
 	}
 	all.Wait()
-	if len(q.room) != 0 || len(q.waiting) != 0 {
-		t.Errorf("%d tokens and %d commands are left", len(q.room), len(q.waiting))
+	if len(q.slots) != 0 || len(q.waiting) != 0 {
+		t.Errorf("%d tokens and %d commands are left", len(q.slots), len(q.waiting))
 	}
 }
 
@@ -70,7 +70,7 @@ func TestOvertakenCommandNeedsANewTimestamp(t *testing.T) {
 	admit := func() error { return nil }
 	slow, fast := &proposal{time: q.Now()}, &proposal{time: q.Now()}
 	for range 2 {
-		q.room <- struct{}{}
+		q.slots <- struct{}{}
 	}
 	if late, err := q.put(fast, admit); late || err != nil {
 		t.Fatal(late, err)
@@ -93,10 +93,10 @@ func TestNewLeaderStartsWithAnEmptyQueue(t *testing.T) {
 	q := newQueue(func() store.Time { return 7 })
 	admit := func() error { return nil }
 	put := func(at store.Time) (bool, error) {
-		q.room <- struct{}{}
+		q.slots <- struct{}{}
 		late, err := q.put(&proposal{time: at}, admit)
 		if late || err != nil {
-			<-q.room
+			<-q.slots
 		}
 		return late, err
 	}
@@ -107,8 +107,8 @@ func TestNewLeaderStartsWithAnEmptyQueue(t *testing.T) {
 	if late, err := put(q.Now()); late || err != nil {
 		t.Error(late, err)
 	}
-	if waited := q.hold(); len(waited) != 1 || len(q.room) != 0 || q.take() != nil {
-		t.Errorf("%d waited, %d tokens are left", len(waited), len(q.room))
+	if waited := q.suspend(); len(waited) != 1 || len(q.slots) != 0 || q.take() != nil {
+		t.Errorf("%d waited, %d tokens are left", len(waited), len(q.slots))
 	}
 	if _, err := put(q.Now()); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("when it leads no longer: %v", err)
@@ -158,8 +158,8 @@ func TestEnqueueRebuildsAnOvertakenCommand(t *testing.T) {
 		if err != nil || pr.time != last || built != min(overtaken, maxLateRetries+1)+1 && overtaken <= maxLateRetries {
 			t.Errorf("overtaken %d times: %v, completed %d times, of %d, last for %d", overtaken, err, built, pr.time, last)
 		}
-		if batch := p.take(); len(batch) != 1 || batch[0] != pr || len(p.room) != 0 {
-			t.Errorf("overtaken %d times: %d commands left, %d tokens", overtaken, len(batch), len(p.room))
+		if batch := p.take(); len(batch) != 1 || batch[0] != pr || len(p.slots) != 0 {
+			t.Errorf("overtaken %d times: %d commands left, %d tokens", overtaken, len(batch), len(p.slots))
 		}
 	}
 
@@ -171,8 +171,8 @@ func TestEnqueueRebuildsAnOvertakenCommand(t *testing.T) {
 
 	refused := store.Errorf(store.CodeRefused, "no room")
 	p.options.Charge = func(*mutation.Command, int) (uint64, error) { return 0, refused }
-	if err := p.enqueue(t.Context(), &proposal{}, func(now store.Time) (*mutation.Command, error) { return command(now), nil }); err != refused || len(p.room) != 0 || len(p.waiting) != 0 {
-		t.Errorf("refused: %v, %d tokens, %d wait", err, len(p.room), len(p.waiting))
+	if err := p.enqueue(t.Context(), &proposal{}, func(now store.Time) (*mutation.Command, error) { return command(now), nil }); err != refused || len(p.slots) != 0 || len(p.waiting) != 0 {
+		t.Errorf("refused: %v, %d tokens, %d wait", err, len(p.slots), len(p.waiting))
 	}
 }
 
@@ -183,7 +183,7 @@ func TestQueueLimitsTheBatchSize(t *testing.T) {
 	q := newQueue(func() store.Time { return 1 })
 	q.Resume(0)
 	put := func(size int) {
-		q.room <- struct{}{}
+		q.slots <- struct{}{}
 		if late, err := q.put(&proposal{time: q.Now(), command: make([]byte, size)}, func() error { return nil }); late || err != nil {
 			t.Fatal(late, err)
 		}
@@ -213,7 +213,7 @@ func TestQueueBatchesWhileManyCommandsAreInFlight(t *testing.T) {
 	q.Resume(0)
 	put := func(commands int) {
 		for range commands {
-			q.room <- struct{}{}
+			q.slots <- struct{}{}
 			if late, err := q.put(&proposal{time: q.Now()}, func() error { return nil }); late || err != nil {
 				t.Fatal(late, err)
 			}
@@ -235,10 +235,10 @@ func TestQueueBatchesWhileManyCommandsAreInFlight(t *testing.T) {
 	put(4)
 	left(0)
 
-	<-q.some
+	<-q.ready
 	q.answered(1)
 	select {
-	case <-q.some:
+	case <-q.ready:
 	default:
 		t.Error("the queue did not signal the waiting commands")
 	}
@@ -263,7 +263,7 @@ func TestPanicInProposeReleasesItsQueueSlot(t *testing.T) {
 		})
 	}()
 
-	if len(p.room) != 0 {
+	if len(p.slots) != 0 {
 		t.Error("the slot was not released")
 	}
 	p.Now() // would block if the lock had leaked
@@ -295,9 +295,9 @@ func TestQueueRejectsTimestampsThatPredateAClockReset(t *testing.T) {
 	if now := q.Now(); now > 110 {
 		t.Errorf("the next time is %d, want one after 100", now)
 	}
-	q.hold()
+	q.suspend()
 	q.resumeAfter(hold, 0)
-	if !q.held {
+	if !q.suspended {
 		t.Error("a node that leads no longer takes commands again")
 	}
 }

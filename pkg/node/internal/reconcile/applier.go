@@ -53,17 +53,17 @@ const level = 2
 
 // Options configure an [Applier].
 type Options struct {
-	Node    core.Node
-	Keys    restore.Keys
-	Gate    *propose.WriterGate // shut while a restore commits
-	Turn    *staging.Turn       // grants exclusive use of the staging area
-	Levels  core.Levels
-	Hashes  *slowhash.Queue                            // shared with single writes; if nil, hashes run one at a time
-	Clock   func() store.Time                          // cluster time; command time may be ahead of it
-	HasRoom func() error                               // returns an error unless a majority has disk space for a change
-	Save    func(*store.Image) (*cluster.Saved, error) // archives the state before a restore
-	Log     *slog.Logger
-	Budget  *budget.History
+	Node        core.Node
+	Keys        restore.Keys
+	Gate        *propose.WriterGate // shut while a restore commits
+	StagingLock *staging.Lock       // grants exclusive use of the staging area
+	Levels      core.Levels
+	Hashes      *slowhash.Queue                            // shared with single writes; if nil, hashes run one at a time
+	Clock       func() store.Time                          // cluster time; command time may be ahead of it
+	HasRoom     func() error                               // returns an error unless a majority has disk space for a change
+	Save        func(*store.Image) (*cluster.Saved, error) // archives the state before a restore
+	Log         *slog.Logger
+	Budget      *budget.History
 
 	Deletions *restore.Deletions // keeps an archive before tenants are deleted
 }
@@ -87,8 +87,8 @@ type request struct {
 	by     access.Actor
 	digest store.RequestDigest
 	made   *made
-	saved  *cluster.Saved // the archive of the state that was saved before a restore
-	need   complete.Need  // the cluster level that the latest plan requires
+	saved  *cluster.Saved         // the archive of the state that was saved before a restore
+	need   complete.RequiredLevel // the cluster level that the latest plan requires
 
 	overBudget error // set if the history budget was used up when the request arrived
 
@@ -190,7 +190,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	}
 
 	// 2. Compute and validate the plan.
-	r.made.now = complete.Real(now, a.Clock())
+	r.made.now = complete.DocumentTime(now, a.Clock())
 	// A caller that sends a fingerprint has already seen the diff, but [budget.OnlyDisables] needs it too.
 	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() && r.overBudget == nil
 	r.KeepTenants = keepsTenants(r.by)

@@ -70,7 +70,7 @@ func (a *Applier) reachRecording(ctx context.Context, r *request) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if a.HasRoom() != nil || core.Reach(ctx, a.Levels, mutation.ByHandLevel, "--guard-access", r.mode.dryRun()) != nil {
+	if a.HasRoom() != nil || core.RaiseLevel(ctx, a.Levels, mutation.ByHandLevel, "--guard-access", r.mode.dryRun()) != nil {
 		return errors.New("run a guarded apply while all members are healthy and run 0.8.0 or later without --max-level; see: cpctl cluster status -o wide")
 	}
 	return nil
@@ -91,7 +91,7 @@ func (a *Applier) settle(ctx context.Context, r *request, p *plan.Plan, img *sto
 	for batch := range slices.Chunk(paths, settleBatch) {
 		err := a.HasRoom()
 		if err == nil {
-			_, err = core.Record(ctx, a.Node, r.by.String(), mutation.SysSettle, mutation.Settle{Paths: batch, Revision: img.Revision()})
+			_, err = core.CommitSystemMutation(ctx, a.Node, r.by.String(), mutation.SysSettle, mutation.Settle{Paths: batch, Revision: img.Revision()})
 		}
 		if err != nil {
 			a.Log.Warn("cannot clear the records of changes by hand", "owner", r.Owner, "error", err)

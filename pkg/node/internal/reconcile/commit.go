@@ -57,11 +57,11 @@ func allValid(docs []mutation.StageDoc) bool {
 func (a *Applier) carryOutStaged(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome
 	docs := p.Documents()
-	end, err := a.Turn.Take(ctx, staging.Caller{What: Operation, Request: r.RequestID, Actor: r.by.String(), Since: a.Node.Now()}, patience)
+	release, err := a.StagingLock.Acquire(ctx, staging.Caller{What: Operation, Request: r.RequestID, Actor: r.by.String(), Since: a.Node.Now()}, patience)
 	if err != nil {
 		return none, err
 	}
-	defer end()
+	defer release()
 
 	stage, err := staging.Open(ctx, a.Node, r.by.String())
 	if err != nil {
@@ -163,7 +163,7 @@ func changeOf(img *store.Image, docs []mutation.StageDoc, stage string) (mutatio
 	if stage == "" {
 		change.Docs = docs
 	}
-	return records.Change(mutation.SysChange, change)
+	return records.NewSystemMutation(mutation.SysChange, change)
 }
 
 // answerRepeated responds to a retry from the record of the original request.
@@ -191,7 +191,7 @@ func (a *Applier) refuse(ctx context.Context, r *request, err error) error {
 
 	recorded := *refusal
 	recorded.Fields = recorded.Fields[:min(len(recorded.Fields), maxRecorded)]
-	change, changeErr := records.Change(mutation.SysAnswer, mutation.Answered{Refusal: &recorded})
+	change, changeErr := records.NewSystemMutation(mutation.SysAnswer, mutation.Answered{Refusal: &recorded})
 	if changeErr != nil {
 		return changeErr
 	}

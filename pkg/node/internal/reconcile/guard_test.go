@@ -25,7 +25,7 @@ func TestGuardAccessSeesARestrictionAddedAfterThePlan(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), Turn: new(staging.Turn), HasRoom: func() error { return nil }})
+	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
 	leader.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
 	leader.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme", Patch: json.RawMessage(`{"login": {"upstream": "corp", "allow": [{"groups": "eng"}]}}`)})
 

@@ -50,7 +50,7 @@ func newRacingApplier(t *testing.T) (*Applier, *racingLeader) {
 	leader.PutRecord(mutation.SysLevel, mutation.Raise{Level: level})
 	leader.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
 	return New(Options{
-		Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), Turn: new(staging.Turn),
+		Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), StagingLock: new(staging.Lock),
 		HasRoom: func() error { return nil },
 		Save:    func(*store.Image) (*cluster.Saved, error) { return nil, nil },
 	}), leader

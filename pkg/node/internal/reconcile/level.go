@@ -30,17 +30,17 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 		return false, err
 	}
 
-	if revoking != "" && core.ReachRecord(ctx, a.Levels, revoking, r.mode.dryRun(), &r.effects) {
+	if revoking != "" && core.RaiseLevelForRevocations(ctx, a.Levels, revoking, r.mode.dryRun(), &r.effects) {
 		return true, nil
 	}
 	if r.need.Level > current {
-		if err := core.Reach(ctx, a.Levels, r.need.Level, r.need.Because, r.mode.dryRun()); err != nil {
+		if err := core.RaiseLevel(ctx, a.Levels, r.need.Level, r.need.Because, r.mode.dryRun()); err != nil {
 			return false, a.refuse(ctx, r, err)
 		}
 		r.effects.RaisedLevel, raised = r.need.Level, true
 	}
 	if remembersSecret {
-		r.forgets = core.Reach(ctx, a.Levels, revocation.EndedSecretsLevel, "ended_secrets of "+r.need.Ends, r.mode.dryRun()) != nil
+		r.forgets = core.RaiseLevel(ctx, a.Levels, revocation.EndedSecretsLevel, "ended_secrets of "+r.need.Ends, r.mode.dryRun()) != nil
 		if !r.forgets {
 			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, revocation.EndedSecretsLevel), true
 		}

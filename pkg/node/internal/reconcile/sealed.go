@@ -17,7 +17,7 @@ func (a *Applier) checkArchivedKeys(wanted []plan.Wanted) error {
 		if w.Kind != kinds.Keyset && len(store.SettingSecrets(w.Manifest)) == 0 {
 			continue
 		}
-		doc, err := complete.Stored(w.Ref(), w.Manifest)
+		doc, err := complete.DecodeStored(w.Ref(), w.Manifest)
 		if err != nil {
 			return store.Errorf(store.CodeInvalid, "%s is not a valid %s", w.Ref(), w.Kind)
 		}

@@ -29,7 +29,7 @@ func HasAuthority(img *store.Image, id string) bool {
 	known := lastAuthorities.Load()
 	if known == nil || known.sum != doc.Sum {
 		known = &authorities{sum: doc.Sum}
-		f := Found(img)
+		f := ClusterInfo(img)
 		for _, ca := range []string{f.CA, f.NextCA, f.OldCA} {
 			if ca != "" {
 				known.ids = append(known.ids, pki.AuthorityID([]byte(ca)))

@@ -98,14 +98,14 @@ func (b Bindings) Revocations(actor string) ([]mutation.Mutation, error) {
 	var changes []mutation.Mutation
 	for _, c := range b.certificates {
 		why := "tenant " + c.Tenant + " was deleted by " + actor
-		m, err := Change(mutation.SysRevoke, mutation.Revoke{Name: c.Name, Line: c.LineOf(), Why: why})
+		m, err := NewSystemMutation(mutation.SysRevoke, mutation.Revoke{Name: c.Name, Line: c.LineOf(), Why: why})
 		if err != nil {
 			return nil, err
 		}
 		changes = append(changes, m)
 	}
 	for _, t := range b.tokens {
-		m, err := Change(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: t.ID})
+		m, err := NewSystemMutation(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: t.ID})
 		if err != nil {
 			return nil, err
 		}

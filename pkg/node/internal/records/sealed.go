@@ -19,7 +19,7 @@ const (
 
 // Authority decrypts the CA's private key with the cluster keys and returns the CA.
 func Authority(img *store.Image, ring pki.Keyring) (*pki.Authority, error) {
-	f := Found(img)
+	f := ClusterInfo(img)
 	if f.ClusterID == "" {
 		return nil, errors.New("the cluster is not initialized yet")
 	}

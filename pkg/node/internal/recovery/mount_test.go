@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/privilege"
 )
@@ -30,7 +30,7 @@ func mountRaft(t *testing.T, dir string) {
 
 // Version 0.9.0 saved its plan before it failed to rename raft/.
 func TestFinishAdvisesACopyIfRaftIsMounted(t *testing.T) {
-	d := &home.Dir{Path: newDir(t), Disk: disk.Real{}}
+	d := &nodedir.Dir{Path: newDir(t), Disk: disk.Real{}}
 	p, _, err := survey(t, d.Path).plan("raft.before-2", time.Now())
 	if err := errors.Join(err, d.SaveRecord(File, p), os.Mkdir(d.File(UnfinishedRaft), 0o700)); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestFinishAdvisesACopyIfRaftIsMounted(t *testing.T) {
 	if refusal, ok := errors.AsType[*store.Error](err); !ok || !strings.Contains(refusal.Hint, "cp -a") {
 		t.Errorf("got %v, want the advice to copy the directory", err)
 	}
-	if finished, err := Finish(&home.Dir{Path: copyOf(t, d.Path), Disk: d.Disk}); finished == nil {
+	if finished, err := Finish(&nodedir.Dir{Path: copyOf(t, d.Path), Disk: d.Disk}); finished == nil {
 		t.Errorf("the copy's recovery was not finished: %v", err)
 	}
 }

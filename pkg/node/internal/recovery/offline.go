@@ -21,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -47,9 +47,9 @@ type Offline struct {
 // stagingDir is the subdirectory in which [Offline.Found] writes offlineOutputs.
 const stagingDir = "offline.tmp"
 
-var offlineOutputs = []string{home.ClusterKeyFile, "tls", "raft", "node.json"}
+var offlineOutputs = []string{nodedir.ClusterKeyFile, "tls", "raft", "node.json"}
 
-// offlineMark is the content of [home.OfflineFile].
+// offlineMark is the content of [nodedir.OfflineFile].
 type offlineMark struct {
 	Archive string `json:"archive_sha256"`
 
@@ -117,7 +117,7 @@ func (o *Offline) CheckKeys() error {
 // checkEmpty returns an error if the directory contains anything other than the leftovers of an
 // interrupted attempt.
 func (o *Offline) checkEmpty() error {
-	if err := home.CheckFree(o.Dir); err != nil {
+	if err := nodedir.CheckFree(o.Dir); err != nil {
 		return err
 	}
 
@@ -135,7 +135,7 @@ func (o *Offline) checkEmpty() error {
 	return store.Errorf(store.CodeRefused, "%s is not empty: it contains %s", o.Dir, phrase.Some(names, 5)).WithHint("%s", hint)
 }
 
-// entries lists the directory, omitting the names accepted by home.IsSpare and the leftovers of an
+// entries lists the directory, omitting the names accepted by nodedir.IsSpare and the leftovers of an
 // interrupted attempt.
 func (o *Offline) entries() (names []string, err error) {
 	entries, err := os.ReadDir(o.Dir)
@@ -143,12 +143,12 @@ func (o *Offline) entries() (names []string, err error) {
 		return nil, nil
 	}
 
-	_, missing := os.Lstat(filepath.Join(o.Dir, home.OfflineFile))
-	leftovers := append(movedOutputs(o.Dir), home.OfflineFile, stagingDir)
+	_, missing := os.Lstat(filepath.Join(o.Dir, nodedir.OfflineFile))
+	leftovers := append(movedOutputs(o.Dir), nodedir.OfflineFile, stagingDir)
 	for _, e := range entries {
 		name := e.Name()
 		isLeftover := missing == nil && (slices.Contains(leftovers, name) || strings.HasPrefix(name, disk.Unsaved))
-		if !home.IsSpare(name) && !isLeftover {
+		if !nodedir.IsSpare(name) && !isLeftover {
 			names = append(names, name)
 		}
 	}
@@ -158,9 +158,9 @@ func (o *Offline) entries() (names []string, err error) {
 
 // movedOutputs returns the outputs that an interrupted attempt has already moved into dir.
 func movedOutputs(dir string) (names []string) {
-	d := &home.Dir{Path: dir}
+	d := &nodedir.Dir{Path: dir}
 	var mark offlineMark
-	if _, err := d.LoadRecord(home.OfflineFile, &mark); err != nil || mark.Writing {
+	if _, err := d.LoadRecord(nodedir.OfflineFile, &mark); err != nil || mark.Writing {
 		return nil
 	}
 	for _, name := range offlineOutputs {
@@ -186,7 +186,7 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 
 	info, missing := os.Stat(o.Dir)
 	shared := missing == nil && info.Mode().Perm() == 0o710 // as the systemd unit creates it
-	d, err := home.Open(fs, o.Dir, shared)
+	d, err := nodedir.Open(fs, o.Dir, shared)
 	if missing != nil && errors.Is(err, os.ErrPermission) {
 		return nil, fmt.Errorf("%w; create the directory first: sudo install -d -m 700 -o %d %s", err, os.Geteuid(), store.ShellWord(o.Dir))
 	}
@@ -211,13 +211,13 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 	if err := o.resetStaging(d); err != nil {
 		return nil, err
 	}
-	id, err := o.fill(&home.Dir{Path: d.File(stagingDir), Disk: d.Disk, Unlock: o.Unlock})
+	id, err := o.fill(&nodedir.Dir{Path: d.File(stagingDir), Disk: d.Disk, Unlock: o.Unlock})
 	if err != nil {
 		return nil, err
 	}
 
 	// 3. Move them into place, and mark the directory as complete.
-	if err := d.SaveRecord(home.OfflineFile, offlineMark{Archive: o.Archive.SHA256}); err != nil {
+	if err := d.SaveRecord(nodedir.OfflineFile, offlineMark{Archive: o.Archive.SHA256}); err != nil {
 		return nil, err
 	}
 	for _, name := range offlineOutputs {
@@ -228,7 +228,7 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 	if err := disk.Remove(d.Disk, d.File(stagingDir)); err != nil {
 		return nil, err
 	}
-	if err := disk.Remove(d.Disk, d.File(home.OfflineFile)); err != nil {
+	if err := disk.Remove(d.Disk, d.File(nodedir.OfflineFile)); err != nil {
 		return nil, err
 	}
 	if err := disk.SyncDir(d.Disk, d.Path); err != nil {
@@ -242,7 +242,7 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 }
 
 // resetStaging deletes the files of an interrupted attempt, and marks the start of a new one.
-func (o *Offline) resetStaging(d *home.Dir) error {
+func (o *Offline) resetStaging(d *nodedir.Dir) error {
 	for _, name := range movedOutputs(d.Path) {
 		if err := disk.MakeAll(d.Disk, d.File(stagingDir)); err != nil {
 			return err
@@ -251,14 +251,14 @@ func (o *Offline) resetStaging(d *home.Dir) error {
 			return err
 		}
 	}
-	if err := d.SaveRecord(home.OfflineFile, offlineMark{Archive: o.Archive.SHA256, Writing: true}); err != nil {
+	if err := d.SaveRecord(nodedir.OfflineFile, offlineMark{Archive: o.Archive.SHA256, Writing: true}); err != nil {
 		return err
 	}
 	return disk.Remove(d.Disk, d.File(stagingDir))
 }
 
 // fill writes all files of a node's data directory.
-func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
+func (o *Offline) fill(d *nodedir.Dir) (*nodedir.Identity, error) {
 	// 1. Write the keys and credentials of a new cluster.
 	if o.Keys == nil {
 		key, err := pki.NewClusterKey()
@@ -301,7 +301,7 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 	}
 
 	// 3. Write node.json.
-	id.Phase = home.PhaseMember
+	id.Phase = nodedir.PhaseMember
 	return id, d.Save(id)
 }
 
@@ -309,7 +309,7 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 // one with b. A key file does not show that: it lists the active key first, which is the old one until
 // every voter has the new one.
 func isOlderKey(archive *store.Image, a, b string) bool {
-	roll, active := records.Rollover(archive), records.Found(archive).KeyCheck
+	roll, active := records.Rollover(archive), records.ClusterInfo(archive).KeyCheck
 	// An inherited rotation shows nothing, even once it has finished, because its cluster did not know the order.
 	retired, _ := roll.Done(records.InheritedRoll)
 	if roll.Roll == records.InheritedRoll || retired.Check == a || retired.Check == b {
@@ -331,7 +331,7 @@ func isOlderKey(archive *store.Image, a, b string) bool {
 // secrets are derived from that key, so with a new key every secret in a manifest would look
 // changed. If the given cluster keys cannot decrypt the old key, the new key stays.
 func (o *Offline) keepRequestKey(found *mutation.Found) error {
-	archived := records.Found(o.Archive.Image)
+	archived := records.ClusterInfo(o.Archive.Image)
 	var key pki.RequestKey
 	if archived.RequestKey == nil { // the request key was derived from the cluster key
 		i := slices.IndexFunc(o.Keys.Keys(), func(k pki.ClusterKey) bool { return k.ID() == archived.KeyID })
@@ -360,7 +360,7 @@ func (o *Offline) keepRequestKey(found *mutation.Found) error {
 }
 
 // initialState returns the archive's state and the command that creates the cluster.
-func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*initialState, error) {
+func (o *Offline) initialState(id *nodedir.Identity, record *founding.Record) (*initialState, error) {
 	// The cluster starts at the cluster level of the archive, whose documents may need it.
 	level := max(o.Archive.Manifest.Level, mutation.FoundingLevel)
 	record.Found.Level = level

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -20,18 +20,18 @@ import (
 //
 // raft.RecoverCluster is not used, because it leaves an unusable directory if it is interrupted.
 const (
-	File           = home.RecoveringFile
+	File           = nodedir.RecoveringFile
 	UnfinishedRaft = "raft.new"
 )
 
 // plan is the content of File. It describes the directory after the recovery.
 type plan struct {
-	Self    *home.Identity `json:"self"`
-	Key     home.StoredKey `json:"key"`
-	CertPEM string         `json:"certificate"`
-	CAPEM   string         `json:"ca"`
-	Aside   string         `json:"aside"`  // the name under which the old raft/ is kept
-	Behind  []string       `json:"behind"` // names of the members that are dropped
+	Self    *nodedir.Identity `json:"self"`
+	Key     nodedir.StoredKey `json:"key"`
+	CertPEM string            `json:"certificate"`
+	CAPEM   string            `json:"ca"`
+	Aside   string            `json:"aside"`  // the name under which the old raft/ is kept
+	Behind  []string          `json:"behind"` // names of the members that are dropped
 
 	Revision uint64 `json:"revision"` // revision of the recovered state
 	Index    uint64 `json:"index"`    // log index of the recovered state
@@ -39,7 +39,7 @@ type plan struct {
 }
 
 // loadPlan returns the plan of an unfinished recovery in d, or nil if there is none.
-func loadPlan(d *home.Dir) (*plan, error) {
+func loadPlan(d *nodedir.Dir) (*plan, error) {
 	p := new(plan)
 	found, err := d.LoadRecord(File, p)
 	if !found {
@@ -55,7 +55,7 @@ func loadPlan(d *home.Dir) (*plan, error) {
 }
 
 // Finish completes an interrupted recovery in d. It returns nil if there is none.
-func Finish(d *home.Dir) (*Recovered, error) {
+func Finish(d *nodedir.Dir) (*Recovered, error) {
 	p, err := loadPlan(d)
 	if p == nil || err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func Finish(d *home.Dir) (*Recovered, error) {
 }
 
 // finish performs the remaining steps. Each is idempotent, so a crash at any point is safe.
-func (p *plan) finish(d *home.Dir) error {
+func (p *plan) finish(d *nodedir.Dir) error {
 	keyPEM, err := d.LoadKey(File, p.Key)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (p *plan) finish(d *home.Dir) error {
 
 	// 2. Replace the credentials and node.json. The new generation has neither a leader that the node
 	// could be ahead of, nor an original.
-	for _, marker := range []string{home.AheadFile, home.CopyFile} {
+	for _, marker := range []string{nodedir.AheadFile, nodedir.CopyFile} {
 		if err := disk.Remove(d.Disk, d.File(marker)); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (p *plan) finish(d *home.Dir) error {
 // keepRaft renames the old raft/ to the given name. If the file system cannot rename it, disk.Move
 // copies it, and the copy gets that name only when it is complete. Therefore, if a directory with
 // that name exists, any remains of raft/ can be deleted.
-func keepRaft(d *home.Dir, name string) error {
+func keepRaft(d *nodedir.Dir, name string) error {
 	if _, err := os.Lstat(d.File("raft")); err != nil {
 		return nil // already moved
 	}
@@ -140,7 +140,7 @@ func checkRaftMovable(dir string) error {
 }
 
 // outcome returns the result of carrying out the plan in d.
-func (p *plan) outcome(d *home.Dir, resumed bool) *Recovered {
+func (p *plan) outcome(d *nodedir.Dir, resumed bool) *Recovered {
 	return &Recovered{
 		Name:       p.Self.Name,
 		NodeID:     p.Self.NodeID,

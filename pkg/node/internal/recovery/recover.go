@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
-	"github.com/cpctl/cpctl/pkg/node/internal/home"
+	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -44,8 +44,8 @@ func (s *Survivor) Recover(now time.Time) (*Recovered, error) {
 
 // RecoverOn is like [Survivor.Recover] but writes through fs.
 func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
-	d := &home.Dir{Path: s.dir.Path, Disk: fs, Unlock: s.dir.Unlock}
-	if err := home.CheckOwner(d.Path); err != nil {
+	d := &nodedir.Dir{Path: s.dir.Path, Disk: fs, Unlock: s.dir.Unlock}
+	if err := nodedir.CheckOwner(d.Path); err != nil {
 		return nil, err
 	}
 	if s.begun != nil {
@@ -111,7 +111,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 	self := *s.self
 	self.Generation = s.Generation + 1
 	self.Recovery = recovery
-	self.Phase = home.PhaseMember
+	self.Phase = nodedir.PhaseMember
 	self.Gone = ""
 	self.Voter = true
 
@@ -141,7 +141,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 		}
 	}
 
-	found := records.Found(s.Image)
+	found := records.ClusterInfo(s.Image)
 	return &plan{
 		Self:     &self,
 		Key:      key,
@@ -158,7 +158,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 // nextState returns the initial Raft state of the recovered cluster: the state at the end of the
 // log, followed by a command that records the recovery.
 func (s *Survivor) nextState(p *plan, certificate mutation.Certificate, now time.Time) (*initialState, error) {
-	change, err := records.Change(mutation.SysRecover, mutation.Recover{
+	change, err := records.NewSystemMutation(mutation.SysRecover, mutation.Recover{
 		Generation:  p.Self.Generation,
 		Recovery:    p.Self.Recovery,
 		Certificate: certificate,

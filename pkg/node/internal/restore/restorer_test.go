@@ -35,12 +35,12 @@ func newWorld(t *testing.T, tenant string) *world {
 	w.keys = clusterkeys.New(clusterkeys.Options{Node: w, Log: log})
 	w.keys.Use(w.Keys)
 	w.restorer = New(Options{
-		Node:      w,
-		Keys:      w.keys,
-		HasRoom:   func() error { return nil },
-		LeastRoom: hugeDisk,
-		Levels:    firstLevel{},
-		Turn:      new(staging.Turn),
+		Node:        w,
+		Keys:        w.keys,
+		HasRoom:     func() error { return nil },
+		LeastRoom:   hugeDisk,
+		Levels:      firstLevel{},
+		StagingLock: new(staging.Lock),
 		Save: func(img *store.Image) (*cluster.Saved, error) {
 			return &cluster.Saved{Node: "n1", Path: fmt.Sprint(img.Revision())}, nil
 		},
@@ -148,7 +148,7 @@ func TestOnlyAnIdleUploadIsDroppedAsAbandoned(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "acme")
 	w.PutRecord(mutation.SysStageBegin, mutation.StageBegin{Stage: "left"})
-	end, err := w.restorer.Turn.Take(t.Context(), staging.Caller{Request: "r"}, turnTimeout)
+	end, err := w.restorer.StagingLock.Acquire(t.Context(), staging.Caller{Request: "r"}, lockTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// room is the space that a restore needs, in bytes.
-type room struct {
+// spaceNeeded is the space that a restore needs, in bytes.
+type spaceNeeded struct {
 	archive int64 // size of the archive, as an estimate of the size of a snapshot
 	staged  int64 // size of the documents sent through the log
 	files   int64 // growth of data/ on disk
@@ -15,7 +15,7 @@ type room struct {
 // count adds the space needed for one changed document. Its arguments are the old and the new
 // version. The old version is nil for a created document, and the new version is nil for a deleted
 // one.
-func (r *room) count(was, is *store.Doc) {
+func (r *spaceNeeded) count(was, is *store.Doc) {
 	if is != nil {
 		r.staged += int64(len(is.Bytes))
 	}
@@ -35,11 +35,11 @@ func blocks(d *store.Doc) int64 {
 // of the documents, or more if some are sent twice. There are two snapshots, one of them taken
 // during the restore. The published files count too: they usually share the log's disk, and the
 // leader cannot tell whether they do on another node.
-func (r room) disk() int64 { return 2*r.staged + 2*r.archive + max(r.files, 0) }
+func (r spaceNeeded) disk() int64 { return 2*r.staged + 2*r.archive + max(r.files, 0) }
 
 // checkRoom rejects a restore that exceeds the maximum stage size or the free space of a reachable
 // voter. It runs before anything is written to the log.
-func (r *Restorer) checkRoom(need room) error {
+func (r *Restorer) checkRoom(need spaceNeeded) error {
 	if need.staged > store.MaxStage {
 		return store.Errorf(store.CodeRefused, "the restore would change %s of objects, but the limit for a running cluster is %s; nothing was changed",
 			diskspace.Mebibytes(need.staged), diskspace.Mebibytes(store.MaxStage)).

@@ -14,10 +14,10 @@ func hugeDisk() (diskspace.Voter, bool) { return diskspace.Voter{}, true }
 
 func TestRestoreRejectsAnArchiveOverTheSizeLimit(t *testing.T) {
 	r := New(Options{LeastRoom: hugeDisk})
-	if err := r.checkRoom(room{staged: store.MaxStage}); err != nil {
+	if err := r.checkRoom(spaceNeeded{staged: store.MaxStage}); err != nil {
 		t.Errorf("as much as a stage may hold: %v", err)
 	}
-	err := r.checkRoom(room{staged: store.MaxStage + 1<<20})
+	err := r.checkRoom(spaceNeeded{staged: store.MaxStage + 1<<20})
 	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "513.0 MiB of objects, but the limit for a running cluster is 512.0 MiB") {
 		t.Errorf("more: %v", err)
 	}

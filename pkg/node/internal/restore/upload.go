@@ -147,7 +147,7 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 // state has not changed since the image live was taken.
 func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
 	level := complete.Level(live) // a revocation may have raised the cluster level during the upload
-	change, err := records.Change(mutation.SysStageCommit, mutation.StageCommit{
+	change, err := records.NewSystemMutation(mutation.SysStageCommit, mutation.StageCommit{
 		Stage:     u.stage.ID,
 		Base:      live.Revision(),
 		Digest:    u.target.DataDigest(),

@@ -2,6 +2,6 @@
 // that one command can commit them atomically. The upload uses many small commands, interleaved
 // with other writes.
 //
-// The state has only one stage. A caller takes the [Turn], opens a [Stage], puts the documents, and
+// The state has only one stage. A caller takes the [Lock], opens a [Stage], puts the documents, and
 // proposes the command that commits them.
 package staging

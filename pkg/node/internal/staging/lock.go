@@ -17,33 +17,33 @@ type Caller struct {
 	Since   store.Time
 }
 
-// Turn is a lock that lets one request at a time use the staging area.
-type Turn struct {
+// Lock lets one request at a time use the staging area.
+type Lock struct {
 	mu   sync.Mutex // guards the fields below
 	by   Caller
-	done chan struct{} // closed when the turn ends; nil if the turn is free
+	done chan struct{} // closed when the lock is released; nil if it is free
 }
 
-// Take acquires the lock and returns a function that releases it. A retry with the same request ID
+// Acquire takes the lock and returns a function that releases it. A retry with the same request ID
 // as the holder waits until the holder finishes, so that it can find the holder's result. Any other
 // request waits only for the duration patience, in case the holder is aborting, and then fails with
 // CodeConflict.
-func (t *Turn) Take(ctx context.Context, by Caller, patience time.Duration) (end func(), err error) {
+func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (release func(), err error) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 
 	for {
-		t.mu.Lock()
-		if t.done == nil {
-			t.by = by
-			t.done = make(chan struct{})
-			t.mu.Unlock()
-			return t.end, nil
+		l.mu.Lock()
+		if l.done == nil {
+			l.by = by
+			l.done = make(chan struct{})
+			l.mu.Unlock()
+			return l.release, nil
 		}
 
-		other := t.by
-		done := t.done
-		t.mu.Unlock()
+		other := l.by
+		done := l.done
+		l.mu.Unlock()
 
 		tooLong := timer.C
 		if other.Request == by.Request {
@@ -60,16 +60,16 @@ func (t *Turn) Take(ctx context.Context, by Caller, patience time.Duration) (end
 	}
 }
 
-func (t *Turn) end() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	close(t.done)
-	t.done = nil
+func (l *Lock) release() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.done)
+	l.done = nil
 }
 
-// Idle reports whether the turn is free.
-func (t *Turn) Idle() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.done == nil
+// Idle reports whether the lock is free.
+func (l *Lock) Idle() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.done == nil
 }

@@ -52,7 +52,7 @@ type Stage struct {
 	sent   atomic.Int64
 }
 
-// Open starts a stage, after aborting any abandoned one. The caller must hold the [Turn].
+// Open starts a stage, after aborting any abandoned one. The caller must hold the [Lock].
 func Open(ctx context.Context, node core.Node, actor string) (*Stage, error) {
 	if open := node.Image().OpenStage(); open != nil {
 		Abort(node, actor, open.ID)
@@ -106,7 +106,7 @@ func Abort(node core.Node, actor, id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), abortTimeout)
 	defer cancel()
 
-	change, err := records.Change(mutation.SysStageAbort, mutation.StageAbort{Stage: id})
+	change, err := records.NewSystemMutation(mutation.SysStageAbort, mutation.StageAbort{Stage: id})
 	if err == nil {
 		_, _, _ = node.ProposeOwn(ctx, "", actor, change) // on failure, the next leader drops the stage
 	}
@@ -163,7 +163,7 @@ func (s *Stage) sendDocs(ctx context.Context, docs []mutation.StageDoc) error {
 
 // send proposes one step and waits until it is applied.
 func (s *Stage) send(ctx context.Context, kind mutation.Kind, step any) error {
-	change, err := records.Change(kind, step)
+	change, err := records.NewSystemMutation(kind, step)
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func identity(t *mutation.Trust, subject string) pki.Identity {
 
 // describe returns what an anonymous caller may know about a trust.
 func (s *Service) describe(t *mutation.Trust) *cluster.TrustInfo {
-	info := &cluster.TrustInfo{ClusterID: records.Found(s.node.Image()).ClusterID, Name: t.Name, Audience: t.Audience, Mirror: t.Mirror != nil}
+	info := &cluster.TrustInfo{ClusterID: records.ClusterInfo(s.node.Image()).ClusterID, Name: t.Name, Audience: t.Audience, Mirror: t.Mirror != nil}
 	if t.ClientID != "" {
 		info.Issuer, info.ClientID, info.IssuerCA = t.Issuer, t.ClientID, t.IssuerCA
 		info.Scopes = []string{"openid", "email"}
@@ -129,7 +129,7 @@ func (s *Service) use(ctx context.Context, t *mutation.Trust, v *verdict) (notAf
 	}
 
 	if !used {
-		_, err := core.Record(ctx, s.node, identity(t, v.subject).String(), mutation.SysLogin, v.login)
+		_, err := core.CommitSystemMutation(ctx, s.node, identity(t, v.subject).String(), mutation.SysLogin, v.login)
 		if errors.Is(err, store.ErrDenied) {
 			return reject(err.Error())
 		} else if err != nil {
@@ -161,7 +161,7 @@ func (s *Service) ExpireLogins(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, expiryTimeout)
 	defer cancel()
 	pause := expiryInterval
-	if _, err := core.Record(ctx, s.node, core.System, mutation.SysLoginExpire, mutation.LoginExpiry{}); err != nil {
+	if _, err := core.CommitSystemMutation(ctx, s.node, core.System, mutation.SysLoginExpire, mutation.LoginExpiry{}); err != nil {
 		s.log.Warn("cannot remove the records of expired JWTs; retrying", "error", err)
 		pause = time.Minute
 	}

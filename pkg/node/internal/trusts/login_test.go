@@ -196,7 +196,7 @@ func TestJWTWorksOnceUnderConcurrentLogins(t *testing.T) {
 		// If both logins pass the leader's check, the applier rejects the second.
 		login := verify(t.Context(), w.service.keys, trust, jwt, time.Now()).login
 		login.PublicKey = "another"
-		if _, err := core.Record(t.Context(), w, "test", mutation.SysLogin, login); !errors.Is(err, store.ErrDenied) {
+		if _, err := core.CommitSystemMutation(t.Context(), w, "test", mutation.SysLogin, login); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("a second sys.login: %v", err)
 		}
 	})

@@ -54,7 +54,7 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 		return nil, store.Errorf(store.CodeDenied, "--issuer-token-file names a file on the nodes, so it can be used only through a node's socket").
 			WithHint("run the command on a node, or store the issuer's keys with --jwks-file")
 	}
-	if err := normalize(&t, records.Found(s.node.Image()).ClusterID); err != nil {
+	if err := normalize(&t, records.ClusterInfo(s.node.Image()).ClusterID); err != nil {
 		return nil, err
 	}
 
@@ -83,7 +83,7 @@ func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor)
 		return nil, err
 	}
 
-	found := records.Found(s.node.Image())
+	found := records.ClusterInfo(s.node.Image())
 	t.Authority = certs.NewestAuthority(found)
 	index, err := s.record(ctx, t, by)
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *Service) record(ctx context.Context, t mutation.Trust, by access.Actor)
 		if o.Err = checkCase(s.node.Image(), t.Name); o.Err != nil {
 			return o
 		}
-		o.Index, o.Err = core.Record(ctx, s.node, by.String(), mutation.SysTrust, t)
+		o.Index, o.Err = core.CommitSystemMutation(ctx, s.node, by.String(), mutation.SysTrust, t)
 		return o
 	})
 	return outcome.Index, outcome.Err
@@ -141,7 +141,7 @@ func (s *Service) Delete(ctx context.Context, ref cluster.TrustRef, by access.Ac
 		return nil, applier.UnknownTrust(ref.Name)
 	}
 
-	index, err := core.Record(ctx, s.node, by.String(), mutation.SysTrustDelete, mutation.TrustDelete{ID: ref.ID})
+	index, err := core.CommitSystemMutation(ctx, s.node, by.String(), mutation.SysTrustDelete, mutation.TrustDelete{ID: ref.ID})
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func newWorld(t *testing.T) *world {
 		Clock: w.Clock, ClockOffset: func() time.Duration { return 0 },
 		ClusterKeys: func() pki.Keyring { return w.Keys },
 		RaiseLevel: func(ctx context.Context, to uint32, _ string) error {
-			_, err := core.Record(ctx, w.Leader, core.System, mutation.SysLevel, mutation.Raise{Level: to})
+			_, err := core.CommitSystemMutation(ctx, w.Leader, core.System, mutation.SysLevel, mutation.Raise{Level: to})
 			return err
 		},
 	}, nil))

@@ -71,9 +71,9 @@ func (w *Writer) KeyKeeper() *KeyKeeper {
 	return &KeyKeeper{writer: w, failed: map[string]time.Time{}}
 }
 
-// Tend updates one batch of the keysets that are due. The leader calls it periodically. It does
+// RotateDue updates one batch of the keysets that are due. The leader calls it periodically. It does
 // nothing while the leader's clock is wrong.
-func (k *KeyKeeper) Tend() {
+func (k *KeyKeeper) RotateDue() {
 	clock := k.writer.Clock
 	now, off := clock.Time()
 	if off != 0 || clock.Unjudged() || now.Before(k.nextChange) {
@@ -178,7 +178,7 @@ func (w *Writer) tendKeyset(keyset dueKeyset) error {
 		return err
 	}
 	c := complete.Completer{Keys: w.Keys, Clock: w.Clock.ForCommand}
-	pending, err := c.Tend(w.Node.Image(), w.Node.Now(), uuid.NewString(), owner, core.System)
+	pending, err := c.BeginAutoRotation(w.Node.Image(), w.Node.Now(), uuid.NewString(), owner, core.System)
 	if err != nil {
 		return err
 	}

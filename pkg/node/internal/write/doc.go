@@ -3,7 +3,7 @@
 //
 // Start reading at [Writer.Write]. Package complete builds the commands, and package propose
 // appends them to the log. The node's Propose method connects the two through
-// [Writer.ProposeRecordingMaxAge], so that applies and restores take that step too.
+// [Writer.Propose], so that applies and restores take that step too.
 //
 // [Upkeep] makes the leader's automatic changes to keysets and sessions.
 package write

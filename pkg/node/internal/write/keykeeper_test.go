@@ -25,14 +25,14 @@ func TestKeyMaintenanceIsBatchedWithNewTenantsFirst(t *testing.T) {
 		c.addRotatingTenant(fmt.Sprint("bulk-", i), "ES256")
 	}
 	keeper := c.KeyKeeper()
-	keeper.Tend()
+	keeper.RotateDue()
 	if left := len(keeper.due); left != 2*tendBatch || c.leader.Image().Counts().Keys < tendBatch {
 		t.Fatalf("after one tick, %d keysets are left and there are %d keys", left, c.leader.Image().Counts().Keys)
 	}
 
 	c.addRotatingTenant("zeta", "ES256")
 	c.leader.ClockOffset.Add(int64(time.Minute))
-	keeper.Tend()
+	keeper.RotateDue()
 	if c.leader.Image().Get(store.KeysetPath("zeta")) == nil {
 		t.Error("a new tenant waits behind the earlier ones")
 	}
@@ -72,14 +72,14 @@ func TestKeyMaintenanceContinuesAfterSlowKeyGeneration(t *testing.T) {
 		c.addRotatingTenant("acme", "RS256")
 		c.Keys = &stalledKeys{Keys: c.Keys}
 		keeper := c.KeyKeeper()
-		keeper.Tend()
+		keeper.RotateDue()
 		if c.leader.Image().Get(store.KeysetPath("acme")) == nil {
 			t.Error("keys that took a minute to generate were discarded")
 		}
 
 		c.addRotatingTenant("globex", "ES256")
 		time.Sleep(10 * time.Second)
-		keeper.Tend()
+		keeper.RotateDue()
 		if c.leader.Image().Get(store.KeysetPath("globex")) == nil {
 			t.Error("the next tenant has no keys after ten seconds")
 		}

@@ -21,7 +21,7 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	if !pending.Unrecorded && pending.Request.Registration == nil {
 		if object := completed.NeedsRecord(img); object != "" {
 			var effects cluster.SideEffects
-			if core.ReachRecord(ctx, w.Levels, object, dryRun, &effects) {
+			if core.RaiseLevelForRevocations(ctx, w.Levels, object, dryRun, &effects) {
 				pending.RaisedLevel = effects.RaisedLevel
 				return !dryRun, nil
 			}
@@ -32,13 +32,13 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 		}
 	}
 
-	// 2. Reach the cluster level that the documents need. This is required, unless only their
+	// 2. Raise the cluster to the level that the documents need. This is required, unless only their
 	// default values need that level.
 	level := completed.Command.Level
 	if level <= complete.Level(img) {
 		return false, nil
 	}
-	err = core.Reach(ctx, w.Levels, level, completed.Because, dryRun)
+	err = core.RaiseLevel(ctx, w.Levels, level, completed.Because, dryRun)
 	switch {
 	case err == nil:
 		pending.RaisedLevel, pending.OmitNewDefaults = level, false

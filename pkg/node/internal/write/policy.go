@@ -77,7 +77,7 @@ func (w *Writer) Policy(ctx context.Context, req cluster.PolicyRequest, by acces
 	if complete.Level(img) < policyLevel {
 		answer.RaisedLevel = policyLevel
 	}
-	err := core.Reach(ctx, w.Levels, policyLevel, "restricting key imports", req.DryRun)
+	err := core.RaiseLevel(ctx, w.Levels, policyLevel, "restricting key imports", req.DryRun)
 	if err == nil && !req.DryRun {
 		answer.Index, err = w.putSetting(ctx, req.RequestID, by.String(), keyImportSetting, req.Set.KeyImport)
 	}
@@ -110,7 +110,7 @@ func (w *Writer) putSetting(ctx context.Context, requestID, actor, name string, 
 	if err != nil {
 		return 0, err
 	}
-	change, err := records.Change(mutation.SysSettings, mutation.Settings{Set: map[string]json.RawMessage{name: encoded}})
+	change, err := records.NewSystemMutation(mutation.SysSettings, mutation.Settings{Set: map[string]json.RawMessage{name: encoded}})
 	if err != nil {
 		return 0, err
 	}

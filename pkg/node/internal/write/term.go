@@ -13,7 +13,7 @@ import (
 // Epoch returns the first command of a leader's term. Once it is applied, all earlier entries are
 // applied too. img is the leader's latest state, and clock is the cluster time.
 func Epoch(img *store.Image, nodeID string, term uint64, clock store.Time) (*mutation.Command, error) {
-	change, err := records.Change(mutation.SysEpoch, mutation.Epoch{Node: nodeID, Term: term})
+	change, err := records.NewSystemMutation(mutation.SysEpoch, mutation.Epoch{Node: nodeID, Term: term})
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func Epoch(img *store.Image, nodeID string, term uint64, clock store.Time) (*mut
 		Level: complete.Level(img),
 		// Do not use a state time that is far ahead of the clock: an earlier entry that is not applied
 		// yet may set the time back.
-		Time:      max(clock, complete.Real(img.Counters().Time+1, clock)),
+		Time:      max(clock, complete.DocumentTime(img.Counters().Time+1, clock)),
 		Mutations: []mutation.Mutation{change},
 	}, nil
 }
@@ -53,7 +53,7 @@ func (u *Upkeep) Run() {
 	if time.Since(u.failed) > retireBackoff && !u.writer.RetireKeys(u.over) {
 		u.failed = time.Now()
 	}
-	u.keys.Tend()
+	u.keys.RotateDue()
 	if time.Since(u.expired) > expiryInterval && !u.writer.ExpireSessionRevocations() {
 		u.expired = time.Now()
 	}

@@ -45,7 +45,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 
 	result := applier.Check(img, completed.Command)
 	if result.Refusal != nil && !result.Stale {
-		return nil, pending.Advise(img, completed, result.Refusal)
+		return nil, pending.AddClientHint(img, completed, result.Refusal)
 	}
 	if !pending.Request.DryRun { // the request would succeed in the current state, so the caller must retry
 		return nil, propose.NotProposed("the state changed while the request was being validated")
@@ -80,7 +80,7 @@ func (w *Writer) recordAnswer(ctx context.Context, pending *complete.PendingRequ
 		return answer, err
 	}
 
-	change, changeErr := records.Change(mutation.SysAnswer, mutation.Answered{Refusal: refusal})
+	change, changeErr := records.NewSystemMutation(mutation.SysAnswer, mutation.Answered{Refusal: refusal})
 	if changeErr != nil {
 		return nil, changeErr
 	}

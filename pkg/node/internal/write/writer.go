@@ -161,7 +161,7 @@ func (w *Writer) commit(ctx context.Context, pending *complete.PendingRequest, c
 		reusable:  len(addresses) == 0, // an issuer is checked again after the gate has reserved it
 	}
 	outcome := w.Gate.Pass(ctx, addresses, func(ctx context.Context) propose.Outcome {
-		return w.Node.Propose(ctx, builder.build) // continues in ProposeRecordingMaxAge
+		return w.Node.Propose(ctx, builder.build) // continues in Writer.Propose
 	})
 
 	switch {

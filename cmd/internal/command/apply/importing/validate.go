@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/cmd/internal/offlinesource"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -65,7 +65,7 @@ func (r *Result) fixOnce(objects []*Object) (fixed bool, err error) {
 		}
 	}
 
-	empty := &archived.State{Image: store.NewImage(), Now: store.TimeOf(r.options.Now)}
+	empty := &offlinesource.State{Image: store.NewImage(), Now: store.TimeOf(r.options.Now)}
 	_, err = empty.Apply(context.Background(), wanted, cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "default"}})
 	var invalid *store.Error
 	if !errors.As(err, &invalid) || len(invalid.Fields) == 0 {

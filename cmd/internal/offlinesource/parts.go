@@ -1,0 +1,119 @@
+package offlinesource
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Parts selects documents from an archive.
+type Parts struct {
+	Objects []store.Ref // objects to select; a tenant includes all of its objects
+	Tenant  string      // tenant to select with all of its objects; may be empty
+	Kinds   []string    // limits the selection to tenant, client, scope or keyset; empty means all
+}
+
+// Wanted returns the selected documents and the scopes that they depend on. Those scopes are marked
+// to be restored only if they no longer exist.
+func (s *State) Wanted(parts Parts) ([]plan.Wanted, error) {
+	// 1. Collect the selected documents.
+	for _, ref := range parts.Objects {
+		if s.Image.Get(ref.Path()) == nil {
+			return nil, s.notFoundError(ref)
+		}
+	}
+	if tenant := (store.Ref{Kind: kinds.Tenant, Tenant: parts.Tenant}); parts.Tenant != "" && s.Image.Get(tenant.Path()) == nil {
+		return nil, s.notFoundError(tenant)
+	}
+
+	chosen := map[store.Ref]*store.Doc{}
+	var needed []string // paths of the scopes that the selected documents refer to
+	for _, prefix := range []string{"keys/", "tenants/"} {
+		for doc := range s.Image.Scan(prefix) {
+			ref, err := store.ParsePath(doc.Path)
+			if err != nil || ref.Kind == kinds.JWKS || !parts.has(ref) {
+				continue
+			}
+			chosen[ref] = doc
+			needed = append(needed, scopesOf(ref, doc)...)
+		}
+	}
+
+	// 2. Add the scopes that they depend on, transitively.
+	ifGone := map[store.Ref]*store.Doc{}
+	for len(needed) > 0 {
+		path := needed[0]
+		needed = needed[1:]
+		doc := s.Image.Get(path)
+		ref, err := store.ParsePath(path)
+		if err != nil || doc == nil || chosen[ref] != nil || ifGone[ref] != nil {
+			continue
+		}
+		ifGone[ref] = doc
+		needed = append(needed, scopesOf(ref, doc)...)
+	}
+
+	return append(s.wanted(chosen, false), s.wanted(ifGone, true)...), nil
+}
+
+func (s *State) notFoundError(ref store.Ref) error {
+	var names []string
+	for doc := range s.Image.Scan("tenants/") {
+		if other, err := store.ParsePath(doc.Path); err == nil && other.Kind == ref.Kind {
+			names = append(names, other.String())
+		}
+	}
+	err := store.Errorf(store.CodeNotFound, "%s not found in the archive", ref)
+	if near := store.Suggest(ref.String(), names); near != "" {
+		return err.WithHint("did you mean %s?", near)
+	}
+	return err
+}
+
+// has reports whether p selects the object.
+func (p *Parts) has(ref store.Ref) bool {
+	if len(p.Kinds) > 0 && !slices.Contains(p.Kinds, ref.Kind) {
+		return false
+	}
+	if p.Tenant == "" && len(p.Objects) == 0 {
+		return true
+	}
+	return ref.Tenant == p.Tenant || slices.Contains(p.Objects, ref) || slices.Contains(p.Objects, store.Ref{Kind: kinds.Tenant, Tenant: ref.Tenant})
+}
+
+// scopesOf returns the paths of the scopes to which a document refers.
+func scopesOf(ref store.Ref, doc *store.Doc) (paths []string) {
+	var names []string
+	switch head := doc.Head.(type) {
+	case *store.ClientHead:
+		names = head.Scopes
+	case *store.ScopeHead:
+		names = head.DependsOn
+	}
+	for _, name := range names {
+		paths = append(paths, store.ScopePath(ref.Tenant, name))
+	}
+	return paths
+}
+
+func (s *State) wanted(docs map[store.Ref]*store.Doc, ifGone bool) []plan.Wanted {
+	refs := slices.SortedFunc(maps.Keys(docs), func(a, b store.Ref) int { return strings.Compare(a.String(), b.String()) })
+	all := make([]plan.Wanted, len(refs))
+	for i, ref := range refs {
+		all[i] = plan.Wanted{
+			Kind:     ref.Kind,
+			Tenant:   ref.Tenant,
+			Name:     ref.Name,
+			Manifest: docs[ref].Bytes,
+			Archived: &plan.Archived{IfGone: ifGone},
+		}
+		if tenant := s.Image.Get(store.TenantPath(ref.Tenant)); tenant != nil {
+			all[i].Archived.TenantUID = tenant.Head.(*store.Tenant).UID
+		}
+	}
+	return all
+}

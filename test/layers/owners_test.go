@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // owners restricts each library to a few packages or files, so that it is easy to
@@ -118,6 +121,24 @@ func TestLibrariesForTestsAreImportedOnlyByAllowedPackages(t *testing.T) {
 	for _, o := range ownersOfTests {
 		if !used[o.library] {
 			t.Errorf("%s is in the list of the tests' libraries and nobody imports it", o.library)
+		}
+	}
+}
+
+// Other programs import the product and some helpers of its tests, or copy the examples. They should not need testify.
+func TestTestifyIsImportedOnlyByTests(t *testing.T) {
+	all, err := listed()
+	require.NoError(t, err)
+	for _, p := range all {
+		if p.DepOnly {
+			continue
+		}
+		imports := p.Imports
+		if strings.HasPrefix(p.local(), "examples/") || p.local() == "pkg/embedded/embeddedtest" {
+			imports = slices.Concat(imports, p.TestImports, p.XTestImports)
+		}
+		for _, path := range imports {
+			assert.NotContains(t, path, "github.com/stretchr/testify", "an import of %s", p.local())
 		}
 	}
 }

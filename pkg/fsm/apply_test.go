@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -19,24 +21,31 @@ import (
 func TestApplyBatchReturnsAResultPerEntry(t *testing.T) {
 	f, o := start(t, store.NewImage())
 	twice := entry(5)
-	twice.Data = append([]byte{1, 2}, append(tenantEntry(t, 5, "globex").Data[2:], tenantEntry(t, 6, "acme").Data[2:]...)...)
+	globex, acme := tenantEntry(t, 5, "globex").Data[2:], tenantEntry(t, 6, "acme").Data[2:]
+	twice.Data = slices.Concat([]byte{1, 2}, globex, acme)
 	out := f.ApplyBatch([]*raft.Log{tenantEntry(t, 2, "acme"), configurationEntry(3), entry(4), twice})
-	if len(out) != 4 || out[1] != nil {
-		t.Fatalf("%d answers, %v for the configuration; want 4 and none", len(out), out[1])
+	require.Len(t, out, 4)
+	if out[1] != nil {
+		t.Fatalf("the configuration entry has the result %#v, want none", out[1])
 	}
-	if a := out[0].(*Outcome); a.Index != 2 || len(a.Results) != 1 || a.Results[0].Refusal != nil {
-		t.Errorf("the first: %+v", a)
-	}
+	first := out[0].(*Outcome)
+	assert.Equal(t, uint64(2), first.Index)
+	require.Len(t, first.Results, 1)
+	assert.Nil(t, first.Results[0].Refusal)
 	if a := out[2].(*Outcome); a.Index != 4 || len(a.Results) != 0 {
 		t.Errorf("an entry without commands: %+v", a)
 	}
 	a := out[3].(*Outcome)
-	if a.Index != 5 || len(a.Results) != 2 || a.Results[0].Refusal != nil || a.Results[1].Refusal == nil || a.Results[1].Refusal.Code != store.CodeExists {
-		t.Errorf("an entry of two commands, the second refused: %+v", a)
-	}
-	if img := f.Image(); img.Index != 5 || img.Term != 2 || img.Revision() != 2 || img.Get(store.TenantPath("globex")) == nil {
-		t.Errorf("index %d, term %d, revision %d", img.Index, img.Term, img.Revision())
-	}
+	assert.Equal(t, uint64(5), a.Index)
+	require.Len(t, a.Results, 2)
+	assert.Nil(t, a.Results[0].Refusal, "the first of two commands")
+	require.NotNil(t, a.Results[1].Refusal, "the second of two commands must be refused")
+	assert.Equal(t, store.CodeExists, a.Results[1].Refusal.Code)
+	img := f.Image()
+	assert.Equal(t, uint64(5), img.Index, "index")
+	assert.Equal(t, uint64(2), img.Term, "term")
+	assert.Equal(t, uint64(2), img.Revision(), "revision")
+	assert.NotNil(t, img.Get(store.TenantPath("globex")), "tenant globex")
 	if want := []string{"commit 2.5", "publish 5"}; !slices.Equal(o.events, want) || len(o.stops) > 0 {
 		t.Errorf("outside: %v, stops %v, want %v", o.events, o.stops, want)
 	}
@@ -49,13 +58,33 @@ func TestApplyBatchRecordsTheIndexAndPublishes(t *testing.T) {
 		batch []*raft.Log
 		want  string
 	}{
-		{"a change is published", []*raft.Log{tenantEntry(t, 1, "acme")}, "commit 2.1 publish 1"},
-		{"a configuration moves the index", []*raft.Log{configurationEntry(2)}, "commit 2.2 idle 2"},
-		{"a refusal publishes nothing", []*raft.Log{tenantEntry(t, 3, "acme")}, "commit 2.3 idle 3"},
-		{"what is below system/ is not published", []*raft.Log{epochEntry(t, 7)}, "commit 2.7 idle 7"},
-		{"redelivered entries cause no calls", []*raft.Log{epochEntry(t, 7), configurationEntry(2)}, ""},
-		{"an empty batch", nil, ""},
-		{"a batch is published once", []*raft.Log{tenantEntry(t, 9, "a"), tenantEntry(t, 10, "b"), configurationEntry(12)}, "commit 2.12 publish 12"},
+		{fact: "a change is published", batch: []*raft.Log{tenantEntry(t, 1, "acme")}, want: "commit 2.1 publish 1"},
+		{
+			fact:  "a configuration moves the index",
+			batch: []*raft.Log{configurationEntry(2)},
+			want:  "commit 2.2 idle 2",
+		},
+		{
+			fact:  "a refusal publishes nothing",
+			batch: []*raft.Log{tenantEntry(t, 3, "acme")},
+			want:  "commit 2.3 idle 3",
+		},
+		{
+			fact:  "what is below system/ is not published",
+			batch: []*raft.Log{epochEntry(t, 7)},
+			want:  "commit 2.7 idle 7",
+		},
+		{
+			fact:  "redelivered entries cause no calls",
+			batch: []*raft.Log{epochEntry(t, 7), configurationEntry(2)},
+			want:  "",
+		},
+		{fact: "an empty batch", batch: nil, want: ""},
+		{
+			fact:  "a batch is published once",
+			batch: []*raft.Log{tenantEntry(t, 9, "a"), tenantEntry(t, 10, "b"), configurationEntry(12)},
+			want:  "commit 2.12 publish 12",
+		},
 	} {
 		o.events = nil
 		if out := f.ApplyBatch(c.batch); len(out) != len(c.batch) {
@@ -105,11 +134,13 @@ func TestRedeliveredEntriesAreSkipped(t *testing.T) {
 		}
 		for i, e := range log {
 			out := f.Apply(e)
-			if i < replayed && (out != nil || len(o.events) > 0) {
-				t.Errorf("redelivered entry %d has the result %v, and caused %v", e.Index, out, o.events)
-			}
-			if i >= replayed && e.Type == raft.LogCommand && out == nil {
-				t.Errorf("entry %d has no answer", e.Index)
+			if i < replayed {
+				if out != nil {
+					t.Errorf("redelivered entry %d has the result %#v, want none", e.Index, out)
+				}
+				assert.Empty(t, o.events, "calls caused by redelivered entry %d", e.Index)
+			} else if e.Type == raft.LogCommand {
+				assert.NotNil(t, out, "result of entry %d", e.Index)
 			}
 		}
 		if got, want := f.Image().StateDigest(), steady.Image().StateDigest(); got != want {
@@ -130,7 +161,8 @@ func TestWaitReturnsAtTheIndexOrOnCancel(t *testing.T) {
 		go func() { done <- f.Wait(ctx, 3) }()
 		go func() { done <- f.Wait(ctx, 7) }()
 	}
-	for _, e := range []*raft.Log{tenantEntry(t, 1, "a"), configurationEntry(3), epochEntry(t, 6), tenantEntry(t, 8, "b")} {
+	entries := []*raft.Log{tenantEntry(t, 1, "a"), configurationEntry(3), epochEntry(t, 6), tenantEntry(t, 8, "b")}
+	for _, e := range entries {
 		f.Apply(e)
 	}
 	for range 20 {
@@ -156,7 +188,8 @@ func TestObserveAndTrustAreNotified(t *testing.T) {
 	})
 	revoke := mutation.Mutation{Kind: mutation.SysRevoke, Payload: []byte(`{"line": "a1"}`)}
 	f.Apply(tenantEntry(t, 1, "acme"))
-	f.ApplyBatch([]*raft.Log{entry(2, mutation.Command{Level: 1, Mutations: []mutation.Mutation{revoke}}), epochEntry(t, 3)})
+	revocation := entry(2, mutation.Command{Level: 1, Mutations: []mutation.Mutation{revoke}})
+	f.ApplyBatch([]*raft.Log{revocation, epochEntry(t, 3)})
 	f.Apply(epochEntry(t, 4))
 	if err := f.Adopt(f.Image()); err != nil {
 		t.Fatal(err)

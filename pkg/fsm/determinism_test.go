@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/hashicorp/raft"
@@ -44,7 +45,14 @@ func TestSameLogGivesIdenticalOutput(t *testing.T) {
 	}
 	runs := []map[string]string{
 		{"GOMAXPROCS": "1", "TZ": "UTC", envUmask: "077", envBatch: "1"},
-		{"GOMAXPROCS": "4", "TZ": "Pacific/Kiritimati", "LANG": "tr_TR.UTF-8", "HOME": "/nowhere", envUmask: "000", envBatch: "64"},
+		{
+			"GOMAXPROCS": "4",
+			"TZ":         "Pacific/Kiritimati",
+			"LANG":       "tr_TR.UTF-8",
+			"HOME":       "/nowhere",
+			envUmask:     "000",
+			envBatch:     "64",
+		},
 		{"GOMAXPROCS": "2", "TZ": "America/St_Johns", "GOGC": "5", envUmask: "027", envBatch: "7", envClock: "1h"},
 	}
 	var first map[string]string
@@ -60,9 +68,10 @@ func TestSameLogGivesIdenticalOutput(t *testing.T) {
 		}
 		got := tree(t, dir)
 		if first == nil {
-			if first = got; len(got) < 30 || got["archive.tgz"] == "" || got["answers"] == "" {
-				t.Fatalf("the child process wrote only %d files", len(got))
-			}
+			first = got
+			require.GreaterOrEqual(t, len(got), 30, "files that the child process wrote")
+			require.NotEmpty(t, got["archive.tgz"], "archive.tgz")
+			require.NotEmpty(t, got["answers"], "answers")
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(first)) {
@@ -117,8 +126,13 @@ func apply(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	files.Start(store.NewImage())
-	f := New(Config{Image: store.NewImage(), ClusterID: func() string { return cluster }, Commit: marker.Write, Files: files,
-		Stop: func(err error) { t.Errorf("stopped: %v", err) }})
+	f := New(Config{
+		Image:     store.NewImage(),
+		ClusterID: func() string { return cluster },
+		Commit:    marker.Write,
+		Files:     files,
+		Stop:      func(err error) { t.Errorf("stopped: %v", err) },
+	})
 	var answers bytes.Buffer
 	for batch := range slices.Chunk(releasedLog(t), size) {
 		out := f.ApplyBatch(batch)
@@ -167,7 +181,8 @@ func tree(t *testing.T, dir string) map[string]string {
 	got := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(dir, path)
-		if err != nil || name == "." || name == "committed" || name == "data/.applied" || name == "data.changes" || name == "restore.tmp" {
+		ignored := []string{".", "committed", "data/.applied", "data.changes", "restore.tmp"}
+		if err != nil || slices.Contains(ignored, name) {
 			return err
 		}
 		info, err := e.Info()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -23,7 +24,8 @@ func TestStateDigestsOfRecentIndexesAreKept(t *testing.T) {
 		for batch := range slices.Chunk(log, size) {
 			f.ApplyBatch(batch)
 			if d, ok := f.DigestAt(f.Image().Index); !ok || d != f.Image().StateDigest() {
-				t.Fatalf("in batches of %d, at index %d: %q, want %q", size, f.Image().Index, d, f.Image().StateDigest())
+				t.Fatalf("in batches of %d, at index %d: %q, want %q",
+					size, f.Image().Index, d, f.Image().StateDigest())
 			}
 			for _, e := range batch {
 				got[e.Index], _ = f.DigestAt(e.Index)
@@ -47,7 +49,14 @@ func TestStateDigestsOfRecentIndexesAreKept(t *testing.T) {
 	for _, c := range []struct {
 		index uint64
 		known bool
-	}{{last, true}, {last - 1, false}, {last - recentLength + 2, true}, {last - recentLength, false}, {last + 2, false}, {0, false}} {
+	}{
+		{index: last, known: true},
+		{index: last - 1, known: false},
+		{index: last - recentLength + 2, known: true},
+		{index: last - recentLength, known: false},
+		{index: last + 2, known: false},
+		{index: 0, known: false},
+	} {
 		if _, ok := f.DigestAt(c.index); ok != c.known {
 			t.Errorf("index %d of %d is known: %v, want %v", c.index, last, ok, c.known)
 		}
@@ -69,9 +78,9 @@ func TestReplacingTheStateClearsOldDigests(t *testing.T) {
 		if err := other(f); err != nil {
 			t.Fatal(err)
 		}
-		if d, ok := f.DigestAt(whole.Image().Index); !ok || d != whole.Image().StateDigest() {
-			t.Errorf("%s: %q", fact, d)
-		}
+		d, ok := f.DigestAt(whole.Image().Index)
+		assert.True(t, ok, "%s: the digest must be known", fact)
+		assert.Equal(t, whole.Image().StateDigest(), d, fact)
 		if _, ok := f.DigestAt(log[9].Index); ok {
 			t.Errorf("%s: the digest of index %d is still known", fact, log[9].Index)
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -24,17 +26,18 @@ func TestEveryDocumentChangeIsReportedToHistory(t *testing.T) {
 			o.told, o.published = nil, nil
 			f.Apply(e)
 			after := f.Image()
+			where := fmt.Sprintf("level %d, entry %d", level, e.Index)
 
 			told := map[string]history.Document{}
 			for _, effect := range o.told {
-				if effect.Before != reached || effect.Index != e.Index || effect.Again {
-					t.Fatalf("level %d, entry %d: %s follows %s, not %s", level, e.Index, effect.Command.Op, effect.Before, reached)
-				}
+				require.Equal(t, reached, effect.Before, "%s: state before %s", where, effect.Command.Op)
+				require.Equal(t, e.Index, effect.Index, "%s: index of %s", where, effect.Command.Op)
+				require.False(t, effect.Again, "%s: Again of %s", where, effect.Command.Op)
 				reached = effect.After
 				once := map[string]bool{}
 				for _, d := range effect.Documents {
 					if once[d.Path] {
-						t.Errorf("level %d, entry %d: %s is reported twice for %s", level, e.Index, d.Path, effect.Command.Op)
+						t.Errorf("%s: %s is reported twice for %s", where, d.Path, effect.Command.Op)
 					}
 					once[d.Path] = true
 					if first, again := told[d.Path]; again {
@@ -43,9 +46,7 @@ func TestEveryDocumentChangeIsReportedToHistory(t *testing.T) {
 					told[d.Path] = d
 				}
 			}
-			if reached != history.PointOf(after) {
-				t.Fatalf("level %d, entry %d: reported up to %s, but the state is %s", level, e.Index, reached, history.PointOf(after))
-			}
+			require.Equal(t, history.PointOf(after), reached, "%s: last reported state", where)
 			for _, path := range o.published {
 				d := history.Document{Path: path, Old: before.Get(path), New: after.Get(path)}
 				if !d.Changed() || strings.HasSuffix(path, "/jwks.json") {
@@ -58,10 +59,10 @@ func TestEveryDocumentChangeIsReportedToHistory(t *testing.T) {
 				if ref, _ := store.ParsePath(path); len(o.told) == 1 {
 					uids := []string{got.TenantUID, got.FormerTenantUID}
 					if want := after.TenantUID(ref.Tenant); want != "" && got.TenantUID != want {
-						t.Errorf("level %d, entry %d: %s has the tenant uids %q, want %s first", level, e.Index, path, uids, want)
+						t.Errorf("%s: %s has the tenant uids %q, want %s first", where, path, uids, want)
 					}
-					if want := before.TenantUID(ref.Tenant); want != "" && got.TenantUID != want && got.FormerTenantUID != want {
-						t.Errorf("level %d, entry %d: %s has the tenant uids %q, without %s", level, e.Index, path, uids, want)
+					if want := before.TenantUID(ref.Tenant); want != "" {
+						assert.Contains(t, uids, want, "%s: tenant uids of %s", where, path)
 					}
 				}
 			}
@@ -74,8 +75,14 @@ func TestEveryDocumentChangeIsReportedToHistory(t *testing.T) {
 func TestChangesAreReportedPerCommand(t *testing.T) {
 	f, o := start(t, store.NewImage())
 	remove := func(id, slug string) mutation.Command {
-		return mutation.Command{ID: id, Op: "tenant.delete", Actor: "operator/ana", Time: 1_767_607_300_000_000, Level: 1,
-			Mutations: []mutation.Mutation{{Kind: mutation.TenantDelete, Tenant: slug}}}
+		return mutation.Command{
+			ID:        id,
+			Op:        "tenant.delete",
+			Actor:     "operator/ana",
+			Time:      1_767_607_300_000_000,
+			Level:     1,
+			Mutations: []mutation.Mutation{{Kind: mutation.TenantDelete, Tenant: slug}},
+		}
 	}
 	batch := []*raft.Log{tenantEntry(t, 1, "acme"), tenantEntry(t, 2, "globex"),
 		entry(3, remove("r-1", "acme"), remove("r-1", "acme"), remove("r-2", "nobody")), tenantEntry(t, 4, "initech")}
@@ -93,9 +100,9 @@ func TestChangesAreReportedPerCommand(t *testing.T) {
 	}
 
 	replayed, o := start(t, store.NewImage())
-	if err := replayed.Replay(batch); err != nil || !slices.Equal(operations(o.told), want) || !o.told[0].Again {
-		t.Errorf("the replay reported %q, %v", operations(o.told), err)
-	}
+	require.NoError(t, replayed.Replay(batch))
+	require.Equal(t, want, operations(o.told), "operations that the replay reported")
+	assert.True(t, o.told[0].Again, "Again")
 }
 
 // operations returns each effect's operation and changed paths.

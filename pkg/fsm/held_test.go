@@ -42,8 +42,9 @@ func BenchmarkHeld(b *testing.B) {
 			size += len(commands[i].Mutations[0].Payload)
 		}
 		index++
-		if r := f.ApplyBatch([]*raft.Log{entry(index, commands...)})[0].(*Outcome).Results[0]; r.Refusal != nil {
-			b.Fatal(r.Refusal)
+		outcome := f.ApplyBatch([]*raft.Log{entry(index, commands...)})[0].(*Outcome)
+		if refusal := outcome.Results[0].Refusal; refusal != nil {
+			b.Fatalf("entry %d was refused: %v", index, refusal)
 		}
 	}
 	after := live()
@@ -68,8 +69,19 @@ func scopeEntry(b *testing.B, index uint64, tenant, name string) *raft.Log {
 	}
 	at := store.Time(1_767_607_200_000_000 + index)
 	s.UID, s.Meta = cluster, store.Meta{CreatedAt: at, UpdatedAt: at, UpdatedBy: "system"}
-	return entry(index, mutation.Command{ID: fmt.Sprintf("s%d", index), Op: "scope.create", Actor: "system", Time: at, Level: 1,
-		Mutations: []mutation.Mutation{{Kind: mutation.ScopeCreate, Tenant: tenant, Name: name, Payload: store.Encode(s)}}})
+	return entry(index, mutation.Command{
+		ID:    fmt.Sprintf("s%d", index),
+		Op:    "scope.create",
+		Actor: "system",
+		Time:  at,
+		Level: 1,
+		Mutations: []mutation.Mutation{{
+			Kind:    mutation.ScopeCreate,
+			Tenant:  tenant,
+			Name:    name,
+			Payload: store.Encode(s),
+		}},
+	})
 }
 
 // clientCommand returns a command that creates a numbered client.
@@ -85,6 +97,17 @@ func clientCommand(b *testing.B, tenant string, number int) mutation.Command {
 	}
 	at := store.Time(1_767_607_200_000_000 + number)
 	c.UID, c.Meta = cluster, store.Meta{CreatedAt: at, UpdatedAt: at, UpdatedBy: "system"}
-	return mutation.Command{ID: fmt.Sprintf("0197%04x-%04x-7%03x-8000-%012x", number>>16, number&0xffff, number%4096, number), Op: "client.create", Actor: "system", Time: at, Level: 1,
-		Mutations: []mutation.Mutation{{Kind: mutation.ClientCreate, Tenant: tenant, Name: id, Payload: store.Encode(c)}}}
+	return mutation.Command{
+		ID:    fmt.Sprintf("0197%04x-%04x-7%03x-8000-%012x", number>>16, number&0xffff, number%4096, number),
+		Op:    "client.create",
+		Actor: "system",
+		Time:  at,
+		Level: 1,
+		Mutations: []mutation.Mutation{{
+			Kind:    mutation.ClientCreate,
+			Tenant:  tenant,
+			Name:    id,
+			Payload: store.Encode(c),
+		}},
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -40,14 +41,22 @@ type recorder struct {
 // start returns a state machine that starts from img.
 func start(t testing.TB, img *store.Image) (*FSM, *recorder) {
 	o := &recorder{t: t}
-	o.fsm = New(Config{Image: img, ClusterID: func() string { return cluster }, Commit: o.commit, Files: o, Stop: o.stop, Changed: o.changed})
+	o.fsm = New(Config{
+		Image:     img,
+		ClusterID: func() string { return cluster },
+		Commit:    o.commit,
+		Files:     o,
+		Stop:      o.stop,
+		Changed:   o.changed,
+	})
 	return o.fsm, o
 }
 
 // changed checks that a command is reported before its effect is visible.
 func (o *recorder) changed(e *history.Effect) {
 	if visible := o.fsm.Image().Revision(); e.After.Revision <= e.Before.Revision || visible >= e.After.Revision {
-		o.t.Errorf("%s is reported at revision %d, after %d, while %d is visible", e.Command.Op, e.After.Revision, e.Before.Revision, visible)
+		o.t.Errorf("%s is reported at revision %d, after %d, while %d is visible",
+			e.Command.Op, e.After.Revision, e.Before.Revision, visible)
 	}
 	command := *e.Command // copy the command, because the state machine reuses it
 	e.Command = &command
@@ -121,7 +130,12 @@ func logAt(t testing.TB, level int) []*raft.Log {
 	for len(b) > 0 {
 		size, n := binary.Uvarint(b)
 		if index%10 == 0 {
-			log = append(log, &raft.Log{Index: index, Term: 1 + index/40, Type: raft.LogConfiguration, Data: []byte("raft's own")})
+			log = append(log, &raft.Log{
+				Index: index,
+				Term:  1 + index/40,
+				Type:  raft.LogConfiguration,
+				Data:  []byte("raft's own"),
+			})
 			index += 2
 		}
 		log = append(log, &raft.Log{Index: index, Term: 1 + index/40, Type: raft.LogCommand, Data: b[n : n+int(size)]})
@@ -139,8 +153,14 @@ func tenantEntry(t testing.TB, index uint64, slug string) *raft.Log {
 	}
 	at := store.Time(1_767_607_200_000_000 + index)
 	v.UID, v.Meta = cluster, store.Meta{CreatedAt: at, UpdatedAt: at, UpdatedBy: "system"}
-	return entry(index, mutation.Command{ID: fmt.Sprintf("r%d", index), Op: "tenant.create", Actor: "system", Time: at, Level: 1,
-		Mutations: []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: slug, Payload: store.Encode(v)}}})
+	return entry(index, mutation.Command{
+		ID:        fmt.Sprintf("r%d", index),
+		Op:        "tenant.create",
+		Actor:     "system",
+		Time:      at,
+		Level:     1,
+		Mutations: []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: slug, Payload: store.Encode(v)}},
+	})
 }
 
 func epochEntry(t testing.TB, index uint64) *raft.Log {
@@ -207,9 +227,9 @@ func persisted(t testing.TB, f *FSM) []byte {
 	}
 	defer frozen.Release()
 	var s sink
-	if err := frozen.Persist(&s); err != nil || s.closed != 1 || s.cancelled != 0 {
-		t.Fatalf("persist: %v, closed %d times, cancelled %d times", err, s.closed, s.cancelled)
-	}
+	require.NoError(t, frozen.Persist(&s))
+	require.Equal(t, 1, s.closed, "calls of Close")
+	require.Zero(t, s.cancelled, "calls of Cancel")
 	return s.Bytes()
 }
 

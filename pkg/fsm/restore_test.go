@@ -3,12 +3,13 @@ package fsm
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -40,11 +41,13 @@ func TestRestoreReplacesTheState(t *testing.T) {
 		}
 		cancel()
 		img := f.Image()
-		if img.Index != log[at-1].Index || img.Term != log[at-1].Term || img.StateDigest() != leader.Image().StateDigest() || img.Get(store.TenantPath("stale")) != nil {
-			t.Errorf("restored: index %d, term %d, digest %s, want %d, %d, %s", img.Index, img.Term, img.StateDigest(), log[at-1].Index, log[at-1].Term, leader.Image().StateDigest())
-		}
-		if len(o.events) != 2 || o.events[0][:6] != "commit" || o.events[1][:7] != "replace" {
-			t.Errorf("calls: %v, want a marker write and then a replacement of all files", o.events)
+		assert.Equal(t, log[at-1].Index, img.Index, "index restored at %d", at)
+		assert.Equal(t, log[at-1].Term, img.Term, "term restored at %d", at)
+		assert.Equal(t, leader.Image().StateDigest(), img.StateDigest(), "digest restored at %d", at)
+		assert.Nil(t, img.Get(store.TenantPath("stale")), "stale tenant after the restore at %d", at)
+		if assert.Len(t, o.events, 2, "calls of the restore at %d", at) {
+			assert.Regexp(t, "^commit", o.events[0], "the restore at %d must first write the marker", at)
+			assert.Regexp(t, "^replace", o.events[1], "the restore at %d must then replace all files", at)
 		}
 		if old.StateDigest() != before || old.Get(store.TenantPath("stale")) == nil {
 			t.Error("the image that readers held changed")
@@ -82,12 +85,14 @@ func TestRestoreIgnoresAnArchiveThatIsNotNewer(t *testing.T) {
 			}
 		}
 		if f.Image() != shown || len(o.events) > 0 {
-			t.Errorf("an archive of index %d moved index %d to %d, and caused %v", leader.Image().Index, shown.Index, f.Image().Index, o.events)
+			t.Errorf("an archive of index %d moved index %d to %d, and caused %v",
+				leader.Image().Index, shown.Index, f.Image().Index, o.events)
 		}
 		next := tenantEntry(t, shown.Index+1, "after")
-		if out, ok := f.Apply(next).(*Outcome); !ok || out.Results[0].Refusal != nil || f.Image().Get(store.TenantPath("after")) == nil {
-			t.Error("the state machine does not go on")
-		}
+		out, ok := f.Apply(next).(*Outcome)
+		require.True(t, ok, "the next entry must have an outcome")
+		assert.Nil(t, out.Results[0].Refusal)
+		assert.NotNil(t, f.Image().Get(store.TenantPath("after")), "tenant of the next entry")
 	}
 }
 
@@ -118,17 +123,21 @@ func TestRestoreOfADamagedArchiveChangesNothing(t *testing.T) {
 		f.Apply(tenantEntry(t, 1, "mine"))
 		shown := f.Image()
 		o.events = nil
-		if err := restore(f, c.b); err == nil || c.want != nil && !errors.Is(err, c.want) {
-			t.Errorf("an archive %s: %v, want %v", fact, err, c.want)
+		if err := restore(f, c.b); c.want != nil {
+			assert.ErrorIs(t, err, c.want, "an archive %s", fact)
+		} else {
+			assert.Error(t, err, "an archive %s", fact)
 		}
-		if f.Image() != shown || len(o.events) > 0 || len(o.stops) > 0 {
-			t.Errorf("an archive %s: index %d is visible, calls %v, stops %v", fact, f.Image().Index, o.events, o.stops)
-		}
+		assert.Same(t, shown, f.Image(), "visible image after an archive %s", fact)
+		assert.Empty(t, o.events, "calls after an archive %s", fact)
+		assert.Empty(t, o.stops, "stops after an archive %s", fact)
 		if _, err := f.Snapshot(); err != nil {
 			t.Errorf("after an archive %s: %v", fact, err)
 		}
-		if out, ok := f.Apply(tenantEntry(t, 2, "next")).(*Outcome); !ok || out.Results[0].Refusal != nil || f.Image().Counts().Tenants != 2 {
-			t.Errorf("after an archive %s the state machine does not go on", fact)
+		out, ok := f.Apply(tenantEntry(t, 2, "next")).(*Outcome)
+		if assert.True(t, ok, "the entry after an archive %s must have an outcome", fact) {
+			assert.Nil(t, out.Results[0].Refusal, "the entry after an archive %s", fact)
+			assert.Equal(t, 2, f.Image().Counts().Tenants, "tenants after an archive %s", fact)
 		}
 	}
 }
@@ -155,9 +164,10 @@ func TestReplicasAgreeAfterRestoreAndReplay(t *testing.T) {
 		} else {
 			restarted.Apply(e) // Raft may deliver an entry twice
 		}
-		if got, want := restarted.Image(), steady.Image(); got.StateDigest() != want.StateDigest() || got.Index != want.Index || got.Term != want.Term {
-			t.Fatalf("after entry %d: index %d, term %d, digest %s, want %d, %d, %s", e.Index, got.Index, got.Term, got.StateDigest(), want.Index, want.Term, want.StateDigest())
-		}
+		got, want := restarted.Image(), steady.Image()
+		require.Equal(t, want.StateDigest(), got.StateDigest(), "digest after entry %d", e.Index)
+		require.Equal(t, want.Index, got.Index, "index after entry %d", e.Index)
+		require.Equal(t, want.Term, got.Term, "term after entry %d", e.Index)
 	}
 	if !bytes.Equal(persisted(t, restarted), persisted(t, steady)) {
 		t.Error("their archives differ")

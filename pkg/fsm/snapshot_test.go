@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -51,15 +52,16 @@ func TestPersistIsUnaffectedByConcurrentApplies(t *testing.T) {
 	<-applied
 	frozen.Release()
 	if err != nil || !bytes.Equal(s.Bytes(), want) {
-		t.Errorf("persisted beside %d entries: %v, %d bytes, want %d, the same as at rest", len(log)-half-len(rest), err, s.Len(), len(want))
+		t.Errorf("persisted beside %d entries: %v, %d bytes, want %d, the same as at rest",
+			len(log)-half-len(rest), err, s.Len(), len(want))
 	}
 	if written < 2 || bytes.Equal(archive(t, f.Image()), want) {
 		t.Errorf("%d writes: nothing was applied meanwhile", written)
 	}
 	c, err := snapshot.Read(&s, snapshot.Limits{})
-	if err != nil || c.Image.Index != log[half-1].Index || c.Manifest.Term != log[half-1].Term {
-		t.Errorf("the archive is of index %d, %v, want %d", c.Image.Index, err, log[half-1].Index)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, log[half-1].Index, c.Image.Index, "index of the archive")
+	assert.Equal(t, log[half-1].Term, c.Manifest.Term, "term of the archive")
 }
 
 // Raft labels a snapshot with the last index that it has delivered. That label is
@@ -68,9 +70,9 @@ func TestSnapshotWaitsUntilRaftHasCaughtUp(t *testing.T) {
 	log := []*raft.Log{tenantEntry(t, 1, "a"), configurationEntry(2), tenantEntry(t, 4, "b"), epochEntry(t, 5)}
 	refused := func(f *FSM, fact string) {
 		t.Helper()
-		if _, err := f.Snapshot(); err == nil || !strings.Contains(err.Error(), "catching up after startup") || !strings.Contains(err.Error(), " of 5") {
-			t.Errorf("%s: Snapshot = %v, want it refused", fact, err)
-		}
+		_, err := f.Snapshot()
+		assert.ErrorContains(t, err, "catching up after startup", fact)
+		assert.ErrorContains(t, err, " of 5", fact)
 	}
 	redeliver := func(f *FSM, from int) {
 		t.Helper()
@@ -129,9 +131,12 @@ func TestPersistCancelsTheSinkOnWriteErrors(t *testing.T) {
 			}
 			return nil
 		}}
-		if err := frozen.Persist(&s); !errors.Is(err, full) || s.cancelled != 1 || s.closed != 0 || !strings.Contains(err.Error(), s.ID()) {
-			t.Fatalf("write %d of %d fails: %v, cancelled %d times, closed %d times", n, whole.writes, err, s.cancelled, s.closed)
-		}
+		err := frozen.Persist(&s)
+		when := fmt.Sprintf("write %d of %d fails", n, whole.writes)
+		require.ErrorIs(t, err, full, when)
+		require.ErrorContains(t, err, s.ID(), when)
+		require.Equal(t, 1, s.cancelled, "%s: calls of Cancel", when)
+		require.Zero(t, s.closed, "%s: calls of Close", when)
 	}
 	s := sink{closeFail: full}
 	if err := frozen.Persist(&s); !errors.Is(err, full) || s.cancelled != 0 {

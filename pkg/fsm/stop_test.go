@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -17,15 +19,18 @@ import (
 // error text.
 func unreadable(index uint64) map[string]*raft.Log {
 	command := func(level uint32, kind mutation.Kind) *raft.Log {
-		return entry(index, mutation.Command{ID: "r", Level: level, Mutations: []mutation.Mutation{{Kind: kind, Tenant: "acme"}}})
+		mutations := []mutation.Mutation{{Kind: kind, Tenant: "acme"}}
+		return entry(index, mutation.Command{ID: "r", Level: level, Mutations: mutations})
 	}
 	newer := mutation.Level + 1
 	raw := func(b ...byte) *raft.Log { return &raft.Log{Index: index, Term: 2, Type: raft.LogCommand, Data: b} }
+	tooNew := fmt.Sprintf("command requires cluster level %d, but this version of cpctl supports up to level %d",
+		newer, mutation.Level)
 	return map[string]*raft.Log{
 		`unknown mutation type "tenant.merge"`: command(1, "tenant.merge"),
-		fmt.Sprintf("command requires cluster level %d, but this version of cpctl supports up to level %d", newer, mutation.Level): command(newer, mutation.TenantDelete),
-		"format version 9; this version of cpctl supports up to":                                                                   raw(9, 1),
-		"format version 0; this version of cpctl supports up to":                                                                   raw(),
+		tooNew:                                 command(newer, mutation.TenantDelete),
+		"format version 9; this version of cpctl supports up to": raw(9, 1),
+		"format version 0; this version of cpctl supports up to": raw(),
 		"truncated": raw(1, 1, 40),
 	}
 }
@@ -34,14 +39,15 @@ func unreadable(index uint64) map[string]*raft.Log {
 // still serves its earlier state, and rejects further calls.
 func wantStopped(t *testing.T, f *FSM, o *recorder, shown *store.Image, reason error, says string) {
 	t.Helper()
-	if len(o.stops) != 1 || !errors.Is(o.stops[0], reason) || !strings.Contains(o.stops[0].Error(), says) {
-		t.Fatalf("stopped with %v, want once, for %v that says %q", o.stops, reason, says)
-	}
+	require.Len(t, o.stops, 1, "stops for %q", says)
+	require.ErrorIs(t, o.stops[0], reason)
+	require.ErrorContains(t, o.stops[0], says)
 	events := len(o.events)
 	out := f.ApplyBatch([]*raft.Log{tenantEntry(t, 1000, "late"), configurationEntry(1001)})
-	if len(out) != 2 || out[0] != ErrStopped || out[1] != ErrStopped || f.Apply(tenantEntry(t, 1002, "later")) != ErrStopped {
-		t.Errorf("after the stop entries are answered with %v", out)
-	}
+	require.Len(t, out, 2)
+	assert.Same(t, ErrStopped, out[0], "result of a command after the stop")
+	assert.Same(t, ErrStopped, out[1], "result of a configuration after the stop")
+	assert.Same(t, ErrStopped, f.Apply(tenantEntry(t, 1002, "later")), "Apply after the stop")
 	if _, err := f.Snapshot(); !errors.Is(err, ErrStopped) {
 		t.Errorf("after the stop Snapshot = %v", err)
 	}
@@ -50,9 +56,9 @@ func wantStopped(t *testing.T, f *FSM, o *recorder, shown *store.Image, reason e
 	if err := restore(f, archive(t, other.Image())); !errors.Is(err, ErrStopped) {
 		t.Errorf("after the stop Restore = %v", err)
 	}
-	if f.Image() != shown || len(o.events) != events || len(o.stops) != 1 {
-		t.Errorf("after the stop, index %d is visible, was %d; calls %v, stops %v", f.Image().Index, shown.Index, o.events[events:], o.stops)
-	}
+	assert.Same(t, shown, f.Image(), "visible image after the stop")
+	assert.Len(t, o.events, events, "calls after the stop")
+	assert.Len(t, o.stops, 1)
 }
 
 // Skipping the entry would make this replica diverge silently. The node exits with
@@ -89,9 +95,9 @@ func TestReplayReturnsAnErrorForAnUnreadableEntry(t *testing.T) {
 	for says, bad := range unreadable(2) {
 		f, o := start(t, store.NewImage())
 		err := f.Replay([]*raft.Log{tenantEntry(t, 1, "acme"), bad, tenantEntry(t, 3, "b")})
-		if !errors.Is(err, mutation.ErrUnreadable) || !strings.Contains(err.Error(), says) || len(o.stops) > 0 {
-			t.Errorf("Replay = %v (stops %v), want an unreadable entry that says %q", err, o.stops, says)
-		}
+		assert.ErrorIs(t, err, mutation.ErrUnreadable, says)
+		assert.ErrorContains(t, err, says)
+		assert.Empty(t, o.stops, says)
 		if f.Image().Index != 1 || f.Image().Get(store.TenantPath("b")) != nil {
 			t.Errorf("%s: index %d is shown, want 1", says, f.Image().Index)
 		}
@@ -118,7 +124,8 @@ func TestArchiveOfANewerLevelStopsTheFSM(t *testing.T) {
 func TestFailureToSaveTheCommitIndexStopsTheFSM(t *testing.T) {
 	full := errors.New("no space left on device")
 	for fact, do := range map[string]func(f *FSM){
-		"of a change":        func(f *FSM) { f.Apply(tenantEntry(t, 2, "b")) }, // the entry stays committed, although it is not visible here
+		// The entry stays committed, although it is not visible here.
+		"of a change":        func(f *FSM) { f.Apply(tenantEntry(t, 2, "b")) },
 		"of a configuration": func(f *FSM) { f.Apply(configurationEntry(2)) },
 		"of a restored state": func(f *FSM) {
 			other, _ := start(t, store.NewImage())

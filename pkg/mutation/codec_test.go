@@ -9,15 +9,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // wantUnreadable checks that decoding fails with ErrUnreadable and the given text.
 func wantUnreadable(t *testing.T, fact string, entry []byte, says string) {
 	t.Helper()
 	commands, err := DecodeEntry(entry)
-	if !errors.Is(err, ErrUnreadable) || commands != nil || !strings.Contains(err.Error(), says) {
-		t.Errorf("%s: DecodeEntry = %d commands, %v, want an unreadable entry that says %q", fact, len(commands), err, says)
-	}
+	assert.ErrorIs(t, err, ErrUnreadable, fact)
+	assert.ErrorContains(t, err, says, fact)
+	assert.Nil(t, commands, fact)
 }
 
 func TestDecodeEntryNamesWhatIsUnsupported(t *testing.T) {
@@ -33,17 +36,37 @@ func TestDecodeEntryNamesWhatIsUnsupported(t *testing.T) {
 		entry []byte
 		says  string
 	}{
-		{"an unknown type of mutation", encode([]Command{kind}), `unknown mutation type "client.merge"`},
-		{"an unknown type behind a known one", encode([]Command{good, kind}), `unknown mutation type "client.merge"`},
-		{"a kind in the wrong case", encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}), `unknown mutation type "Tenant.Delete"`},
-		{"no kind", encode([]Command{command("r1", Mutation{})}), `unknown mutation type ""`},
-		{"a newer level", encode([]Command{level}), "level 9, but this version of cpctl supports up to level 8"},
-		{"no level", encode([]Command{none}), "level 0"},
-		{"unknown flags", encode([]Command{flags}), "unknown flags 0x8a"},
-		{"a newer version", append([]byte{3}, encode([]Command{good})[1:]...), "version 3; this version of cpctl supports up to 2"},
-		{"version zero", append([]byte{0}, encode([]Command{good})[1:]...), "version 0"},
-		{"nothing at all", nil, "version 0"},
-		{"text", []byte(`{"kind":"tenant.delete"}`), "version 123"},
+		{
+			fact:  "an unknown type of mutation",
+			entry: encode([]Command{kind}),
+			says:  `unknown mutation type "client.merge"`,
+		},
+		{
+			fact:  "an unknown type behind a known one",
+			entry: encode([]Command{good, kind}),
+			says:  `unknown mutation type "client.merge"`,
+		},
+		{
+			fact:  "a kind in the wrong case",
+			entry: encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}),
+			says:  `unknown mutation type "Tenant.Delete"`,
+		},
+		{fact: "no kind", entry: encode([]Command{command("r1", Mutation{})}), says: `unknown mutation type ""`},
+		{
+			fact:  "a newer level",
+			entry: encode([]Command{level}),
+			says:  "level 9, but this version of cpctl supports up to level 8",
+		},
+		{fact: "no level", entry: encode([]Command{none}), says: "level 0"},
+		{fact: "unknown flags", entry: encode([]Command{flags}), says: "unknown flags 0x8a"},
+		{
+			fact:  "a newer version",
+			entry: append([]byte{3}, encode([]Command{good})[1:]...),
+			says:  "version 3; this version of cpctl supports up to 2",
+		},
+		{fact: "version zero", entry: append([]byte{0}, encode([]Command{good})[1:]...), says: "version 0"},
+		{fact: "nothing at all", entry: nil, says: "version 0"},
+		{fact: "text", entry: []byte(`{"kind":"tenant.delete"}`), says: "version 123"},
 	} {
 		wantUnreadable(t, c.fact, c.entry, c.says)
 	}
@@ -57,7 +80,8 @@ func TestDecodeEntryRejectsAKindOfAHigherLevel(t *testing.T) {
 	t.Cleanup(func() { delete(kindLevels, newKind) })
 
 	c := command("r1", Mutation{Kind: newKind, Tenant: "acme", Name: "web"})
-	wantUnreadable(t, "at level 1", encode([]Command{c}), "client.merge requires cluster level 2, but the command was written for level 1")
+	wantUnreadable(t, "at level 1", encode([]Command{c}),
+		"client.merge requires cluster level 2, but the command was written for level 1")
 
 	c.Level = 2
 	if _, err := DecodeEntry(encode([]Command{c})); err != nil {
@@ -84,25 +108,93 @@ func TestDecodeEntryEnforcesLimits(t *testing.T) {
 		entry []byte
 		says  string // expected error; "" means accepted
 	}{
-		{"takes 256 commands", encode(levelled(MaxBatch)), ""},
-		{"refuses 257 commands", encode(levelled(MaxBatch + 1)), "count 257 exceeds the limit of 256"},
-		{"takes 1024 mutations", entry(func(c *Command, m *Mutation) { c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations) }), ""},
-		{"refuses 1025 mutations", entry(func(c *Command, m *Mutation) { c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations+1) }), "count 1025 exceeds"},
-		{"takes a payload of 256 KiB", entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand) }), ""},
-		{"refuses a payload of a byte more", entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand+1) }), "count 262145 exceeds the limit of 262144"},
-		{"refuses an entry of more than 512 KiB", make([]byte, MaxEntry+1), "524289 bytes exceeds the limit of 524288"},
-		{"takes a request id of 64", entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 64) }), ""},
-		{"refuses a request id of 65", entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 65) }), "count 65 exceeds"},
-		{"refuses an operation of 65", entry(func(c *Command, _ *Mutation) { c.Op = strings.Repeat("o", 65) }), "count 65 exceeds"},
-		{"refuses an actor of 257", entry(func(c *Command, _ *Mutation) { c.Actor = strings.Repeat("a", 257) }), "count 257 exceeds"},
-		{"takes a tenant of 63", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 63) }), ""},
-		{"refuses a tenant of 65", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 65) }), "count 65 exceeds"},
-		{"refuses a name of 257", entry(func(_ *Command, m *Mutation) { m.Name = strings.Repeat("n", 257) }), "count 257 exceeds"},
-		{"refuses a kind of 65", entry(func(_ *Command, m *Mutation) { m.Kind = Kind(strings.Repeat("k", 65)) }), "count 65 exceeds"},
-		{"refuses bytes after the last command", append(entry(func(*Command, *Mutation) {}), 0), "1 unexpected bytes after the last command"},
-		{"refuses a count that overflows", append([]byte{1}, bytes.Repeat([]byte{0xFF}, 10)...), "truncated or non-minimal varint"},
-		{"refuses a count not in its shortest form", []byte{1, 0x80, 0x00}, "non-minimal varint"},
-		{"refuses a count of commands that are not there", []byte{1, 3}, "truncated"},
+		{fact: "takes 256 commands", entry: encode(levelled(MaxBatch)), says: ""},
+		{
+			fact:  "refuses 257 commands",
+			entry: encode(levelled(MaxBatch + 1)),
+			says:  "count 257 exceeds the limit of 256",
+		},
+		{
+			fact: "takes 1024 mutations",
+			entry: entry(func(c *Command, m *Mutation) {
+				c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations)
+			}),
+			says: "",
+		},
+		{
+			fact: "refuses 1025 mutations",
+			entry: entry(func(c *Command, m *Mutation) {
+				c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations+1)
+			}),
+			says: "count 1025 exceeds",
+		},
+		{
+			fact:  "takes a payload of 256 KiB",
+			entry: entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand) }),
+			says:  "",
+		},
+		{
+			fact:  "refuses a payload of a byte more",
+			entry: entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand+1) }),
+			says:  "count 262145 exceeds the limit of 262144",
+		},
+		{
+			fact:  "refuses an entry of more than 512 KiB",
+			entry: make([]byte, MaxEntry+1),
+			says:  "524289 bytes exceeds the limit of 524288",
+		},
+		{
+			fact:  "takes a request id of 64",
+			entry: entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 64) }),
+			says:  "",
+		},
+		{
+			fact:  "refuses a request id of 65",
+			entry: entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 65) }),
+			says:  "count 65 exceeds",
+		},
+		{
+			fact:  "refuses an operation of 65",
+			entry: entry(func(c *Command, _ *Mutation) { c.Op = strings.Repeat("o", 65) }),
+			says:  "count 65 exceeds",
+		},
+		{
+			fact:  "refuses an actor of 257",
+			entry: entry(func(c *Command, _ *Mutation) { c.Actor = strings.Repeat("a", 257) }),
+			says:  "count 257 exceeds",
+		},
+		{
+			fact:  "takes a tenant of 63",
+			entry: entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 63) }),
+			says:  "",
+		},
+		{
+			fact:  "refuses a tenant of 65",
+			entry: entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 65) }),
+			says:  "count 65 exceeds",
+		},
+		{
+			fact:  "refuses a name of 257",
+			entry: entry(func(_ *Command, m *Mutation) { m.Name = strings.Repeat("n", 257) }),
+			says:  "count 257 exceeds",
+		},
+		{
+			fact:  "refuses a kind of 65",
+			entry: entry(func(_ *Command, m *Mutation) { m.Kind = Kind(strings.Repeat("k", 65)) }),
+			says:  "count 65 exceeds",
+		},
+		{
+			fact:  "refuses bytes after the last command",
+			entry: append(entry(func(*Command, *Mutation) {}), 0),
+			says:  "1 unexpected bytes after the last command",
+		},
+		{
+			fact:  "refuses a count that overflows",
+			entry: append([]byte{1}, bytes.Repeat([]byte{0xFF}, 10)...),
+			says:  "truncated or non-minimal varint",
+		},
+		{fact: "refuses a count not in its shortest form", entry: []byte{1, 0x80, 0x00}, says: "non-minimal varint"},
+		{fact: "refuses a count of commands that are not there", entry: []byte{1, 3}, says: "truncated"},
 	} {
 		if c.says == "" {
 			if commands, err := DecodeEntry(c.entry); err != nil || !bytes.Equal(encode(commands), c.entry) {
@@ -158,9 +250,10 @@ func checkOneEncoding(t *testing.T, entry []byte) {
 	t.Helper()
 	commands, err := DecodeEntry(entry)
 	switch {
-	case err != nil && (!errors.Is(err, ErrUnreadable) || commands != nil):
-		t.Fatalf("%x: %d commands, %v, want ErrUnreadable and no command", entry, len(commands), err)
-	case err == nil && entry[0] == compressedVersion:
+	case err != nil:
+		require.ErrorIs(t, err, ErrUnreadable, "%x", entry)
+		require.Nil(t, commands, "%x: commands of an unreadable entry", entry)
+	case entry[0] == compressedVersion:
 		if entry, err = new(Decoder).decompress(entry); err != nil {
 			t.Fatal(err)
 		}
@@ -170,9 +263,9 @@ func checkOneEncoding(t *testing.T, entry []byte) {
 	}
 	for _, c := range commands {
 		for _, m := range c.Mutations {
-			if levelOf(m.Kind) == 0 || levelOf(m.Kind) > c.Level || c.Level > Level {
-				t.Fatalf("%x: took %q of level %d", entry, m.Kind, c.Level)
-			}
+			require.NotZero(t, levelOf(m.Kind), "%x: level of the accepted kind %q", entry, m.Kind)
+			require.LessOrEqual(t, levelOf(m.Kind), c.Level, "%x: level of the accepted kind %q", entry, m.Kind)
+			require.LessOrEqual(t, c.Level, uint32(Level), "%x: level of the accepted command", entry)
 		}
 	}
 }
@@ -277,9 +370,8 @@ func TestGatesRequireTheirLevel(t *testing.T) {
 	for _, name := range []string{"token-for-gates", "trust-for-gates"} {
 		c := samples(t)[name][0]
 		c.Level = GateLevel - 1
-		if _, err := DecodeEntry(EncodeEntry([][]byte{AppendCommand(nil, &c)})); err == nil || !strings.Contains(err.Error(), "requires cluster level 7") {
-			t.Errorf("%s at level 6: got %v", name, err)
-		}
+		_, err := DecodeEntry(EncodeEntry([][]byte{AppendCommand(nil, &c)}))
+		assert.ErrorContains(t, err, "requires cluster level 7", "%s at level 6", name)
 	}
 }
 

@@ -13,14 +13,19 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/stretchr/testify/require"
 )
 
 // alike returns n similar commands that create clients.
 func alike(n int) []Command {
 	commands := make([]Command, n)
 	for i := range commands {
-		commands[i] = command(fmt.Sprintf("r%d", i), Mutation{Kind: ClientCreate, Tenant: "acme", Name: fmt.Sprintf("web-%d", i),
-			Payload: fmt.Appendf(nil, `{"client_id":"web-%d","redirect_uris":["https://app-%d.example/callback"]}`, i, i)})
+		commands[i] = command(fmt.Sprintf("r%d", i), Mutation{
+			Kind:    ClientCreate,
+			Tenant:  "acme",
+			Name:    fmt.Sprintf("web-%d", i),
+			Payload: fmt.Appendf(nil, `{"client_id":"web-%d","redirect_uris":["https://app-%d.example/callback"]}`, i, i),
+		})
 	}
 	return commands
 }
@@ -67,10 +72,9 @@ func TestGoldenCompressedEntryExists(t *testing.T) {
 	file := filepath.Join("testdata", "v2", "clients")
 	if *update {
 		commands := alike(64)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file+".entry", CompressedEntry(encoded(commands)), 0o644),
-			os.WriteFile(file+".json", []byte(readable(t, commands)), 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
+		require.NoError(t, os.WriteFile(file+".entry", CompressedEntry(encoded(commands)), 0o644))
+		require.NoError(t, os.WriteFile(file+".json", []byte(readable(t, commands)), 0o644))
 	}
 	if b, err := os.ReadFile(file + ".entry"); err != nil || b[0] != compressedVersion {
 		t.Errorf("%v; go test -update adds it", err)

@@ -77,7 +77,8 @@ func addMissing(t *testing.T) {
 		if err := os.WriteFile(file, encode(commands), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(strings.TrimSuffix(file, ".entry")+".json", []byte(readable(t, commands)), 0o644); err != nil {
+		jsonFile := strings.TrimSuffix(file, ".entry") + ".json"
+		if err := os.WriteFile(jsonFile, []byte(readable(t, commands)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,7 +101,8 @@ func readable(t testing.TB, commands []Command) string {
 	for i, c := range commands {
 		out[i].Command = c
 		for _, m := range c.Mutations {
-			out[i].Mutations = append(out[i].Mutations, mutation{m.Kind, m.Tenant, m.Name, string(m.Payload), m.Base, m.Flags})
+			shown := mutation{m.Kind, m.Tenant, m.Name, string(m.Payload), m.Base, m.Flags}
+			out[i].Mutations = append(out[i].Mutations, shown)
 		}
 	}
 	b, err := json.MarshalIndent(out, "", "  ")

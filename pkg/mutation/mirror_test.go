@@ -29,7 +29,8 @@ func TestMirrorTokenState(t *testing.T) {
 func TestMirrorTokenCovers(t *testing.T) {
 	tx := store.NewImage().Begin()
 	for _, slug := range []string{"listed", "unlisted", "recreated"} {
-		if err := tx.Load(store.TenantPath(slug), store.Encode(&store.Tenant{Slug: slug, UID: "u-" + slug})); err != nil {
+		tenant := store.Encode(&store.Tenant{Slug: slug, UID: "u-" + slug})
+		if err := tx.Load(store.TenantPath(slug), tenant); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -15,11 +17,12 @@ func TestMutationRefNamesItsObject(t *testing.T) {
 	}
 	for kind := range kindLevels {
 		ref := Mutation{Kind: kind, Tenant: "acme", Name: "web"}.Ref()
-		switch name, operators := want[kind], !strings.HasPrefix(string(kind), "sys."); {
-		case operators && (ref.String() != name || ref.Path() == ""):
-			t.Errorf("%s is about %s (%s), want %s", kind, ref, ref.Path(), name)
-		case !operators && (ref.Kind != "system" || ref.Path() != ""):
-			t.Errorf("%s is about %s (%s), want no document", kind, ref, ref.Path())
+		if strings.HasPrefix(string(kind), "sys.") {
+			assert.Equal(t, "system", ref.Kind, "subject of %s", kind)
+			assert.Empty(t, ref.Path(), "%s must be about no document", kind)
+		} else {
+			assert.Equal(t, want[kind], ref.String(), "subject of %s", kind)
+			assert.NotEmpty(t, ref.Path(), "%s must be about a document", kind)
 		}
 	}
 }
@@ -28,8 +31,9 @@ func TestMutationRefNamesItsObject(t *testing.T) {
 // higher level.
 func TestMutationKindsOfLevel1NeverChange(t *testing.T) {
 	want := strings.Fields(`tenant.create tenant.update tenant.delete client.create client.update client.delete
-		scope.create scope.delete key.rotate sys.epoch sys.found sys.recover sys.level sys.cert sys.revoke sys.ca sys.answer sys.export sys.rekey sys.rewrap
-		sys.token sys.token.revoke sys.enrol sys.leave sys.vote sys.autoremove sys.stage.begin sys.stage.put sys.stage.commit sys.stage.abort`)
+		scope.create scope.delete key.rotate sys.epoch sys.found sys.recover sys.level sys.cert sys.revoke sys.ca
+		sys.answer sys.export sys.rekey sys.rewrap sys.token sys.token.revoke sys.enrol sys.leave sys.vote
+		sys.autoremove sys.stage.begin sys.stage.put sys.stage.commit sys.stage.abort`)
 	known := 0
 	for _, since := range kindLevels {
 		if since == 1 {

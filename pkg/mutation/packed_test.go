@@ -51,7 +51,11 @@ func TestPackedDocumentsAreBounded(t *testing.T) {
 
 // FuzzPacked checks that any documents that unpack also survive a round trip.
 func FuzzPacked(f *testing.F) {
-	whole := PackDocs([]StageDoc{{Path: "tenants/acme/tenant.json", Bytes: []byte("{}\n")}, {Path: "gone"}, {Path: "empty", Bytes: []byte{}}})
+	whole := PackDocs([]StageDoc{
+		{Path: "tenants/acme/tenant.json", Bytes: []byte("{}\n")},
+		{Path: "gone"},
+		{Path: "empty", Bytes: []byte{}},
+	})
 	f.Add(whole)
 	f.Add(whole[:len(whole)/2])
 	f.Add([]byte{})

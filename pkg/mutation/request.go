@@ -51,26 +51,33 @@ type Request struct {
 
 	Op     Op     `json:"op"`
 	Tenant string `json:"tenant,omitempty"` // slug, or "global" for the platform's own keys
-	Name   string `json:"name,omitempty"`   // tenant slug, client ID or scope name; if a new client has none, its ID is generated
+	// Name is a tenant slug, client ID or scope name. If a new client has none, its ID is generated.
+	Name string `json:"name,omitempty"`
 
 	Patch  json.RawMessage `json:"patch,omitempty"`  // merge patch (RFC 7396)
 	Set    []store.Element `json:"set,omitempty"`    // individual fields to set, each identified by its path
 	Add    []store.Element `json:"add,omitempty"`    // elements to add to lists
 	Remove []store.Element `json:"remove,omitempty"` // elements to remove from lists
 
-	IfRevision     *uint64 `json:"if_revision,omitempty"`
-	IfUID          string  `json:"if_uid,omitempty"`           // with IfRevision: the uid that the object must have; earlier versions ignore it
-	IfNotExists    bool    `json:"if_not_exists,omitempty"`    // create: do nothing if the object already exists
-	IgnoreNotFound bool    `json:"ignore_not_found,omitempty"` // delete: do nothing if the object does not exist
-	Detach         bool    `json:"detach,omitempty"`           // scope.delete: remove the scope from the documents that use it
+	IfRevision *uint64 `json:"if_revision,omitempty"`
+	// IfUID is the uid that the object must have, with IfRevision. Earlier versions ignore it.
+	IfUID          string `json:"if_uid,omitempty"`
+	IfNotExists    bool   `json:"if_not_exists,omitempty"`    // create: do nothing if the object already exists
+	IgnoreNotFound bool   `json:"ignore_not_found,omitempty"` // delete: do nothing if the object does not exist
+	// Detach makes scope.delete remove the scope from the documents that use it.
+	Detach bool `json:"detach,omitempty"`
 
-	Secret   *string         `json:"secret,omitempty"`    // client.create, client.secret.rotate: a secret to use instead of a generated one
-	Overlap  *store.Duration `json:"overlap,omitempty"`   // client.secret.rotate: how long the old secret stays valid; nil means 24 hours
-	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke: an ID such as s1; to revoke the only secret, rotate it
-	Alg      string          `json:"alg,omitempty"`       // key.rotate: algorithm of the new key; defaults to the tenant's policy
-	KID      string          `json:"kid,omitempty"`       // key.revoke: the key to revoke
-	Reason   string          `json:"reason,omitempty"`    // why a key, secret or session is revoked
-	Key      *ImportedKey    `json:"key,omitempty"`       // key.import: the key to import
+	// Secret is used by client.create and client.secret.rotate instead of a generated secret.
+	Secret *string `json:"secret,omitempty"`
+	// Overlap is how long the old secret stays valid after client.secret.rotate. Nil means 24 hours.
+	Overlap *store.Duration `json:"overlap,omitempty"`
+	// SecretID is an ID such as s1, for client.secret.revoke. To revoke the only secret, rotate it.
+	SecretID string `json:"secret_id,omitempty"`
+	// Alg is the algorithm of the new key of key.rotate. It defaults to the tenant's policy.
+	Alg    string       `json:"alg,omitempty"`
+	KID    string       `json:"kid,omitempty"`    // key.revoke: the key to revoke
+	Reason string       `json:"reason,omitempty"` // why a key, secret or session is revoked
+	Key    *ImportedKey `json:"key,omitempty"`    // key.import: the key to import
 
 	// Safe schedules the new key of key.rotate to sign once relying parties have had time to fetch it. The
 	// request returns at once, with that time in [Answer.EffectiveAt]. Without Safe, the
@@ -80,7 +87,8 @@ type Request struct {
 	Claims map[string]string `json:"claims,omitempty"` // session.revoke: the claims that a session must have
 	All    bool              `json:"all,omitempty"`    // session.revoke: revoke all of the tenant's sessions
 
-	Registration *Registration `json:"registration,omitempty"` // client.create, client.update, client.delete: set for self-registration
+	// Registration is set for self-registration, with client.create, client.update and client.delete.
+	Registration *Registration `json:"registration,omitempty"`
 }
 
 // Registration holds the credentials of a client that registers, updates or deletes itself over
@@ -142,21 +150,28 @@ const MaxListed = 1000
 
 // Answer is the response to a successful request. A rejected request returns an error instead.
 type Answer struct {
-	Outcome      Outcome         `json:"outcome"`
-	Name         string          `json:"name"`                    // name of the object, such as client/acme/web
-	Deleted      []string        `json:"deleted,omitempty"`       // names of all deleted objects, the requested one first; at most MaxListed
-	DeletedTotal int             `json:"deleted_total,omitempty"` // number of deleted objects
-	Document     json.RawMessage `json:"document,omitempty"`      // the object without its secrets (see store.View); nil after a delete
-	Secret       string          `json:"secret,omitempty"`        // the generated secret, which is never shown again
-	Note         string          `json:"note,omitempty"`          // additional message for the user
-	Index        uint64          `json:"index"`                   // index of the log entry that holds the change
-	Revision     uint64          `json:"revision"`                // revision of the state after the change
-	Replayed     bool            `json:"replayed"`                // the request was a duplicate, and this is the original response
-	Published    bool            `json:"published"`               // the responding node's published files include the change
-	DryRun       bool            `json:"dry_run,omitempty"`       // validated but not committed
-	Changed      bool            `json:"changed,omitempty"`       // the object was changed or deleted after the original request; set only if Replayed is true
+	Outcome Outcome `json:"outcome"`
+	Name    string  `json:"name"` // name of the object, such as client/acme/web
+	// Deleted names the deleted objects, the requested one first. It has at most MaxListed names.
+	Deleted      []string `json:"deleted,omitempty"`
+	DeletedTotal int      `json:"deleted_total,omitempty"` // number of deleted objects
+	// Document is the object without its secrets (see [store.View]). It is nil after a delete.
+	Document json.RawMessage `json:"document,omitempty"`
+	Secret   string          `json:"secret,omitempty"` // the generated secret, which is never shown again
+	Note     string          `json:"note,omitempty"`   // additional message for the user
+	Index    uint64          `json:"index"`            // index of the log entry that holds the change
+	Revision uint64          `json:"revision"`         // revision of the state after the change
+	// Replayed reports that the request was a duplicate, and that this is the original response.
+	Replayed bool `json:"replayed"`
+	// Published reports that the responding node's published files include the change.
+	Published bool `json:"published"`
+	DryRun    bool `json:"dry_run,omitempty"` // validated but not committed
+	// Changed reports that the object was changed or deleted after the original request.
+	// It is set only if Replayed is true.
+	Changed bool `json:"changed,omitempty"`
 
-	Warnings []string `json:"warnings,omitempty"` // how the change affects access, and ignored fields of the request; Note has them too
+	// Warnings describe how the change affects access, and ignored fields of the request. Note has them too.
+	Warnings []string `json:"warnings,omitempty"`
 
 	Difference []store.FieldDifference `json:"difference,omitempty"` // set if Request.Differ is true
 

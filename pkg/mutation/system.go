@@ -20,14 +20,15 @@ type Epoch struct {
 // Found is the payload of sys.found and the document system/cluster.json: the identity
 // of the cluster.
 type Found struct {
-	ClusterID  string       `json:"cluster_id"`
-	Generation uint64       `json:"generation"`
-	Recovery   string       `json:"recovery,omitempty"` // ID of the latest disaster recovery; empty if there has been none
-	CA         string       `json:"ca"`                 // certificate, PEM
-	CAKey      store.Sealed `json:"ca_key"`             // the CA's private key, encrypted with the cluster key
-	KeyCheck   string       `json:"key_check"`          // lets a node verify that it has the right cluster key
-	KeyID      string       `json:"key_id"`
-	Level      uint32       `json:"level"`
+	ClusterID  string `json:"cluster_id"`
+	Generation uint64 `json:"generation"`
+	// Recovery is the ID of the latest disaster recovery, or empty if there has been none.
+	Recovery string       `json:"recovery,omitempty"`
+	CA       string       `json:"ca"`        // certificate, PEM
+	CAKey    store.Sealed `json:"ca_key"`    // the CA's private key, encrypted with the cluster key
+	KeyCheck string       `json:"key_check"` // lets a node verify that it has the right cluster key
+	KeyID    string       `json:"key_id"`
+	Level    uint32       `json:"level"`
 	// RequestKey is the encrypted key used to compute request digests. A cluster that was founded
 	// without one gets it at the first cluster key rotation.
 	RequestKey *store.Sealed `json:"request_key,omitempty"`
@@ -168,10 +169,12 @@ type StageDoc struct {
 
 // StageCommit is the payload of sys.stage.commit.
 type StageCommit struct {
-	Stage    string  `json:"stage"`
-	Base     uint64  `json:"base"`             // revision of the cluster's state when the leader compared it with the archive
-	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ after the commit
-	Revision uint64  `json:"revision"`         // the archive's revision; the commit gets a revision above both this and the current one
+	Stage string `json:"stage"`
+	// Base is the revision of the cluster's state when the leader compared it with the archive.
+	Base   uint64 `json:"base"`
+	Digest string `json:"digest"` // expected digest of tenants/ and keys/ after the commit
+	// Revision is the archive's revision. The commit gets a revision above both this and the current one.
+	Revision uint64  `json:"revision"`
 	Expect   *uint64 `json:"expect,omitempty"` // if set, commit only if the state is at this revision
 
 	// Reinstate makes revoked keys and secrets in the staged documents valid again. It requires

@@ -34,7 +34,8 @@ func (a *archiveWriter) add(entry *tarEntry) error {
 		return err
 	}
 	if size > maxSize {
-		return store.Errorf(store.CodeInternal, "file %q is too large: %d bytes, limit is %d", entry.name, size, maxSize)
+		return store.Errorf(store.CodeInternal, "file %q is too large: %d bytes, limit is %d",
+			entry.name, size, maxSize)
 	}
 
 	a.lastSection, a.lastName = s, entry.name

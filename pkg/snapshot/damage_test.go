@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -38,9 +40,11 @@ func TestNoFlippedBitChangesTheContent(t *testing.T) {
 		switch {
 		case err == nil:
 			accepted++
-			if c.Image.StateDigest() != img.StateDigest() || c.Image.Index != img.Index || c.Image.Term != img.Term || c.Manifest.ClusterID != testCluster {
-				t.Fatalf("byte %d of %d: accepted with other content", i, len(good))
-			}
+			where := fmt.Sprintf("accepted with damage at byte %d of %d", i, len(good))
+			require.Equal(t, img.StateDigest(), c.Image.StateDigest(), "%s: digest", where)
+			require.Equal(t, img.Index, c.Image.Index, "%s: index", where)
+			require.Equal(t, img.Term, c.Image.Term, "%s: term", where)
+			require.Equal(t, testCluster, c.Manifest.ClusterID, "%s: cluster ID", where)
 		case !errors.Is(err, store.ErrIntegrity):
 			t.Fatalf("byte %d of %d: err = %v, want class integrity", i, len(good), err)
 		}
@@ -157,7 +161,9 @@ func TestChecksumsAreVerifiedBeforeTheVersion(t *testing.T) {
 		return list
 	}
 	t.Run("a level above the caller's is newer", func(t *testing.T) {
-		wantRefused(t, level(mutation.Level+1), store.CodeNewer, fmt.Sprintf("level %d,", mutation.Level+1), fmt.Sprintf("up to level %d", mutation.Level))
+		found := fmt.Sprintf("level %d,", mutation.Level+1)
+		supported := fmt.Sprintf("up to level %d", mutation.Level)
+		wantRefused(t, level(mutation.Level+1), store.CodeNewer, found, supported)
 	})
 	t.Run("a level that the caller can read is read", func(t *testing.T) {
 		if _, err := Read(bytes.NewReader(level(mutation.Level+1)), Limits{MaxLevel: mutation.Level + 1}); err != nil {
@@ -229,7 +235,9 @@ func FuzzRead(f *testing.F) {
 		}
 		// An accepted archive is written back byte for byte, unless its manifest has a
 		// newer minor version.
-		if again := tarOf(parts(t, pack(t, c.Image))); c.Manifest.FormatVersion == FormatVersion && c.Manifest.ClusterID == testCluster && !bytes.Equal(again, plain) {
+		again := tarOf(parts(t, pack(t, c.Image)))
+		sameManifest := c.Manifest.FormatVersion == FormatVersion && c.Manifest.ClusterID == testCluster
+		if sameManifest && !bytes.Equal(again, plain) {
 			t.Fatal("accepted, and written as other bytes")
 		}
 	})
@@ -241,10 +249,18 @@ func TestLineLengthIsBounded(t *testing.T) {
 		in   io.Reader
 		want string
 	}{
-		{"lines keep their ends", bytes.NewReader([]byte("a\nbc\n\n")), `["a\n" "bc\n" "\n"] <nil>`},
-		{"a line longer than a buffer is whole", bytes.NewReader(append(bytes.Repeat([]byte("x"), 100<<10), '\n')), "102401 <nil>"},
-		{"a line without an end is refused", bytes.NewReader([]byte("a\nb")), `["a\n"] the last line does not end with a newline`},
-		{"an endless line is refused", &endless{}, "[] a line is longer than 4194304 bytes"},
+		{fact: "lines keep their ends", in: bytes.NewReader([]byte("a\nbc\n\n")), want: `["a\n" "bc\n" "\n"] <nil>`},
+		{
+			fact: "a line longer than a buffer is whole",
+			in:   bytes.NewReader(append(bytes.Repeat([]byte("x"), 100<<10), '\n')),
+			want: "102401 <nil>",
+		},
+		{
+			fact: "a line without an end is refused",
+			in:   bytes.NewReader([]byte("a\nb")),
+			want: `["a\n"] the last line does not end with a newline`,
+		},
+		{fact: "an endless line is refused", in: &endless{}, want: "[] a line is longer than 4194304 bytes"},
 	} {
 		var got []string
 		var failed error

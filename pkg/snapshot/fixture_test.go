@@ -25,7 +25,13 @@ type doc struct {
 }
 
 func meta(revision uint64) store.Meta {
-	return store.Meta{CreateRevision: 1, Revision: revision, CreatedAt: testTime, UpdatedAt: testTime, UpdatedBy: "operator/ana"}
+	return store.Meta{
+		CreateRevision: 1,
+		Revision:       revision,
+		CreatedAt:      testTime,
+		UpdatedAt:      testTime,
+		UpdatedBy:      "operator/ana",
+	}
 }
 
 // uid returns a UUIDv7 derived from name.
@@ -66,7 +72,12 @@ func scopeDoc(t testing.TB, slug, name, patch string, revision uint64) doc {
 
 func sealed(keyID string) *store.Sealed {
 	enc := base64.RawURLEncoding
-	return &store.Sealed{Enc: "A256GCM", KeyID: keyID, Nonce: enc.EncodeToString(make([]byte, 12)), Ciphertext: enc.EncodeToString(make([]byte, 64))}
+	return &store.Sealed{
+		Enc:        "A256GCM",
+		KeyID:      keyID,
+		Nonce:      enc.EncodeToString(make([]byte, 12)),
+		Ciphertext: enc.EncodeToString(make([]byte, 64)),
+	}
 }
 
 // keysetDocs returns a keyset with one active key, and its JWKS.
@@ -78,11 +89,18 @@ func keysetDocs(t testing.TB, slug, keyID string, revision uint64) []doc {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: "keyset", Tenant: slug, Meta: meta(revision), Keys: []store.Key{{
-		KID: kid, Alg: "EdDSA", State: store.KeyActive,
-		PublicJWK:  json.RawMessage(fmt.Sprintf(`{"kty":"OKP","crv":"Ed25519","x":%q,"kid":%q,"use":"sig","alg":"EdDSA"}`, x, kid)),
-		PrivateKey: sealed(keyID), CreatedAt: testTime, PublishedAt: testTime, ActivatedAt: testTime,
-	}}}
+	publicJWK := fmt.Sprintf(`{"kty":"OKP","crv":"Ed25519","x":%q,"kid":%q,"use":"sig","alg":"EdDSA"}`, x, kid)
+	ks := &store.Keyset{
+		FormatVersion: store.FormatVersion,
+		Kind:          "keyset",
+		Tenant:        slug,
+		Meta:          meta(revision),
+		Keys: []store.Key{{
+			KID: kid, Alg: "EdDSA", State: store.KeyActive,
+			PublicJWK:  json.RawMessage(publicJWK),
+			PrivateKey: sealed(keyID), CreatedAt: testTime, PublishedAt: testTime, ActivatedAt: testTime,
+		}},
+	}
 	return []doc{{store.JWKSPath(slug), store.JWKSOf(ks)}, {store.KeysetPath(slug), store.Encode(ks)}}
 }
 
@@ -92,12 +110,14 @@ func sampleDocs(t testing.TB) []doc {
 	t.Helper()
 	long := "orders:" + string(bytes.Repeat([]byte("W"), 70))
 	docs := []doc{
-		tenantDoc(t, "acme", `{"slug":"acme","issuer":"https://id.example.com/t/acme","settings":{"mail":{"enc":"A256GCM","key_id":"not-ours","nonce":"a","ciphertext":"b"}}}`, 7),
+		tenantDoc(t, "acme",
+			`{"slug":"acme","issuer":"https://id.example.com/t/acme","settings":{"mail":{"enc":"A256GCM","key_id":"not-ours","nonce":"a","ciphertext":"b"}}}`, 7),
 		tenantDoc(t, "globex", `{"slug":"globex"}`, 2),
 		scopeDoc(t, "acme", "openid", `{}`, 3),
 		scopeDoc(t, "acme", "orders:read", `{"depends_on":["openid"]}`, 4),
 		scopeDoc(t, "acme", long, `{}`, 5),
-		clientDoc(t, "acme", "web", `{"redirect_uris":["https://app.acme.example/cb"],"scopes":["openid","orders:read"]}`, 6),
+		clientDoc(t, "acme", "web",
+			`{"redirect_uris":["https://app.acme.example/cb"],"scopes":["openid","orders:read"]}`, 6),
 		clientDoc(t, "acme", "Web", `{"grant_types":["client_credentials"],"response_types":[],"scopes":[]}`, 6),
 	}
 	docs = append(docs, keysetDocs(t, "acme", "key-b", 5)...)
@@ -113,7 +133,8 @@ func build(t testing.TB, docs ...doc) *store.Tx {
 			t.Fatal(err)
 		}
 	}
-	if err := tx.PutSystem("system/cluster.json", map[string]any{"ca_key": sealed("key-c"), "html": "<&>"}); err != nil {
+	cluster := map[string]any{"ca_key": sealed("key-c"), "html": "<&>"}
+	if err := tx.PutSystem("system/cluster.json", cluster); err != nil {
 		t.Fatal(err)
 	}
 	tx.SetCounters(store.Counters{Revision: 9, Time: testTime, Level: 1})
@@ -124,8 +145,13 @@ func build(t testing.TB, docs ...doc) *store.Tx {
 func remember(tx *store.Tx, n int) {
 	for i := range n {
 		tx.Remember(store.Record{
-			ID: fmt.Sprintf("req-%06d", i), Digest: sha256.Sum256([]byte{byte(i), byte(i >> 8)}), Time: testTime + store.Time(i),
-			Op: "client.create", Index: uint64(i), Revision: 1, Names: []string{"client/acme/web"},
+			ID:       fmt.Sprintf("req-%06d", i),
+			Digest:   sha256.Sum256([]byte{byte(i), byte(i >> 8)}),
+			Time:     testTime + store.Time(i),
+			Op:       "client.create",
+			Index:    uint64(i),
+			Revision: 1,
+			Names:    []string{"client/acme/web"},
 		})
 	}
 }
@@ -136,7 +162,12 @@ func sample(t testing.TB) *store.Image {
 	t.Helper()
 	tx := build(t, sampleDocs(t)...)
 	remember(tx, 3)
-	tx.Remember(store.Record{ID: "refused", Time: testTime + 10, Op: "tenant.create", Refusal: store.Errorf(store.CodeExists, "tenant %q already exists", "acme")})
+	tx.Remember(store.Record{
+		ID:      "refused",
+		Time:    testTime + 10,
+		Op:      "tenant.create",
+		Refusal: store.Errorf(store.CodeExists, "tenant %q already exists", "acme"),
+	})
 	if err := tx.BeginStage(store.Stage{ID: "st1", Actor: "operator/ana", Since: testTime}); err != nil {
 		t.Fatal(err)
 	}

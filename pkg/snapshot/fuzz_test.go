@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -37,8 +39,9 @@ func FuzzArchive(f *testing.F) {
 			t.Fatalf("%d bytes were allocated for an archive of %d, at most %d are allowed", spent, len(packed), most)
 		}
 		if err != nil {
-			if c != nil || !errors.Is(err, store.ErrIntegrity) && !errors.Is(err, store.ErrNewer) {
-				t.Fatalf("contents = %v, err = %v, want a refusal", c, err)
+			require.Nil(t, c, "contents of a refused archive")
+			if !errors.Is(err, store.ErrIntegrity) && !errors.Is(err, store.ErrNewer) {
+				t.Fatalf("Read = %v, want ErrIntegrity or ErrNewer", err)
 			}
 			return
 		}
@@ -47,12 +50,11 @@ func FuzzArchive(f *testing.F) {
 			t.Fatalf("accepted, and cannot be written: %v", err)
 		}
 		again, err := Read(bytes.NewReader(once.Bytes()), Limits{})
-		if err != nil || again.Image.StateDigest() != c.Image.StateDigest() || again.Manifest.Index != c.Manifest.Index {
-			t.Fatalf("accepted, and written as another state: %v", err)
-		}
-		if err := Write(&twice, again.Image, again.Manifest.ClusterID); err != nil || !bytes.Equal(once.Bytes(), twice.Bytes()) {
-			t.Fatalf("the same state was written as other bytes: %v", err)
-		}
+		require.NoError(t, err, "read the rewritten archive")
+		require.Equal(t, c.Image.StateDigest(), again.Image.StateDigest(), "digest of the rewritten archive")
+		require.Equal(t, c.Manifest.Index, again.Manifest.Index, "index of the rewritten archive")
+		require.NoError(t, Write(&twice, again.Image, again.Manifest.ClusterID))
+		require.Equal(t, once.Bytes(), twice.Bytes(), "the same state must be written as the same bytes")
 	})
 }
 
@@ -74,17 +76,19 @@ func FuzzHead(f *testing.F) {
 		rd := &reader{lim: Limits{}.withDefaults()}
 		err := rd.readHead(b)
 		if err != nil || rd.newer != nil {
-			if rd.newer != nil && (err != nil || !errors.Is(rd.newer, store.ErrNewer)) {
-				t.Fatalf("%q is newer, %v, and %v", b, rd.newer, err)
+			if rd.newer != nil {
+				require.NoError(t, err, "%q is newer", b)
+				require.ErrorIs(t, rd.newer, store.ErrNewer, "%q is newer", b)
 			}
 			return
 		}
-		if err := checkClusterID(rd.head.ClusterID); err != nil || rd.head.Level > rd.lim.MaxLevel || rd.head.Kind != kind {
-			t.Fatalf("%q was accepted as %+v, %v", b, rd.head, err)
-		}
+		require.NoError(t, checkClusterID(rd.head.ClusterID), "%q was accepted", b)
+		require.LessOrEqual(t, rd.head.Level, rd.lim.MaxLevel, "%q was accepted", b)
+		require.Equal(t, kind, rd.head.Kind, "%q was accepted", b)
 		again, err := encodeEntry(rd.head)
-		if err != nil || rd.head.FormatVersion == FormatVersion && !bytes.Equal(again, b) {
-			t.Fatalf("%q was accepted and is written as %q, %v", b, again, err)
+		require.NoError(t, err, "%q was accepted", b)
+		if rd.head.FormatVersion == FormatVersion {
+			require.Equal(t, string(b), string(again), "an accepted manifest must be written back unchanged")
 		}
 	})
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/klauspost/compress/gzip"
 )
@@ -91,9 +93,9 @@ func wantRefused(t *testing.T, b []byte, code store.Code, words ...string) {
 	t.Helper()
 	c, err := Read(bytes.NewReader(b), Limits{})
 	var refusal *store.Error
-	if !errors.As(err, &refusal) || refusal.Code != code || c != nil {
-		t.Fatalf("contents = %v, err = %v, want a refusal of class %s", c, err, code)
-	}
+	require.ErrorAs(t, err, &refusal, "want a refusal with code %s", code)
+	require.Equal(t, code, refusal.Code, "code of %v", err)
+	require.Nil(t, c, "contents of a refused archive")
 	if strings.Contains(err.Error(), "\n") || len(err.Error()) > 500 {
 		t.Errorf("not one line: %q", err)
 	}
@@ -136,51 +138,144 @@ func TestReadRejectsUnexpectedFiles(t *testing.T) {
 		craft func([]part) []part
 		words string
 	}{
-		{"an absolute name", in("keys/acme/jwks.json", "/etc/passwd"), `"/etc/passwd"`},
-		{"a name that leaves", in("keys/acme/jwks.json", "tenants/../../x.json"), `"tenants/../../x.json"`},
-		{"a name that begins with ..", in("keys/acme/jwks.json", "../x"), "unsafe name"},
-		{"a name with an empty part", in("keys/acme/jwks.json", "tenants//tenant.json"), "unsafe name"},
-		{"a name with a line break", in("keys/acme/jwks.json", "tenants/a\nb/tenant.json"), "unsafe name"},
-		{"a name with a backslash", in("keys/acme/jwks.json", `tenants\x`), "unsafe name"},
-		{"a name with a dot in front", in("system/stage.json", "system/.hidden.json"), "unsafe name"},
-		{"a hidden name with escapes", in("keys/acme/jwks.json", "tenants/zz/clients/.web.json"), "unsafe name"},
-		{"a file that is no document", in("keys/acme/jwks.json", "tenants/acme/zz.json"), "unexpected file"},
-		{"a slug in upper case", in("tenants/acme/tenant.json", "tenants/ACME/tenant.json"), "unexpected file"},
-		{"a second spelling of a name", in("tenants/acme/clients/web.json", "tenants/acme/clients/%77eb.json"), "unexpected file"},
-		{"a name of a foreign group", in("SHA256SUMS", "zz/readme.txt"), "unexpected file"},
-		{"an archive's name in a directory", in("SHA256SUMS", "system/zz/manifest"), "unexpected file"},
-		{"a long foreign name", in("SHA256SUMS", "tenants/"+strings.Repeat("x", 300)), "unexpected file"},
-		{"a staged name that leaves", in("system/requests.jsonl", "system/stage/../x.json"), "unsafe name"},
-		{"a staged document below system/", in("system/requests.jsonl", "system/stage/system/cluster.json"), "unexpected file"},
-		{"a document twice", func(l []part) []part {
-			return slices.Insert(l, find(t, l, "tenants/globex/tenant.json"), l[find(t, l, "tenants/acme/tenant.json")])
-		}, `duplicate file "tenants/acme/tenant.json"`},
-		{"a document twice, apart", func(l []part) []part {
-			return insert(t, l, "keys/acme/jwks.json", l[find(t, l, "tenants/acme/tenant.json")])
-		}, "out of order or duplicated"},
-		{"documents that changed places", func(l []part) []part {
-			i := find(t, l, "tenants/globex/tenant.json")
-			l[i-1], l[i] = l[i], l[i-1]
-			return l
-		}, "out of order"},
-		{"keys before tenants", func(l []part) []part {
-			i := find(t, l, "keys/acme/jwks.json")
-			return append(slices.Concat(l[:1], l[i:i+4], l[1:i]), l[i+4:]...)
-		}, "out of order"},
-		{"two heads", func(l []part) []part { return slices.Insert(l, 1, l[0]) }, `duplicate file "manifest.json"`},
-		{"a member after the sums", func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) }, "after SHA256SUMS"},
-		{"no head", func(l []part) []part { return l[1:] }, "not a cpctl archive"},
-		{"a head that is not first", func(l []part) []part { l[0], l[1] = l[1], l[0]; return l }, "not a cpctl archive"},
-		{"no sums", func(l []part) []part { return l[:len(l)-1] }, "SHA256SUMS is missing"},
-		{"no counters", func(l []part) []part { return resum(drop(t, l, "system/counters.json")) }, "system/counters.json is missing"},
-		{"counters behind the staged documents", func(l []part) []part {
-			i := find(t, l, "system/counters.json")
-			l[i], l[i+1] = l[i+1], l[i]
-			return l
-		}, "system/counters.json is missing"},
-		{"no request table", func(l []part) []part { return resum(drop(t, l, "system/requests.jsonl")) }, "system/requests.jsonl is missing"},
-		{"an empty archive", func(l []part) []part { return nil }, ""},
-		{"only a head and sums", func(l []part) []part { return resum([]part{l[0], l[len(l)-1]}) }, "system/counters.json is missing"},
+		{fact: "an absolute name", craft: in("keys/acme/jwks.json", "/etc/passwd"), words: `"/etc/passwd"`},
+		{
+			fact:  "a name that leaves",
+			craft: in("keys/acme/jwks.json", "tenants/../../x.json"),
+			words: `"tenants/../../x.json"`,
+		},
+		{fact: "a name that begins with ..", craft: in("keys/acme/jwks.json", "../x"), words: "unsafe name"},
+		{
+			fact:  "a name with an empty part",
+			craft: in("keys/acme/jwks.json", "tenants//tenant.json"),
+			words: "unsafe name",
+		},
+		{
+			fact:  "a name with a line break",
+			craft: in("keys/acme/jwks.json", "tenants/a\nb/tenant.json"),
+			words: "unsafe name",
+		},
+		{fact: "a name with a backslash", craft: in("keys/acme/jwks.json", `tenants\x`), words: "unsafe name"},
+		{
+			fact:  "a name with a dot in front",
+			craft: in("system/stage.json", "system/.hidden.json"),
+			words: "unsafe name",
+		},
+		{
+			fact:  "a hidden name with escapes",
+			craft: in("keys/acme/jwks.json", "tenants/zz/clients/.web.json"),
+			words: "unsafe name",
+		},
+		{
+			fact:  "a file that is no document",
+			craft: in("keys/acme/jwks.json", "tenants/acme/zz.json"),
+			words: "unexpected file",
+		},
+		{
+			fact:  "a slug in upper case",
+			craft: in("tenants/acme/tenant.json", "tenants/ACME/tenant.json"),
+			words: "unexpected file",
+		},
+		{
+			fact:  "a second spelling of a name",
+			craft: in("tenants/acme/clients/web.json", "tenants/acme/clients/%77eb.json"),
+			words: "unexpected file",
+		},
+		{fact: "a name of a foreign group", craft: in("SHA256SUMS", "zz/readme.txt"), words: "unexpected file"},
+		{
+			fact:  "an archive's name in a directory",
+			craft: in("SHA256SUMS", "system/zz/manifest"),
+			words: "unexpected file",
+		},
+		{
+			fact:  "a long foreign name",
+			craft: in("SHA256SUMS", "tenants/"+strings.Repeat("x", 300)),
+			words: "unexpected file",
+		},
+		{
+			fact:  "a staged name that leaves",
+			craft: in("system/requests.jsonl", "system/stage/../x.json"),
+			words: "unsafe name",
+		},
+		{
+			fact:  "a staged document below system/",
+			craft: in("system/requests.jsonl", "system/stage/system/cluster.json"),
+			words: "unexpected file",
+		},
+		{
+			fact: "a document twice",
+			craft: func(l []part) []part {
+				duplicate := l[find(t, l, "tenants/acme/tenant.json")]
+				return slices.Insert(l, find(t, l, "tenants/globex/tenant.json"), duplicate)
+			},
+			words: `duplicate file "tenants/acme/tenant.json"`,
+		},
+		{
+			fact: "a document twice, apart",
+			craft: func(l []part) []part {
+				return insert(t, l, "keys/acme/jwks.json", l[find(t, l, "tenants/acme/tenant.json")])
+			},
+			words: "out of order or duplicated",
+		},
+		{
+			fact: "documents that changed places",
+			craft: func(l []part) []part {
+				i := find(t, l, "tenants/globex/tenant.json")
+				l[i-1], l[i] = l[i], l[i-1]
+				return l
+			},
+			words: "out of order",
+		},
+		{
+			fact: "keys before tenants",
+			craft: func(l []part) []part {
+				i := find(t, l, "keys/acme/jwks.json")
+				return append(slices.Concat(l[:1], l[i:i+4], l[1:i]), l[i+4:]...)
+			},
+			words: "out of order",
+		},
+		{
+			fact:  "two heads",
+			craft: func(l []part) []part { return slices.Insert(l, 1, l[0]) },
+			words: `duplicate file "manifest.json"`,
+		},
+		{
+			fact:  "a member after the sums",
+			craft: func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) },
+			words: "after SHA256SUMS",
+		},
+		{fact: "no head", craft: func(l []part) []part { return l[1:] }, words: "not a cpctl archive"},
+		{
+			fact:  "a head that is not first",
+			craft: func(l []part) []part { l[0], l[1] = l[1], l[0]; return l },
+			words: "not a cpctl archive",
+		},
+		{fact: "no sums", craft: func(l []part) []part { return l[:len(l)-1] }, words: "SHA256SUMS is missing"},
+		{
+			fact:  "no counters",
+			craft: func(l []part) []part { return resum(drop(t, l, "system/counters.json")) },
+			words: "system/counters.json is missing",
+		},
+		{
+			fact: "counters behind the staged documents",
+			craft: func(l []part) []part {
+				i := find(t, l, "system/counters.json")
+				l[i], l[i+1] = l[i+1], l[i]
+				return l
+			},
+			words: "system/counters.json is missing",
+		},
+		{
+			fact:  "no request table",
+			craft: func(l []part) []part { return resum(drop(t, l, "system/requests.jsonl")) },
+			words: "system/requests.jsonl is missing",
+		},
+		{fact: "an empty archive", craft: func(l []part) []part { return nil }, words: ""},
+		{
+			fact:  "only a head and sums",
+			craft: func(l []part) []part { return resum([]part{l[0], l[len(l)-1]}) },
+			words: "system/counters.json is missing",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			wantRefused(t, zip(t, tarOf(c.craft(parts(t, good)))), store.CodeIntegrity, c.words)
@@ -200,7 +295,7 @@ func TestReadRejectsUnexpectedTarHeaders(t *testing.T) {
 			h.ModTime = time.Unix(0, 0)
 		}
 		if err := tar.NewWriter(&b).WriteHeader(&h); err != nil {
-			t.Fatalf("%+v: %v", h, err)
+			t.Fatalf("write the header %+v: %v", h, err)
 		}
 		return b.Bytes()
 	}
@@ -211,43 +306,142 @@ func TestReadRejectsUnexpectedTarHeaders(t *testing.T) {
 		hdr   []byte
 		words string
 	}{
-		{"a symbolic link", header(tar.Header{Typeflag: tar.TypeSymlink, Linkname: "/etc/passwd", Mode: 0o600}), "is a link"},
-		{"a hard link", header(tar.Header{Typeflag: tar.TypeLink, Linkname: "manifest.json", Mode: 0o600}), "is a link"},
-		{"a character device", header(tar.Header{Typeflag: tar.TypeChar, Mode: 0o600}), "is a device"},
-		{"a block device", header(tar.Header{Typeflag: tar.TypeBlock, Mode: 0o600}), "is a device"},
-		{"a pipe", header(tar.Header{Typeflag: tar.TypeFifo, Mode: 0o600}), "is a device"},
-		{"a directory", header(tar.Header{Typeflag: tar.TypeDir, Name: "tenants/", Mode: 0o700}), "is a directory"},
-		{"a mode of its own", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o644, Size: size}), "not written by cpctl"},
-		{"a setuid mode", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o4755, Size: size}), "not written by cpctl"},
-		{"an owner", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uid: 1000}), "not written by cpctl"},
-		{"an owner's name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uname: "root"}), "not written by cpctl"},
-		{"a time", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Unix(1, 0)}), "not written by cpctl"},
-		{"a PAX record of an extended attribute", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, PAXRecords: map[string]string{"SCHILY.xattr.user.x": "1"}}), "PAX"},
-		{"a PAX record that moves a short name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatPAX, ModTime: time.Unix(0, 1)}), "PAX"},
-		{"a global PAX header", header(tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"path": "x"}}), "tar type 'g'"},
-		{"a GNU long name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU, Name: strings.Repeat("tenants/", 20) + "x"}), "tar type 'L'"},
-		{"a GNU header", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU}), "not written by cpctl"},
-		{"a name split over the prefix", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatUSTAR, Name: "tenants/" + strings.Repeat("a", 60) + "/scopes/" + strings.Repeat("b", 60) + ".json"}), ""},
-		{"an old tar header", func() []byte {
-			h := appendHeader(nil, "tenants/acme/tenant.json", size)
-			h[156] = 0
-			return h
-		}(), "tar type"},
-		{"a wrong checksum", func() []byte {
-			h := appendHeader(nil, "tenants/acme/tenant.json", size)
-			h[150]++
-			return h
-		}(), "not written by cpctl"},
-		{"a size in base 256", func() []byte {
-			h := appendHeader(nil, "tenants/acme/tenant.json", size)
-			h[124] = 0x80
-			return h
-		}(), "has an invalid size"},
-		{"bytes after the end of the name", func() []byte {
-			h := appendHeader(nil, "tenants/acme/tenant.json", size)
-			copy(h[60:], "/../../x")
-			return h
-		}(), "not written by cpctl"},
+		{
+			fact:  "a symbolic link",
+			hdr:   header(tar.Header{Typeflag: tar.TypeSymlink, Linkname: "/etc/passwd", Mode: 0o600}),
+			words: "is a link",
+		},
+		{
+			fact:  "a hard link",
+			hdr:   header(tar.Header{Typeflag: tar.TypeLink, Linkname: "manifest.json", Mode: 0o600}),
+			words: "is a link",
+		},
+		{
+			fact:  "a character device",
+			hdr:   header(tar.Header{Typeflag: tar.TypeChar, Mode: 0o600}),
+			words: "is a device",
+		},
+		{fact: "a block device", hdr: header(tar.Header{Typeflag: tar.TypeBlock, Mode: 0o600}), words: "is a device"},
+		{fact: "a pipe", hdr: header(tar.Header{Typeflag: tar.TypeFifo, Mode: 0o600}), words: "is a device"},
+		{
+			fact:  "a directory",
+			hdr:   header(tar.Header{Typeflag: tar.TypeDir, Name: "tenants/", Mode: 0o700}),
+			words: "is a directory",
+		},
+		{
+			fact:  "a mode of its own",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o644, Size: size}),
+			words: "not written by cpctl",
+		},
+		{
+			fact:  "a setuid mode",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o4755, Size: size}),
+			words: "not written by cpctl",
+		},
+		{
+			fact:  "an owner",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uid: 1000}),
+			words: "not written by cpctl",
+		},
+		{
+			fact:  "an owner's name",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uname: "root"}),
+			words: "not written by cpctl",
+		},
+		{
+			fact:  "a time",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Unix(1, 0)}),
+			words: "not written by cpctl",
+		},
+		{
+			fact: "a PAX record of an extended attribute",
+			hdr: header(tar.Header{
+				Typeflag:   tar.TypeReg,
+				Mode:       0o600,
+				Size:       size,
+				PAXRecords: map[string]string{"SCHILY.xattr.user.x": "1"},
+			}),
+			words: "PAX",
+		},
+		{
+			fact: "a PAX record that moves a short name",
+			hdr: header(tar.Header{
+				Typeflag: tar.TypeReg,
+				Mode:     0o600,
+				Size:     size,
+				Format:   tar.FormatPAX,
+				ModTime:  time.Unix(0, 1),
+			}),
+			words: "PAX",
+		},
+		{
+			fact:  "a global PAX header",
+			hdr:   header(tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"path": "x"}}),
+			words: "tar type 'g'",
+		},
+		{
+			fact: "a GNU long name",
+			hdr: header(tar.Header{
+				Typeflag: tar.TypeReg,
+				Mode:     0o600,
+				Size:     size,
+				Format:   tar.FormatGNU,
+				Name:     strings.Repeat("tenants/", 20) + "x",
+			}),
+			words: "tar type 'L'",
+		},
+		{
+			fact:  "a GNU header",
+			hdr:   header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU}),
+			words: "not written by cpctl",
+		},
+		{
+			fact: "a name split over the prefix",
+			hdr: header(tar.Header{
+				Typeflag: tar.TypeReg,
+				Mode:     0o600,
+				Size:     size,
+				Format:   tar.FormatUSTAR,
+				Name:     "tenants/" + strings.Repeat("a", 60) + "/scopes/" + strings.Repeat("b", 60) + ".json",
+			}),
+			words: "",
+		},
+		{
+			fact: "an old tar header",
+			hdr: func() []byte {
+				h := appendHeader(nil, "tenants/acme/tenant.json", size)
+				h[156] = 0
+				return h
+			}(),
+			words: "tar type",
+		},
+		{
+			fact: "a wrong checksum",
+			hdr: func() []byte {
+				h := appendHeader(nil, "tenants/acme/tenant.json", size)
+				h[150]++
+				return h
+			}(),
+			words: "not written by cpctl",
+		},
+		{
+			fact: "a size in base 256",
+			hdr: func() []byte {
+				h := appendHeader(nil, "tenants/acme/tenant.json", size)
+				h[124] = 0x80
+				return h
+			}(),
+			words: "has an invalid size",
+		},
+		{
+			fact: "bytes after the end of the name",
+			hdr: func() []byte {
+				h := appendHeader(nil, "tenants/acme/tenant.json", size)
+				copy(h[60:], "/../../x")
+				return h
+			}(),
+			words: "not written by cpctl",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			list := parts(t, good)
@@ -269,28 +463,60 @@ func TestReadRejectsInvalidFraming(t *testing.T) {
 		bytes []byte
 		words string
 	}{
-		{"nothing", nil, "empty"},
-		{"text", []byte("hello, this is a text file\n"), "not a cpctl archive"},
-		{"zeros", make([]byte, 100), "not a cpctl archive"},
-		{"half of a plain tar", plain[:len(plain)/2], "truncated"},
-		{"a plain tar twice", bytes.Repeat(plain, 2), "unexpected data after the tar end-of-archive marker"},
-		{"an edited plain tar", bytes.Replace(plain, []byte("key-c"), []byte("key-d"), 1), "does not match its checksum"},
-		{"a gzip of an archive", zip(t, good), "not a cpctl archive"},
-		{"the first bytes of a gzip header", good[:5], "truncated"},
-		{"a gzip of nothing", zip(t, nil), "truncated"},
-		{"a gzip of text", zip(t, []byte(strings.Repeat("hello ", 200))), ""},
-		{"a byte after the gzip stream", append(bytes.Clone(good), 0), "unexpected data after the end of the archive"},
-		{"a second gzip stream", append(bytes.Clone(good), good...), "unexpected data after the end of the archive"},
-		{"a third zero block", zip(t, append(bytes.Clone(plain), zeroBlock[:]...)), "unexpected data after the tar end-of-archive marker"},
-		{"one zero block", zip(t, plain[:len(plain)-blockSize]), "truncated"},
-		{"no zero block", zip(t, plain[:len(plain)-2*blockSize]), "truncated"},
-		{"a tar behind the tar", zip(t, append(bytes.Clone(plain), plain...)), "unexpected data after the tar end-of-archive marker"},
-		{"one zero block and more", zip(t, append(bytes.Clone(plain[:len(plain)-blockSize]), plain...)), "unexpected data after the tar end-of-archive marker"},
-		{"padding that is not zero", func() []byte {
-			b := bytes.Clone(plain)
-			b[bytes.Index(b, []byte("}\n\x00"))+2] = 'x' // the first padding byte after the manifest
-			return zip(t, b)
-		}(), "padding"},
+		{fact: "nothing", bytes: nil, words: "empty"},
+		{fact: "text", bytes: []byte("hello, this is a text file\n"), words: "not a cpctl archive"},
+		{fact: "zeros", bytes: make([]byte, 100), words: "not a cpctl archive"},
+		{fact: "half of a plain tar", bytes: plain[:len(plain)/2], words: "truncated"},
+		{
+			fact:  "a plain tar twice",
+			bytes: bytes.Repeat(plain, 2),
+			words: "unexpected data after the tar end-of-archive marker",
+		},
+		{
+			fact:  "an edited plain tar",
+			bytes: bytes.Replace(plain, []byte("key-c"), []byte("key-d"), 1),
+			words: "does not match its checksum",
+		},
+		{fact: "a gzip of an archive", bytes: zip(t, good), words: "not a cpctl archive"},
+		{fact: "the first bytes of a gzip header", bytes: good[:5], words: "truncated"},
+		{fact: "a gzip of nothing", bytes: zip(t, nil), words: "truncated"},
+		{fact: "a gzip of text", bytes: zip(t, []byte(strings.Repeat("hello ", 200))), words: ""},
+		{
+			fact:  "a byte after the gzip stream",
+			bytes: append(bytes.Clone(good), 0),
+			words: "unexpected data after the end of the archive",
+		},
+		{
+			fact:  "a second gzip stream",
+			bytes: append(bytes.Clone(good), good...),
+			words: "unexpected data after the end of the archive",
+		},
+		{
+			fact:  "a third zero block",
+			bytes: zip(t, append(bytes.Clone(plain), zeroBlock[:]...)),
+			words: "unexpected data after the tar end-of-archive marker",
+		},
+		{fact: "one zero block", bytes: zip(t, plain[:len(plain)-blockSize]), words: "truncated"},
+		{fact: "no zero block", bytes: zip(t, plain[:len(plain)-2*blockSize]), words: "truncated"},
+		{
+			fact:  "a tar behind the tar",
+			bytes: zip(t, append(bytes.Clone(plain), plain...)),
+			words: "unexpected data after the tar end-of-archive marker",
+		},
+		{
+			fact:  "one zero block and more",
+			bytes: zip(t, append(bytes.Clone(plain[:len(plain)-blockSize]), plain...)),
+			words: "unexpected data after the tar end-of-archive marker",
+		},
+		{
+			fact: "padding that is not zero",
+			bytes: func() []byte {
+				b := bytes.Clone(plain)
+				b[bytes.Index(b, []byte("}\n\x00"))+2] = 'x' // the first padding byte after the manifest
+				return zip(t, b)
+			}(),
+			words: "padding",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) { wantRefused(t, c.bytes, store.CodeIntegrity, c.words) })
 	}
@@ -304,48 +530,228 @@ func TestReadRejectsEditedContent(t *testing.T) {
 		fact, name, old, new string
 		words                string
 	}{
-		{"a document with another name inside", "tenants/globex/tenant.json", `"slug": "globex"`, `"slug": "initro"`, "globex"},
-		{"a document with other spaces", "tenants/globex/tenant.json", `"slug": "globex"`, `"slug":  "globex"`, "canonical"},
-		{"a document with a foreign field", "tenants/globex/tenant.json", `"slug": "globex"`, `"slug": "globex", "x": 1`, "globex"},
-		{"a document that is no JSON", "tenants/globex/tenant.json", `{`, `[`, "globex"},
-		{"a document of another value", "tenants/globex/tenant.json", `"max_clients": 10000`, `"max_clients": 10001`, "manifest.json"},
-		{"a revision above the head's", "tenants/globex/tenant.json", `"revision": 2`, `"revision": 10`, "globex"},
-		{"a system document with other spaces", "system/cluster.json", `{`, `{ `, "canonical"},
-		{"a system document of another value", "system/cluster.json", `key-c`, `key-d`, "manifest.json"},
-		{"counters that are no JSON", "system/counters.json", `{`, `x`, "counters"},
-		{"counters of another revision", "system/counters.json", `"revision": 9`, `"revision": 10`, "revision"},
-		{"counters in another order", "system/counters.json", `{`, "{\n  \"level\": 1,", "counters"},
-		{"a head that is no JSON", "manifest.json", `{`, `x`, "manifest.json"},
-		{"a head of another kind", "manifest.json", `"snapshot"`, `"backup"`, "backup"},
-		{"a head with a foreign field", "manifest.json", `{`, "{\n  \"x\": 1,", "canonical"},
-		{"a head of an unknown version", "manifest.json", `"1.0"`, `"0.9"`, "0.9"},
-		{"a head with no version", "manifest.json", `"1.0"`, `"one"`, "one"},
-		{"a head with a strange version", "manifest.json", `"1.0"`, `"+2.0"`, "+2.0"},
-		{"a head of another level", "manifest.json", `"level": 1`, `"level": 0`, "level"},
-		{"a head of another revision", "manifest.json", `"revision": 9`, `"revision": 8`, "revision"},
-		{"a head of other counts", "manifest.json", `"tenants": 2`, `"tenants": 3`, "counts"},
-		{"a head of another time", "manifest.json", `"created_at": "2025`, `"created_at": "2024`, "created_at"},
-		{"a head of another digest", "manifest.json", `"digest": "`, `"digest": "0`, "digest"},
-		{"a head of other keys", "manifest.json", `"key-b"`, `"key-x"`, "seal_key_ids"},
-		{"a head without keys", "manifest.json", "[\n    \"key-a\",\n    \"key-b\",\n    \"key-c\"\n  ]", "null", "seal_key_ids"},
-		{"a cluster id with a line break", "manifest.json", `"` + testCluster, `"\n`, "cluster ID"},
-		{"a request twice", "system/requests.jsonl", `"req-000001"`, `"req-000000"`, "duplicate request"},
-		{"a request out of order", "system/requests.jsonl", `"sequence":0`, `"sequence":2`, "out of order"},
-		{"a request beyond the counters", "system/requests.jsonl", `"sequence":3`, `"sequence":4`, "out of order"},
-		{"a request later than the state", "system/requests.jsonl", `"time":"2025`, `"time":"2027`, "after the archive's last command"},
-		{"a request with a hostile id", "system/requests.jsonl", `"req-000001"`, `"../../x"`, "invalid request ID"},
-		{"a request in another form", "system/requests.jsonl", `{`, `{ `, "canonical"},
-		{"a request with another answer", "system/requests.jsonl", `"revision":1`, `"revision":2`, "state_digest"},
-		{"a line without an end", "system/requests.jsonl", "already exists\"}}\n", "already exists\"}}", "does not end with a newline"},
-		{"a line that is no JSON", "system/requests.jsonl", "{", "x", "requests"},
-		{"a staged document with other spaces", "system/stage/tenants/initech/tenant.json", `{`, `{ `, "initech"},
-		{"a staged document of another value", "system/stage/tenants/initech/tenant.json", `"max_clients": 10000`, `"max_clients": 10001`, "state_digest"},
-		{"staged deletions out of order", "system/stage-deletions.txt", "tenants/acme/clients/web.json\n", "tenants/zz/clients/web.json\n", "out of order"},
-		{"a staged deletion that leaves", "system/stage-deletions.txt", "tenants/acme/clients/web.json", "../x", "stage-deletions"},
-		{"a staged deletion less", "system/stage-deletions.txt", "tenants/acme/clients/web.json\n", "", "state_digest"},
-		{"a path staged as a document and deleted", "system/stage-deletions.txt", "tenants/globex/", "tenants/initech/", "twice"},
-		{"no open stage", "system/stage.json", `"id": "st1"`, `"id": 7`, "stage"},
-		{"public keys of another keyset", "keys/acme/jwks.json", `"use": "sig"`, `"use": "enc"`, "jwks.json"},
+		{
+			fact:  "a document with another name inside",
+			name:  "tenants/globex/tenant.json",
+			old:   `"slug": "globex"`,
+			new:   `"slug": "initro"`,
+			words: "globex",
+		},
+		{
+			fact:  "a document with other spaces",
+			name:  "tenants/globex/tenant.json",
+			old:   `"slug": "globex"`,
+			new:   `"slug":  "globex"`,
+			words: "canonical",
+		},
+		{
+			fact:  "a document with a foreign field",
+			name:  "tenants/globex/tenant.json",
+			old:   `"slug": "globex"`,
+			new:   `"slug": "globex", "x": 1`,
+			words: "globex",
+		},
+		{fact: "a document that is no JSON", name: "tenants/globex/tenant.json", old: `{`, new: `[`, words: "globex"},
+		{
+			fact:  "a document of another value",
+			name:  "tenants/globex/tenant.json",
+			old:   `"max_clients": 10000`,
+			new:   `"max_clients": 10001`,
+			words: "manifest.json",
+		},
+		{
+			fact:  "a revision above the head's",
+			name:  "tenants/globex/tenant.json",
+			old:   `"revision": 2`,
+			new:   `"revision": 10`,
+			words: "globex",
+		},
+		{
+			fact:  "a system document with other spaces",
+			name:  "system/cluster.json",
+			old:   `{`,
+			new:   `{ `,
+			words: "canonical",
+		},
+		{
+			fact:  "a system document of another value",
+			name:  "system/cluster.json",
+			old:   `key-c`,
+			new:   `key-d`,
+			words: "manifest.json",
+		},
+		{fact: "counters that are no JSON", name: "system/counters.json", old: `{`, new: `x`, words: "counters"},
+		{
+			fact:  "counters of another revision",
+			name:  "system/counters.json",
+			old:   `"revision": 9`,
+			new:   `"revision": 10`,
+			words: "revision",
+		},
+		{
+			fact:  "counters in another order",
+			name:  "system/counters.json",
+			old:   `{`,
+			new:   "{\n  \"level\": 1,",
+			words: "counters",
+		},
+		{fact: "a head that is no JSON", name: "manifest.json", old: `{`, new: `x`, words: "manifest.json"},
+		{fact: "a head of another kind", name: "manifest.json", old: `"snapshot"`, new: `"backup"`, words: "backup"},
+		{
+			fact:  "a head with a foreign field",
+			name:  "manifest.json",
+			old:   `{`,
+			new:   "{\n  \"x\": 1,",
+			words: "canonical",
+		},
+		{fact: "a head of an unknown version", name: "manifest.json", old: `"1.0"`, new: `"0.9"`, words: "0.9"},
+		{fact: "a head with no version", name: "manifest.json", old: `"1.0"`, new: `"one"`, words: "one"},
+		{fact: "a head with a strange version", name: "manifest.json", old: `"1.0"`, new: `"+2.0"`, words: "+2.0"},
+		{fact: "a head of another level", name: "manifest.json", old: `"level": 1`, new: `"level": 0`, words: "level"},
+		{
+			fact:  "a head of another revision",
+			name:  "manifest.json",
+			old:   `"revision": 9`,
+			new:   `"revision": 8`,
+			words: "revision",
+		},
+		{
+			fact:  "a head of other counts",
+			name:  "manifest.json",
+			old:   `"tenants": 2`,
+			new:   `"tenants": 3`,
+			words: "counts",
+		},
+		{
+			fact:  "a head of another time",
+			name:  "manifest.json",
+			old:   `"created_at": "2025`,
+			new:   `"created_at": "2024`,
+			words: "created_at",
+		},
+		{
+			fact:  "a head of another digest",
+			name:  "manifest.json",
+			old:   `"digest": "`,
+			new:   `"digest": "0`,
+			words: "digest",
+		},
+		{fact: "a head of other keys", name: "manifest.json", old: `"key-b"`, new: `"key-x"`, words: "seal_key_ids"},
+		{
+			fact:  "a head without keys",
+			name:  "manifest.json",
+			old:   "[\n    \"key-a\",\n    \"key-b\",\n    \"key-c\"\n  ]",
+			new:   "null",
+			words: "seal_key_ids",
+		},
+		{
+			fact:  "a cluster id with a line break",
+			name:  "manifest.json",
+			old:   `"` + testCluster,
+			new:   `"\n`,
+			words: "cluster ID",
+		},
+		{
+			fact:  "a request twice",
+			name:  "system/requests.jsonl",
+			old:   `"req-000001"`,
+			new:   `"req-000000"`,
+			words: "duplicate request",
+		},
+		{
+			fact:  "a request out of order",
+			name:  "system/requests.jsonl",
+			old:   `"sequence":0`,
+			new:   `"sequence":2`,
+			words: "out of order",
+		},
+		{
+			fact:  "a request beyond the counters",
+			name:  "system/requests.jsonl",
+			old:   `"sequence":3`,
+			new:   `"sequence":4`,
+			words: "out of order",
+		},
+		{
+			fact:  "a request later than the state",
+			name:  "system/requests.jsonl",
+			old:   `"time":"2025`,
+			new:   `"time":"2027`,
+			words: "after the archive's last command",
+		},
+		{
+			fact:  "a request with a hostile id",
+			name:  "system/requests.jsonl",
+			old:   `"req-000001"`,
+			new:   `"../../x"`,
+			words: "invalid request ID",
+		},
+		{fact: "a request in another form", name: "system/requests.jsonl", old: `{`, new: `{ `, words: "canonical"},
+		{
+			fact:  "a request with another answer",
+			name:  "system/requests.jsonl",
+			old:   `"revision":1`,
+			new:   `"revision":2`,
+			words: "state_digest",
+		},
+		{
+			fact:  "a line without an end",
+			name:  "system/requests.jsonl",
+			old:   "already exists\"}}\n",
+			new:   "already exists\"}}",
+			words: "does not end with a newline",
+		},
+		{fact: "a line that is no JSON", name: "system/requests.jsonl", old: "{", new: "x", words: "requests"},
+		{
+			fact:  "a staged document with other spaces",
+			name:  "system/stage/tenants/initech/tenant.json",
+			old:   `{`,
+			new:   `{ `,
+			words: "initech",
+		},
+		{
+			fact:  "a staged document of another value",
+			name:  "system/stage/tenants/initech/tenant.json",
+			old:   `"max_clients": 10000`,
+			new:   `"max_clients": 10001`,
+			words: "state_digest",
+		},
+		{
+			fact:  "staged deletions out of order",
+			name:  "system/stage-deletions.txt",
+			old:   "tenants/acme/clients/web.json\n",
+			new:   "tenants/zz/clients/web.json\n",
+			words: "out of order",
+		},
+		{
+			fact:  "a staged deletion that leaves",
+			name:  "system/stage-deletions.txt",
+			old:   "tenants/acme/clients/web.json",
+			new:   "../x",
+			words: "stage-deletions",
+		},
+		{
+			fact:  "a staged deletion less",
+			name:  "system/stage-deletions.txt",
+			old:   "tenants/acme/clients/web.json\n",
+			new:   "",
+			words: "state_digest",
+		},
+		{
+			fact:  "a path staged as a document and deleted",
+			name:  "system/stage-deletions.txt",
+			old:   "tenants/globex/",
+			new:   "tenants/initech/",
+			words: "twice",
+		},
+		{fact: "no open stage", name: "system/stage.json", old: `"id": "st1"`, new: `"id": 7`, words: "stage"},
+		{
+			fact:  "public keys of another keyset",
+			name:  "keys/acme/jwks.json",
+			old:   `"use": "sig"`,
+			new:   `"use": "enc"`,
+			words: "jwks.json",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			list := resum(edit(t, parts(t, good), c.name, c.old, c.new))
@@ -380,14 +786,30 @@ func TestReadRejectsWrongChecksums(t *testing.T) {
 		bytes []byte
 		words string
 	}{
-		{"a digit changed", sums(func(b []byte) []byte { b[0] ^= 1; return b }), "manifest.json"},
-		{"upper-case digits", sums(func(b []byte) []byte { return append(bytes.ToUpper(b[:64]), b[64:]...) }), "manifest.json"},
-		{"a name changed", sums(func(b []byte) []byte { return bytes.Replace(b, []byte("globex"), []byte("global"), 1) }), "globex"},
-		{"a line missing", lines(func(l [][]byte) [][]byte { return slices.Delete(l, 3, 4) }), ""},
-		{"the last line missing", lines(func(l [][]byte) [][]byte { return l[:len(l)-2] }), "no checksum for file \"system/requests.jsonl\""},
-		{"lines that changed places", lines(func(l [][]byte) [][]byte { l[2], l[3] = l[3], l[2]; return l }), ""},
-		{"a line more", sums(func(b []byte) []byte { return append(b, b[:80]...) }), "missing"},
-		{"no line", sums(func(b []byte) []byte { return nil }), "no checksum for file"},
+		{fact: "a digit changed", bytes: sums(func(b []byte) []byte { b[0] ^= 1; return b }), words: "manifest.json"},
+		{
+			fact:  "upper-case digits",
+			bytes: sums(func(b []byte) []byte { return append(bytes.ToUpper(b[:64]), b[64:]...) }),
+			words: "manifest.json",
+		},
+		{
+			fact:  "a name changed",
+			bytes: sums(func(b []byte) []byte { return bytes.Replace(b, []byte("globex"), []byte("global"), 1) }),
+			words: "globex",
+		},
+		{fact: "a line missing", bytes: lines(func(l [][]byte) [][]byte { return slices.Delete(l, 3, 4) }), words: ""},
+		{
+			fact:  "the last line missing",
+			bytes: lines(func(l [][]byte) [][]byte { return l[:len(l)-2] }),
+			words: "no checksum for file \"system/requests.jsonl\"",
+		},
+		{
+			fact:  "lines that changed places",
+			bytes: lines(func(l [][]byte) [][]byte { l[2], l[3] = l[3], l[2]; return l }),
+			words: "",
+		},
+		{fact: "a line more", bytes: sums(func(b []byte) []byte { return append(b, b[:80]...) }), words: "missing"},
+		{fact: "no line", bytes: sums(func(b []byte) []byte { return nil }), words: "no checksum for file"},
 	} {
 		t.Run(c.fact, func(t *testing.T) { wantRefused(t, c.bytes, store.CodeIntegrity, "SHA256SUMS", c.words) })
 	}
@@ -408,18 +830,43 @@ func TestReadRejectsBrokenReferences(t *testing.T) {
 		docs  []doc
 		words string
 	}{
-		{"a client without its tenant", []doc{openid, client}, `tenant "acme" does not exist`},
-		{"a client without its scope", []doc{acme, client}, `scope "openid" does not exist`},
-		{"a scope without its tenant", []doc{openid}, `tenant "acme" does not exist`},
-		{"a scope that depends on none", []doc{acme, scopeDoc(t, "acme", "a", `{"depends_on":["openid"]}`, 3)}, `scope "openid" does not exist`},
-		{"scopes that depend on each other", []doc{acme, openid,
-			scopeDoc(t, "acme", "a", `{"depends_on":["openid","b"]}`, 3), scopeDoc(t, "acme", "b", `{"depends_on":["c"]}`, 3), scopeDoc(t, "acme", "c", `{"depends_on":["a","openid"]}`, 3)}, "depends on itself"},
-		{"a keyset without its tenant", keys, `tenant "acme" does not exist`},
-		{"a keyset without its public set", []doc{acme, keys[1]}, "keys/acme/jwks.json"},
-		{"a public set without its keyset", []doc{acme, keys[0]}, "has no matching keyset"},
-		{"the public set of another keyset", []doc{acme, {keys[0].path, other[0].bytes}, keys[1]}, "does not match the public keys"},
-		{"an issuer of two tenants", []doc{acme, tenantDoc(t, "globex", `{"slug":"globex","issuer":"https://id.example.com/x"}`, 2)}, "issuer"},
-		{"a revision above the state's", []doc{tenantDoc(t, "acme", `{"slug":"acme"}`, 10)}, "revision 10"},
+		{fact: "a client without its tenant", docs: []doc{openid, client}, words: `tenant "acme" does not exist`},
+		{fact: "a client without its scope", docs: []doc{acme, client}, words: `scope "openid" does not exist`},
+		{fact: "a scope without its tenant", docs: []doc{openid}, words: `tenant "acme" does not exist`},
+		{
+			fact:  "a scope that depends on none",
+			docs:  []doc{acme, scopeDoc(t, "acme", "a", `{"depends_on":["openid"]}`, 3)},
+			words: `scope "openid" does not exist`,
+		},
+		{
+			fact: "scopes that depend on each other",
+			docs: []doc{
+				acme,
+				openid,
+				scopeDoc(t, "acme", "a", `{"depends_on":["openid","b"]}`, 3),
+				scopeDoc(t, "acme", "b", `{"depends_on":["c"]}`, 3),
+				scopeDoc(t, "acme", "c", `{"depends_on":["a","openid"]}`, 3),
+			},
+			words: "depends on itself",
+		},
+		{fact: "a keyset without its tenant", docs: keys, words: `tenant "acme" does not exist`},
+		{fact: "a keyset without its public set", docs: []doc{acme, keys[1]}, words: "keys/acme/jwks.json"},
+		{fact: "a public set without its keyset", docs: []doc{acme, keys[0]}, words: "has no matching keyset"},
+		{
+			fact:  "the public set of another keyset",
+			docs:  []doc{acme, {keys[0].path, other[0].bytes}, keys[1]},
+			words: "does not match the public keys",
+		},
+		{
+			fact:  "an issuer of two tenants",
+			docs:  []doc{acme, tenantDoc(t, "globex", `{"slug":"globex","issuer":"https://id.example.com/x"}`, 2)},
+			words: "issuer",
+		},
+		{
+			fact:  "a revision above the state's",
+			docs:  []doc{tenantDoc(t, "acme", `{"slug":"acme"}`, 10)},
+			words: "revision 10",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			img, _ := build(t, c.docs...).Freeze(1, 1)
@@ -431,7 +878,9 @@ func TestReadRejectsBrokenReferences(t *testing.T) {
 		unpack(t, pack(t, img))
 	})
 	t.Run("accepts scopes that share a dependency", func(t *testing.T) {
-		img, _ := build(t, acme, openid, scopeDoc(t, "acme", "a", `{"depends_on":["openid","b"]}`, 3), scopeDoc(t, "acme", "b", `{"depends_on":["openid"]}`, 3)).Freeze(1, 1)
+		first := scopeDoc(t, "acme", "a", `{"depends_on":["openid","b"]}`, 3)
+		second := scopeDoc(t, "acme", "b", `{"depends_on":["openid"]}`, 3)
+		img, _ := build(t, acme, openid, first, second).Freeze(1, 1)
 		unpack(t, pack(t, img))
 	})
 }
@@ -443,7 +892,8 @@ func TestStagedDocumentsNeedAnUploadInProgress(t *testing.T) {
 		t.Fatal(err)
 	}
 	img, _ := tx.Freeze(1, 1)
-	wantRefused(t, pack(t, img), store.CodeIntegrity, "no restore or apply is in progress", "system/stage/tenants/acme/tenant.json")
+	wantRefused(t, pack(t, img), store.CodeIntegrity,
+		"no restore or apply is in progress", "system/stage/tenants/acme/tenant.json")
 }
 
 func TestWriteRejectsWhatReadWouldReject(t *testing.T) {
@@ -510,17 +960,59 @@ func TestReadNamesTheReasonForAMalformedFile(t *testing.T) {
 	}
 	const tenant = "tenants/globex/tenant.json"
 	for _, tt := range []struct{ name, file, old, new, want string }{
-		{"HMAC removed", headName, m.HMAC, "", "malformed hmac"},
-		{"HMAC is not hex", headName, m.HMAC, "x" + m.HMAC[1:], "malformed hmac"},
-		{"negative version", headName, `"1.1"`, `"1.-1"`, "invalid format version"},
-		{"field of another type", headName, `"term": 4`, `"term": "4"`, "cannot unmarshal"},
-		{"no list of cluster keys", headName, `"seal_key_ids"`, `"other"`, "seal_key_ids is missing"},
-		{"cluster ID too long", headName, testCluster, strings.Repeat("a", 129), "cluster ID is too long"},
-		{"cluster ID is not ASCII", headName, testCluster, "é", "visible ASCII"},
-		{"created after its last change", tenant, `"create_revision": 1`, `"create_revision": 3`, "inconsistent revisions"},
-		{"system document is not JSON", "system/cluster.json", "{", "x", "invalid character"},
-		{"duplicate deletion", deletionsName, tenant, tenant + "\n" + tenant, "duplicated"},
-		{"deletion without a newline", deletionsName, tenant + "\n", tenant, "does not end with a newline"},
+		{name: "HMAC removed", file: headName, old: m.HMAC, new: "", want: "malformed hmac"},
+		{name: "HMAC is not hex", file: headName, old: m.HMAC, new: "x" + m.HMAC[1:], want: "malformed hmac"},
+		{name: "negative version", file: headName, old: `"1.1"`, new: `"1.-1"`, want: "invalid format version"},
+		{
+			name: "field of another type",
+			file: headName,
+			old:  `"term": 4`,
+			new:  `"term": "4"`,
+			want: "cannot unmarshal",
+		},
+		{
+			name: "no list of cluster keys",
+			file: headName,
+			old:  `"seal_key_ids"`,
+			new:  `"other"`,
+			want: "seal_key_ids is missing",
+		},
+		{
+			name: "cluster ID too long",
+			file: headName,
+			old:  testCluster,
+			new:  strings.Repeat("a", 129),
+			want: "cluster ID is too long",
+		},
+		{name: "cluster ID is not ASCII", file: headName, old: testCluster, new: "é", want: "visible ASCII"},
+		{
+			name: "created after its last change",
+			file: tenant,
+			old:  `"create_revision": 1`,
+			new:  `"create_revision": 3`,
+			want: "inconsistent revisions",
+		},
+		{
+			name: "system document is not JSON",
+			file: "system/cluster.json",
+			old:  "{",
+			new:  "x",
+			want: "invalid character",
+		},
+		{
+			name: "duplicate deletion",
+			file: deletionsName,
+			old:  tenant,
+			new:  tenant + "\n" + tenant,
+			want: "duplicated",
+		},
+		{
+			name: "deletion without a newline",
+			file: deletionsName,
+			old:  tenant + "\n",
+			new:  tenant,
+			want: "does not end with a newline",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			list := edit(t, parts(t, valid.Bytes()), tt.file, tt.old, tt.new)

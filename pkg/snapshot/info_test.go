@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -44,9 +47,10 @@ func TestInspectDescribesAnArchive(t *testing.T) {
 	if string(out) != want {
 		t.Errorf("\n%s\nwant\n%s", out, want)
 	}
-	if v, err := Verify(path); err != nil || v.SHA256 != c.SHA256 || !v.Intact {
-		t.Errorf("Verify = %+v, %v", v, err)
-	}
+	verified, err := Verify(path)
+	require.NoError(t, err)
+	assert.Equal(t, c.SHA256, verified.SHA256)
+	assert.True(t, verified.Intact, "Intact")
 }
 
 func TestInspectReturnsEmptyListsForAnEmptyState(t *testing.T) {
@@ -54,9 +58,10 @@ func TestInspectReturnsEmptyListsForAnEmptyState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, _ := json.Marshal(info); strings.Contains(string(out), `:null`) && strings.Count(string(out), ":null") != 1 || info.Tenants == nil || info.SealKeyIDs == nil {
-		t.Errorf("%s: only created_at may be null", out)
-	}
+	out, _ := json.Marshal(info)
+	assert.LessOrEqual(t, strings.Count(string(out), ":null"), 1, "only created_at may be null: %s", out)
+	assert.NotNil(t, info.Tenants, "Tenants")
+	assert.NotNil(t, info.SealKeyIDs, "SealKeyIDs")
 }
 
 func TestInspectReportsUnreadableArchives(t *testing.T) {
@@ -80,8 +85,10 @@ func TestInspectReportsUnreadableArchives(t *testing.T) {
 			if !errors.Is(err, c.want) || (info != nil) != c.info {
 				t.Fatalf("info = %+v, err = %v, want %v", info, err, c.want)
 			}
-			if info != nil && (info.Intact || info.ClusterID != testCluster || info.SHA256 != sumOf(t, c.path)) {
-				t.Errorf("info = %+v", info)
+			if info != nil {
+				assert.False(t, info.Intact, "Intact")
+				assert.Equal(t, testCluster, info.ClusterID)
+				assert.Equal(t, sumOf(t, c.path), info.SHA256)
 			}
 			if v, err := Verify(c.path); v != nil || !errors.Is(err, c.want) {
 				t.Errorf("Verify = %+v, %v", v, err)
@@ -139,11 +146,13 @@ func TestDiffListsChangedDocuments(t *testing.T) {
 		{"the same documents, read from an archive", a, unpack(t, pack(t, a)).Image, nil},
 		{"changes, without those below system/", a, b, []string{
 			"- keys/global/jwks.json", "- keys/global/keyset.json",
-			"- tenants/acme/clients/web.json", "+ tenants/acme/clients/zz.json", "~ tenants/globex/tenant.json", "+ tenants/initech/tenant.json",
+			"- tenants/acme/clients/web.json", "+ tenants/acme/clients/zz.json",
+			"~ tenants/globex/tenant.json", "+ tenants/initech/tenant.json",
 		}},
 		{"and the other way round", b, a, []string{
 			"+ keys/global/jwks.json", "+ keys/global/keyset.json",
-			"+ tenants/acme/clients/web.json", "- tenants/acme/clients/zz.json", "~ tenants/globex/tenant.json", "- tenants/initech/tenant.json",
+			"+ tenants/acme/clients/web.json", "- tenants/acme/clients/zz.json",
+			"~ tenants/globex/tenant.json", "- tenants/initech/tenant.json",
 		}},
 		{"everything is new", empty, a, all("+", a)},
 		{"everything goes", a, empty, all("-", a)},
@@ -184,14 +193,27 @@ func TestKeyIDsOfEncryptedValuesAreListed(t *testing.T) {
 		docs []doc
 		want string
 	}{
-		{"nothing is sealed", nil, "[key-c]"}, // the fixture's system/cluster.json always has a value encrypted with key-c
-		{"a private key", keysetDocs(t, "global", "k2", 2), "[k2 key-c]"},
-		{"a sealed setting", []doc{setting(`{"sealed":` + s + `}`)}, "[k1 key-c]"},
-		{"a sealed setting inside another", []doc{setting(`{"y":{"sealed":` + s + `}}`)}, "[k1 key-c]"},
-		{"a setting that only looks sealed", []doc{setting(s)}, "[key-c]"},
-		{"a setting that only looks sealed, in a list", []doc{setting(`[` + s + `]`)}, "[key-c]"},
-		{"a text that looks sealed", []doc{setting(`"\"sealed\": {\"ciphertext\": \"x\", \"key_id\": \"k9\"}"`)}, "[key-c]"},
-		{"keys of several, sorted and once each", append(keysetDocs(t, "global", "z", 2), setting(`{"sealed":`+s+`}`)), "[k1 key-c z]"},
+		// The fixture's system/cluster.json always has a value encrypted with key-c.
+		{fact: "nothing is sealed", docs: nil, want: "[key-c]"},
+		{fact: "a private key", docs: keysetDocs(t, "global", "k2", 2), want: "[k2 key-c]"},
+		{fact: "a sealed setting", docs: []doc{setting(`{"sealed":` + s + `}`)}, want: "[k1 key-c]"},
+		{
+			fact: "a sealed setting inside another",
+			docs: []doc{setting(`{"y":{"sealed":` + s + `}}`)},
+			want: "[k1 key-c]",
+		},
+		{fact: "a setting that only looks sealed", docs: []doc{setting(s)}, want: "[key-c]"},
+		{fact: "a setting that only looks sealed, in a list", docs: []doc{setting(`[` + s + `]`)}, want: "[key-c]"},
+		{
+			fact: "a text that looks sealed",
+			docs: []doc{setting(`"\"sealed\": {\"ciphertext\": \"x\", \"key_id\": \"k9\"}"`)},
+			want: "[key-c]",
+		},
+		{
+			fact: "keys of several, sorted and once each",
+			docs: append(keysetDocs(t, "global", "z", 2), setting(`{"sealed":`+s+`}`)),
+			want: "[k1 key-c z]",
+		},
 	} {
 		img, _ := build(t, c.docs...).Freeze(1, 1)
 		if got := fmt.Sprint(SealKeyIDs(img)); got != c.want {

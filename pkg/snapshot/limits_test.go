@@ -92,14 +92,49 @@ func TestGzipBombsAreRejectedInBoundedMemory(t *testing.T) {
 		lim   Limits
 		words string
 	}{
-		{"a document", bomb(t, upTo("tenants/globex/tenant.json"), "tenants/globex/tenant.json", ' ', size, fast), Limits{}, "limit is 4194304"},
-		{"a keyset", bomb(t, upTo("keys/acme/keyset.json"), "keys/acme/keyset.json", ' ', size, fast), Limits{}, "limit is 4194304"},
-		{"a head", bomb(t, nil, headName, ' ', size, fast), Limits{}, "limit is"},
-		{"a request table of one line", bomb(t, upTo(requestsName), requestsName, 'x', size, fast), Limits{}, "longer than"},
-		{"sums", bomb(t, list[:len(list)-1], sumsName, '0', size, fast), Limits{}, "SHA256SUMS"},
-		{"a member of a newer version, by its ratio", bomb(t, newer, "blob", 0, 9<<20, gzip.BestCompression), Limits{floor: 4 << 20}, "times its size"},
-		{"a member of a newer version, by its size", bomb(t, newer, "blob", 0, size, fast), Limits{Member: 1 << 20}, `"blob" is too large`},
-		{"a member of a newer version, by the whole", bomb(t, newer, "blob", 0, size, fast), Limits{Total: 8 << 20}, "more than 8388608 bytes"},
+		{
+			fact:  "a document",
+			bytes: bomb(t, upTo("tenants/globex/tenant.json"), "tenants/globex/tenant.json", ' ', size, fast),
+			lim:   Limits{},
+			words: "limit is 4194304",
+		},
+		{
+			fact:  "a keyset",
+			bytes: bomb(t, upTo("keys/acme/keyset.json"), "keys/acme/keyset.json", ' ', size, fast),
+			lim:   Limits{},
+			words: "limit is 4194304",
+		},
+		{fact: "a head", bytes: bomb(t, nil, headName, ' ', size, fast), lim: Limits{}, words: "limit is"},
+		{
+			fact:  "a request table of one line",
+			bytes: bomb(t, upTo(requestsName), requestsName, 'x', size, fast),
+			lim:   Limits{},
+			words: "longer than",
+		},
+		{
+			fact:  "sums",
+			bytes: bomb(t, list[:len(list)-1], sumsName, '0', size, fast),
+			lim:   Limits{},
+			words: "SHA256SUMS",
+		},
+		{
+			fact:  "a member of a newer version, by its ratio",
+			bytes: bomb(t, newer, "blob", 0, 9<<20, gzip.BestCompression),
+			lim:   Limits{floor: 4 << 20},
+			words: "times its size",
+		},
+		{
+			fact:  "a member of a newer version, by its size",
+			bytes: bomb(t, newer, "blob", 0, size, fast),
+			lim:   Limits{Member: 1 << 20},
+			words: `"blob" is too large`,
+		},
+		{
+			fact:  "a member of a newer version, by the whole",
+			bytes: bomb(t, newer, "blob", 0, size, fast),
+			lim:   Limits{Total: 8 << 20},
+			words: "more than 8388608 bytes",
+		},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			total := allocated(func() {
@@ -156,10 +191,12 @@ func TestReadEnforcesTheGivenLimits(t *testing.T) {
 func large(t testing.TB, n int) *store.Image {
 	t.Helper()
 	docs := []doc{tenantDoc(t, "acme", `{"slug":"acme"}`, 2)}
-	template := clientDoc(t, "acme", "c000000", `{"grant_types":["client_credentials"],"response_types":[],"scopes":[]}`, 3)
+	template := clientDoc(t, "acme", "c000000",
+		`{"grant_types":["client_credentials"],"response_types":[],"scopes":[]}`, 3)
 	for i := range n {
 		id := fmt.Sprintf("c%06d", i)
-		docs = append(docs, doc{store.ClientPath("acme", id), bytes.Replace(template.bytes, []byte("c000000"), []byte(id), 1)})
+		content := bytes.Replace(template.bytes, []byte("c000000"), []byte(id), 1)
+		docs = append(docs, doc{store.ClientPath("acme", id), content})
 	}
 	tx := build(t, docs...)
 	remember(tx, n/10)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -105,9 +107,8 @@ func TestReadAcceptsAnyGzipHeaderAndAPlainTar(t *testing.T) {
 		if got := Check(c.Proof, []testKey{ownKey}); got != Authentic || c.Size != int64(len(archive)) {
 			t.Errorf("%s: %s, with %d of %d bytes", name, got, c.Size, len(archive))
 		}
-		if _, err := Read(bytes.NewReader(archive), Limits{Total: int64(len(plain) / 2)}); !errors.Is(err, store.ErrIntegrity) {
-			t.Errorf("%s, over the size limit: %v", name, err)
-		}
+		_, err = Read(bytes.NewReader(archive), Limits{Total: int64(len(plain) / 2)})
+		assert.ErrorIs(t, err, store.ErrIntegrity, "%s, over the size limit", name)
 	}
 }
 

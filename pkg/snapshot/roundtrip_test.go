@@ -15,6 +15,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -23,6 +26,7 @@ func TestArchiveRoundTrips(t *testing.T) {
 	b := pack(t, img)
 	c := unpack(t, b)
 	sum := sha256.Sum256(b)
+	issuerOwner, _ := c.Image.IssuerOf("https://id.example.com/t/acme")
 	for _, f := range []struct {
 		fact      string
 		got, want any
@@ -40,7 +44,7 @@ func TestArchiveRoundTrips(t *testing.T) {
 		{"sha256", c.SHA256, hex.EncodeToString(sum[:])},
 		{"open stage", c.Image.OpenStage().ID, "st1"},
 		{"staged bytes", c.Image.StageBytes(), img.StageBytes()},
-		{"issuer index", func() string { s, _ := c.Image.IssuerOf("https://id.example.com/t/acme"); return s }(), "acme"},
+		{"issuer index", issuerOwner, "acme"},
 	} {
 		if f.got != f.want {
 			t.Errorf("%s = %v, want %v", f.fact, f.got, f.want)
@@ -54,9 +58,9 @@ func TestArchiveRoundTrips(t *testing.T) {
 func TestEmptyStateRoundTrips(t *testing.T) {
 	b := pack(t, store.NewImage())
 	c := unpack(t, b)
-	if c.Members != 4 || c.Manifest.CreatedAt != 0 || c.Manifest.SealKeyIDs == nil {
-		t.Errorf("members = %d, head = %+v", c.Members, c.Manifest)
-	}
+	assert.Equal(t, 4, c.Members, "files in the archive")
+	assert.Zero(t, c.Manifest.CreatedAt, "CreatedAt")
+	assert.NotNil(t, c.Manifest.SealKeyIDs, "SealKeyIDs")
 	if !bytes.Equal(pack(t, c.Image), b) {
 		t.Error("written again as other bytes")
 	}
@@ -117,14 +121,19 @@ func TestArchiveIsAStandardTarball(t *testing.T) {
 	var names []string
 	for _, e := range list {
 		names = append(names, e.hdr.Name)
-		if e.hdr.Typeflag != tar.TypeReg || e.hdr.Mode != 0o600 || e.hdr.ModTime.Unix() != 0 || e.hdr.Uid != 0 || e.hdr.Gid != 0 || e.hdr.Uname != "" {
-			t.Errorf("%s: header %+v", e.hdr.Name, e.hdr)
-		}
+		assert.Equal(t, byte(tar.TypeReg), e.hdr.Typeflag, "type of %s", e.hdr.Name)
+		assert.Equal(t, int64(0o600), e.hdr.Mode, "mode of %s", e.hdr.Name)
+		assert.Zero(t, e.hdr.ModTime.Unix(), "time of %s", e.hdr.Name)
+		assert.Zero(t, e.hdr.Uid, "uid of %s", e.hdr.Name)
+		assert.Zero(t, e.hdr.Gid, "gid of %s", e.hdr.Name)
+		assert.Empty(t, e.hdr.Uname, "owner of %s", e.hdr.Name)
 	}
 	want := []string{
 		"manifest.json",
 		"tenants/acme/clients/%57eb.json", "tenants/acme/clients/web.json",
-		"tenants/acme/scopes/openid.json", "tenants/acme/scopes/orders%3A" + strings.Repeat("%57", 70) + ".json", "tenants/acme/scopes/orders%3Aread.json",
+		"tenants/acme/scopes/openid.json",
+		"tenants/acme/scopes/orders%3A" + strings.Repeat("%57", 70) + ".json",
+		"tenants/acme/scopes/orders%3Aread.json",
 		"tenants/acme/tenant.json", "tenants/globex/tenant.json",
 		"keys/acme/jwks.json", "keys/acme/keyset.json", "keys/global/jwks.json", "keys/global/keyset.json",
 		"system/cluster.json", "system/stage.json",
@@ -147,9 +156,9 @@ func TestArchiveIsAStandardTarball(t *testing.T) {
 		t.Errorf("staged deletions %q, want %q", got, want)
 	}
 	var m map[string]any
-	if err := json.Unmarshal(list[0].body, &m); err != nil || m["kind"] != "snapshot" || m["format_version"] != "1.0" {
-		t.Errorf("head %s: %v", list[0].body, err)
-	}
+	require.NoError(t, json.Unmarshal(list[0].body, &m), "manifest %s", list[0].body)
+	assert.Equal(t, "snapshot", m["kind"])
+	assert.Equal(t, "1.0", m["format_version"])
 }
 
 // Headers for short names are identical to those of archive/tar, so all tools read
@@ -158,7 +167,14 @@ func TestHeadersAreUSTAR(t *testing.T) {
 	for _, size := range []int64{0, 1, 511, 512, 1 << 32, maxSize} {
 		var b bytes.Buffer
 		tw := tar.NewWriter(&b)
-		if err := tw.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "tenants/acme/tenant.json", Size: size, Mode: 0o600, Format: tar.FormatUSTAR}); err != nil {
+		header := &tar.Header{
+			Typeflag: tar.TypeReg,
+			Name:     "tenants/acme/tenant.json",
+			Size:     size,
+			Mode:     0o600,
+			Format:   tar.FormatUSTAR,
+		}
+		if err := tw.WriteHeader(header); err != nil {
 			t.Fatal(err)
 		}
 		if got := appendHeader(nil, "tenants/acme/tenant.json", size); !bytes.Equal(got, b.Bytes()) {
@@ -184,8 +200,9 @@ func TestWriteIsUnaffectedByConcurrentChanges(t *testing.T) {
 	img, _ := tx.Freeze(7, 1)
 	want := pack(t, img)
 	var more []doc
+	machine := `{"grant_types":["client_credentials"],"response_types":[],"scopes":[]}`
 	for i := range 300 {
-		more = append(more, clientDoc(t, "acme", fmt.Sprintf("c%d", i), `{"grant_types":["client_credentials"],"response_types":[],"scopes":[]}`, 8))
+		more = append(more, clientDoc(t, "acme", fmt.Sprintf("c%d", i), machine, 8))
 	}
 	done := make(chan struct{})
 	go func() {
@@ -233,9 +250,10 @@ func TestFormatMatchesTheFirstRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := unpack(t, then)
-	if c.Image.Index != 77 || c.Image.Term != 3 || c.Image.StateDigest() != img.StateDigest() || c.Manifest.ClusterID != testCluster {
-		t.Errorf("it reads as %+v", c.Manifest)
-	}
+	assert.Equal(t, uint64(77), c.Image.Index, "index")
+	assert.Equal(t, uint64(3), c.Image.Term, "term")
+	assert.Equal(t, img.StateDigest(), c.Image.StateDigest())
+	assert.Equal(t, testCluster, c.Manifest.ClusterID)
 	if !bytes.Equal(tarOf(parts(t, then)), tarOf(parts(t, now))) {
 		t.Error("another tar stream is written now")
 	}
@@ -244,9 +262,9 @@ func TestFormatMatchesTheFirstRelease(t *testing.T) {
 func TestSourceWriteToReturnsTheByteCount(t *testing.T) {
 	var b bytes.Buffer
 	n, err := Source{small(t), testCluster}.WriteTo(&b)
-	if err != nil || n != int64(b.Len()) || n == 0 {
-		t.Errorf("n = %d of %d, err = %v", n, b.Len(), err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, int64(b.Len()), n, "bytes written")
+	assert.NotZero(t, n, "bytes written")
 }
 
 // A node verifies a snapshot against documents that may have changed since it was taken.

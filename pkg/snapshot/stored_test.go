@@ -43,8 +43,10 @@ func TestReadAcceptsStoredDocumentsThatAreNowInvalid(t *testing.T) {
 			}
 			fields["settings"] = settings
 		})},
-		"a name that is too long": {change(tenant, func(fields map[string]any) { fields["display_name"] = strings.Repeat("x", 201) })},
-		"a strange certificate":   append([]doc{tenant}, strange...),
+		"a name that is too long": {change(tenant, func(fields map[string]any) {
+			fields["display_name"] = strings.Repeat("x", 201)
+		})},
+		"a strange certificate": append([]doc{tenant}, strange...),
 	} {
 		t.Run(name, func(t *testing.T) {
 			rejected := false

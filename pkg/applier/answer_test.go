@@ -1,8 +1,9 @@
 package applier
 
 import (
-	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -22,9 +23,9 @@ func TestDelayedAttemptGetsTheStoredResponse(t *testing.T) {
 		late := w.command(w.createClient("acme", "late", machine))
 		before := w.image()
 		res := w.apply(w.again(late, w.system(mutation.SysAnswer, c.answer)))
-		if (res.Refusal == nil) != (c.answer.Refusal == nil) || !reflect.DeepEqual(res.Refusal, c.answer.Refusal) || len(res.Names) > 0 || res.Revision != before.Revision() {
-			t.Errorf("%s: %+v", c.fact, res)
-		}
+		assert.Equal(t, c.answer.Refusal, res.Refusal, c.fact)
+		assert.Empty(t, res.Names, c.fact)
+		assert.Equal(t, before.Revision(), res.Revision, "%s: revision", c.fact)
 		w.restart()
 		got := wantNothing(t, w, c.fact, late)
 		if got.Replayed == nil || (got.Refusal == nil) != (c.answer.Refusal == nil) {

@@ -49,11 +49,14 @@ func TestCredentialsOfADeletedTenantGetNoCertificate(t *testing.T) {
 	old := person("c1", "ana")
 	old.TenantUID = former
 	w.fatal(w.tx.PutSystem(CertPath("c1"), old))
-	w.fatal(w.tx.PutSystem(TokenPath("t1"), mutation.TokenRecord{Token: bound(oneUse("t1", "reader", "ci"), "acme"), TenantUID: former}))
+	oldToken := mutation.TokenRecord{Token: bound(oneUse("t1", "reader", "ci"), "acme"), TenantUID: former}
+	w.fatal(w.tx.PutSystem(TokenPath("t1"), oldToken))
 
 	renewed := person("c2", "ana")
 	renewed.Line = "c1"
-	for _, m := range []mutation.Mutation{w.system(mutation.SysCert, renewed), w.system(mutation.SysEnrol, use("t1", "key", "c3", "reader", "ci"))} {
+	renewal := w.system(mutation.SysCert, renewed)
+	enrollment := w.system(mutation.SysEnrol, use("t1", "key", "c3", "reader", "ci"))
+	for _, m := range []mutation.Mutation{renewal, enrollment} {
 		if refusal := w.do(m).Refusal; refusal == nil || refusal.Code != store.CodeDenied {
 			t.Errorf("%s: %v, want denied", m.Kind, refusal)
 		}
@@ -98,7 +101,8 @@ func TestRemovingATenantRevokesOnlyItsCredentials(t *testing.T) {
 			}
 
 			remove(w)
-			wantResult(t, "renewal", w.do(certificate("acme", "a2", "acme")), store.CodeDenied, "tenant acme was deleted")
+			renewed := w.do(certificate("acme", "a2", "acme"))
+			wantResult(t, "renewal", renewed, store.CodeDenied, "tenant acme was deleted")
 			wantResult(t, "trust", w.do(login("acme")), store.CodeDenied, "the trust was deleted")
 			wantResult(t, "token", w.do(redeem("acme")), store.CodeDenied, "was revoked")
 			w.must(certificate("globex", "g2", "globex"), login("globex"), redeem("globex"))

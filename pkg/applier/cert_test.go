@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -31,17 +33,48 @@ func TestCertificateIsRenewableUntilRevoked(t *testing.T) {
 	ana2.Serial, ana2.Line = "c2", "c1"
 	ana3 := ana2
 	ana3.Serial = "c3"
+	lost := mutation.Revoke{Line: "c1", Why: "lost"}
 	check(t, []rule{
-		{"accepts a renewal", sys(mutation.SysCert, second, first), "", "", CertPath("a2"), ""},
-		{"accepts a second renewal", sys(mutation.SysCert, renewal("a3", "a1", "n1", "id1", 9), first, second), "", "", CertPath("a3"), ""},
-		{"refuses a renewal of an unknown certificate", sys(mutation.SysCert, second), store.CodeDenied, "original certificate a1 not found", "", ""},
-		{"refuses a renewal of a revoked node certificate", sys(mutation.SysCert, second, first, line), store.CodeDenied, "certificate a1 was revoked by unix/0", "", ""},
-		{"refuses a renewal of a revoked user certificate", sys(mutation.SysCert, ana3, ana, ana2, mutation.Revoke{Line: "c1", Why: "lost"}), store.CodeDenied, "was revoked: lost", "", ""},
-		{"revokes one whole renewal chain", sys(mutation.SysRevoke, mutation.Revoke{Line: "c1", Why: "lost"}, ana, ana2, first, second), "", "", CertPath("c1") + " " + CertPath("c2"), ""},
-		{"ignores a renewal's serial as a chain ID", sys(mutation.SysRevoke, mutation.Revoke{Line: "c2", Why: "lost"}, ana, ana2), "", "", "", ""},
-		{"revokes only once", sys(mutation.SysRevoke, line, first, line), "", "", "", ""},
-		{"records a removal after a revocation", sys(mutation.SysRevoke, removed, first, line), "", "", CertPath("a1"), ""},
-		{"keeps a removal after a later revocation", sys(mutation.SysRevoke, line, first, removed), "", "", "", ""},
+		{fact: "accepts a renewal", command: sys(mutation.SysCert, second, first), changes: CertPath("a2")},
+		{
+			fact:    "accepts a second renewal",
+			command: sys(mutation.SysCert, renewal("a3", "a1", "n1", "id1", 9), first, second),
+			changes: CertPath("a3"),
+		},
+		{
+			fact:    "refuses a renewal of an unknown certificate",
+			command: sys(mutation.SysCert, second),
+			code:    store.CodeDenied,
+			says:    "original certificate a1 not found",
+		},
+		{
+			fact:    "refuses a renewal of a revoked node certificate",
+			command: sys(mutation.SysCert, second, first, line),
+			code:    store.CodeDenied,
+			says:    "certificate a1 was revoked by unix/0",
+		},
+		{
+			fact:    "refuses a renewal of a revoked user certificate",
+			command: sys(mutation.SysCert, ana3, ana, ana2, lost),
+			code:    store.CodeDenied,
+			says:    "was revoked: lost",
+		},
+		{
+			fact:    "revokes one whole renewal chain",
+			command: sys(mutation.SysRevoke, lost, ana, ana2, first, second),
+			changes: CertPath("c1") + " " + CertPath("c2"),
+		},
+		{
+			fact:    "ignores a renewal's serial as a chain ID",
+			command: sys(mutation.SysRevoke, mutation.Revoke{Line: "c2", Why: "lost"}, ana, ana2),
+		},
+		{fact: "revokes only once", command: sys(mutation.SysRevoke, line, first, line)},
+		{
+			fact:    "records a removal after a revocation",
+			command: sys(mutation.SysRevoke, removed, first, line),
+			changes: CertPath("a1"),
+		},
+		{fact: "keeps a removal after a later revocation", command: sys(mutation.SysRevoke, line, first, removed)},
 	})
 }
 
@@ -54,17 +87,29 @@ func TestTenantDeletionRevokesItsCertsAndTokens(t *testing.T) {
 	for _, c := range []mutation.Certificate{person("c1", "ana"), other, free} {
 		w.must(w.system(mutation.SysCert, c))
 	}
-	for _, token := range []mutation.Token{bound(oneUse("t1", "reader", "ci"), "acme"), bound(oneUse("t2", "reader", "cd"), "globex"), oneUse("t3", "reader", "ce")} {
+	for _, token := range []mutation.Token{
+		bound(oneUse("t1", "reader", "ci"), "acme"),
+		bound(oneUse("t2", "reader", "cd"), "globex"),
+		oneUse("t3", "reader", "ce"),
+	} {
 		w.must(w.system(mutation.SysToken, token))
 	}
 	w.must(w.delete(mutation.TenantDelete, "acme", "", 0))
 	for serial, want := range map[string]bool{"c1": true, "c2": false, "c3": false} {
 		var c mutation.Certificate
-		if !w.tx.System(CertPath(serial), &c) || c.Revoked != want || want && c.Why != "tenant acme was deleted by "+actor {
-			t.Errorf("%s has the record %+v, want revoked: %v", c.Name, c, want)
+		if !assert.True(t, w.tx.System(CertPath(serial), &c), "certificate %s must have a record", serial) {
+			continue
+		}
+		assert.Equal(t, want, c.Revoked, "Revoked of %s", c.Name)
+		if want {
+			assert.Equal(t, "tenant acme was deleted by "+actor, c.Why, "reason for revoking %s", c.Name)
 		}
 	}
-	for id, want := range map[string]string{"t1": mutation.TokenRevoked, "t2": mutation.TokenOpen, "t3": mutation.TokenOpen} {
+	for id, want := range map[string]string{
+		"t1": mutation.TokenRevoked,
+		"t2": mutation.TokenOpen,
+		"t3": mutation.TokenOpen,
+	} {
 		var r mutation.TokenRecord
 		if !w.tx.System(TokenPath(id), &r) {
 			t.Fatalf("%s has no record", id)
@@ -127,22 +172,28 @@ func TestCertificateRecordsArePrunedADayAfterExpiry(t *testing.T) {
 		command := w.command(w.system(mutation.SysCert, c))
 		command.Time = commandTime
 		if res := w.apply(command); res.Refusal != nil {
-			t.Fatal(res.Refusal)
+			t.Fatalf("certificate %s was refused: %v", c.Serial, res.Refusal)
 		}
 	}
 	day := old.NotAfter + expiredCertificateRetention
-	issue(renewal("b2", "b1", "n2", "id2", 40*hour), day, day+hour) // by its issue time, this renewal comes too early to prune the expired records
+	// By its issue time, this renewal comes too early to prune the expired records.
+	issue(renewal("b2", "b1", "n2", "id2", 40*hour), day, day+hour)
 	if got, want := on(), []string{"a1", "b1", "b2", "c1", "d1", "d2"}; !slices.Equal(got, want) {
 		t.Errorf("the records are %v, want %v", got, want)
 	}
 	issue(cert("e1", "n5", "id5"), day+hour, day+hour+1)
-	if got, want := on(), []string{"a1", "b2", "d2", "e1"}; !slices.Equal(got, want) { // each node's last record is kept, even if it has expired
+	// Each node's last record is kept, even if it has expired.
+	if got, want := on(), []string{"a1", "b2", "d2", "e1"}; !slices.Equal(got, want) {
 		t.Errorf("the records are %v, want %v", got, want)
 	}
 }
 
 func TestNewerComparesIssueTimesAndThenSerials(t *testing.T) {
-	ordered := []mutation.Certificate{{IssuedAt: 1, Serial: "c"}, {IssuedAt: 2, Serial: "a"}, {IssuedAt: 2, Serial: "b"}}
+	ordered := []mutation.Certificate{
+		{IssuedAt: 1, Serial: "c"},
+		{IssuedAt: 2, Serial: "a"},
+		{IssuedAt: 2, Serial: "b"},
+	}
 	for i, a := range ordered {
 		for j, b := range ordered {
 			if got := Newer(a, b); got != (i > j) {

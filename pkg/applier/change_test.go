@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -58,8 +60,10 @@ func TestChangeIsValidatedOnlyByItsFinalState(t *testing.T) {
 	for fact, make := range map[string]func(w *world) mutation.Mutation{
 		"a client before the policy that allows it": func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{
-				w.createClient("acme", "tv", `{"grant_types":["urn:ietf:params:oauth:grant-type:device_code"],"token_endpoint_auth_method":"none"}`),
-				w.updateTenant("acme", `{"oauth_policy":{"grant_types_allowed":["authorization_code","client_credentials","urn:ietf:params:oauth:grant-type:device_code"]}}`),
+				w.createClient("acme", "tv",
+					`{"grant_types":["urn:ietf:params:oauth:grant-type:device_code"],"token_endpoint_auth_method":"none"}`),
+				w.updateTenant("acme",
+					`{"oauth_policy":{"grant_types_allowed":["authorization_code","client_credentials","urn:ietf:params:oauth:grant-type:device_code"]}}`),
 			})
 		},
 		"a client before its scope": func(w *world) mutation.Mutation {
@@ -70,7 +74,8 @@ func TestChangeIsValidatedOnlyByItsFinalState(t *testing.T) {
 			})
 		},
 		"a scope before the last client that uses it": func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateClient("acme", "api", `{"scopes":[]}`)}, store.ScopePath("acme", "orders:write"))
+			update := w.updateClient("acme", "api", `{"scopes":[]}`)
+			return w.changing([]mutation.Mutation{update}, store.ScopePath("acme", "orders:write"))
 		},
 		"two tenants that swap their issuers": func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{
@@ -78,9 +83,12 @@ func TestChangeIsValidatedOnlyByItsFinalState(t *testing.T) {
 				w.updateTenant("globex", `{"issuer":"https://id.example/acme"}`),
 			})
 		},
-		"a tenant with all that is in it": func(w *world) mutation.Mutation { return w.changing(nil, w.below("globex")...) },
+		"a tenant with all that is in it": func(w *world) mutation.Mutation {
+			return w.changing(nil, w.below("globex")...)
+		},
 		"a new tenant with its scopes and a client": func(w *world) mutation.Mutation {
-			ms := append(w.createTenant("new", `{}`), w.createClient("new", "web", `{"redirect_uris":["https://a.example/cb"]}`))
+			client := w.createClient("new", "web", `{"redirect_uris":["https://a.example/cb"]}`)
+			ms := append(w.createTenant("new", `{}`), client)
 			slices.Reverse(ms)
 			return w.changing(ms)
 		},
@@ -102,8 +110,11 @@ func TestChangeIsValidatedOnlyByItsFinalState(t *testing.T) {
 		change, err := c.Mutations[0].System()
 		w.fatal(err)
 		for _, d := range change.(*mutation.Change).Docs {
-			if got := w.tx.Get(d.Path); d.Bytes != nil && (got == nil || got.Revision != res.Revision) || d.Bytes == nil && got != nil {
-				t.Errorf("%s: %s is %+v", fact, d.Path, got)
+			got := w.tx.Get(d.Path)
+			if d.Bytes == nil {
+				assert.Nil(t, got, "%s: %s must be deleted", fact, d.Path)
+			} else if assert.NotNil(t, got, "%s: %s must exist", fact, d.Path) {
+				assert.Equal(t, res.Revision, got.Revision, "%s: revision of %s", fact, d.Path)
 			}
 		}
 		w.restart()
@@ -117,55 +128,129 @@ func TestInvalidChangeHasNoEffect(t *testing.T) {
 		code store.Code
 		says []string // the prefix of each field error, starting with its object
 	}{
-		"a client without its scope": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateClient("acme", "web", `{"scopes":["nothing"]}`)})
-		}, store.CodeInvalid, []string{`client/acme/web: scopes[0]: scope "nothing" does not exist`}},
-		"all errors of all documents": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{
-				w.createClient("acme", "a", `{"redirect_uris":["https://a.example/cb"],"scopes":["nothing"],"access_token_ttl":"900h"}`),
-				w.createClient("acme", "b", `{"redirect_uris":["https://a.example/cb"],"scopes":["neither"]}`),
-			})
-		}, store.CodeInvalid, []string{"client/acme/a: access_token_ttl", "client/acme/a: scopes[0]", "client/acme/b: scopes[0]"}},
-		"a cycle of new scopes": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.createScope("acme", "a", `{"depends_on":["b"]}`), w.createScope("acme", "b", `{"depends_on":["a"]}`)})
-		}, store.CodeInvalid, []string{"scope/acme/a: depends_on: creates a dependency cycle", "scope/acme/b: depends_on: creates a dependency cycle"}},
-		"a policy that other clients break": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"oauth_policy":{"grant_types_allowed":["authorization_code"]}}`)})
-		}, store.CodeRefused, []string{`tenant/acme: tenant "acme": 1 client would violate the new policy: api`}},
-		"an issuer that another tenant keeps": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"issuer":"https://id.example/globex"}`)})
-		}, store.CodeInvalid, []string{"tenant/acme: issuer: https://id.example/globex is already"}},
-		"an issuer that two tenants get": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"issuer":"https://new.example"}`), w.updateTenant("globex", `{"issuer":"https://new.example"}`)})
-		}, store.CodeInvalid, []string{"tenant/acme: issuer: https://new.example is already"}},
-		"a scope that is used": {func(w *world) mutation.Mutation {
-			return w.changing(nil, store.ScopePath("acme", "orders:read"))
-		}, store.CodeRefused, []string{"scope/acme/orders:read: is used by"}},
-		"a system scope": {func(w *world) mutation.Mutation { return w.changing(nil, store.ScopePath("acme", "phone"), system) },
-			store.CodeRefused, []string{"scope/acme/phone: is a system scope", "scope/acme/openid: is a system scope", "scope/acme/openid: is used by"}},
-		"a quota": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"quotas":{"max_clients":2}}`), w.createClient("acme", "new", `{"redirect_uris":["https://a.example/cb"]}`)})
-		}, store.CodeRefused, []string{"tenant/acme: quotas.max_clients: the tenant would have 3 clients, exceeding its quota of 2"}},
-		"a client of no tenant": {func(w *world) mutation.Mutation {
-			return w.changing([]mutation.Mutation{w.createClient("nobody", "web", `{"redirect_uris":["https://a.example/cb"]}`)})
-		}, store.CodeInvalid, []string{`client/nobody/web: tenant "nobody" not found`}},
-		"a protected tenant": {func(w *world) mutation.Mutation {
-			w.must(w.updateTenant("globex", `{"protected":true}`))
-			return w.changing(nil, w.below("globex")...)
-		}, store.CodeRefused, []string{`tenant/globex: protected: tenant "globex" is protected`}},
-		"deleting a keyset without its tenant": {func(w *world) mutation.Mutation { return w.changing(nil, store.KeysetPath("acme")) },
-			store.CodeRefused, []string{"keyset/acme: a keyset can only be deleted together with its tenant"}},
+		"a client without its scope": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{w.updateClient("acme", "web", `{"scopes":["nothing"]}`)})
+			},
+			code: store.CodeInvalid,
+			says: []string{`client/acme/web: scopes[0]: scope "nothing" does not exist`},
+		},
+		"all errors of all documents": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{
+					w.createClient("acme", "a",
+						`{"redirect_uris":["https://a.example/cb"],"scopes":["nothing"],"access_token_ttl":"900h"}`),
+					w.createClient("acme", "b", `{"redirect_uris":["https://a.example/cb"],"scopes":["neither"]}`),
+				})
+			},
+			code: store.CodeInvalid,
+			says: []string{
+				"client/acme/a: access_token_ttl",
+				"client/acme/a: scopes[0]",
+				"client/acme/b: scopes[0]",
+			},
+		},
+		"a cycle of new scopes": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{
+					w.createScope("acme", "a", `{"depends_on":["b"]}`),
+					w.createScope("acme", "b", `{"depends_on":["a"]}`),
+				})
+			},
+			code: store.CodeInvalid,
+			says: []string{
+				"scope/acme/a: depends_on: creates a dependency cycle",
+				"scope/acme/b: depends_on: creates a dependency cycle",
+			},
+		},
+		"a policy that other clients break": {
+			make: func(w *world) mutation.Mutation {
+				policy := `{"oauth_policy":{"grant_types_allowed":["authorization_code"]}}`
+				return w.changing([]mutation.Mutation{w.updateTenant("acme", policy)})
+			},
+			code: store.CodeRefused,
+			says: []string{`tenant/acme: tenant "acme": 1 client would violate the new policy: api`},
+		},
+		"an issuer that another tenant keeps": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"issuer":"https://id.example/globex"}`)})
+			},
+			code: store.CodeInvalid,
+			says: []string{"tenant/acme: issuer: https://id.example/globex is already"},
+		},
+		"an issuer that two tenants get": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{
+					w.updateTenant("acme", `{"issuer":"https://new.example"}`),
+					w.updateTenant("globex", `{"issuer":"https://new.example"}`),
+				})
+			},
+			code: store.CodeInvalid,
+			says: []string{"tenant/acme: issuer: https://new.example is already"},
+		},
+		"a scope that is used": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing(nil, store.ScopePath("acme", "orders:read"))
+			},
+			code: store.CodeRefused,
+			says: []string{"scope/acme/orders:read: is used by"},
+		},
+		"a system scope": {
+			make: func(w *world) mutation.Mutation { return w.changing(nil, store.ScopePath("acme", "phone"), system) },
+			code: store.CodeRefused,
+			says: []string{
+				"scope/acme/phone: is a system scope",
+				"scope/acme/openid: is a system scope",
+				"scope/acme/openid: is used by",
+			},
+		},
+		"a quota": {
+			make: func(w *world) mutation.Mutation {
+				return w.changing([]mutation.Mutation{
+					w.updateTenant("acme", `{"quotas":{"max_clients":2}}`),
+					w.createClient("acme", "new", `{"redirect_uris":["https://a.example/cb"]}`),
+				})
+			},
+			code: store.CodeRefused,
+			says: []string{"tenant/acme: quotas.max_clients: the tenant would have 3 clients, exceeding its quota of 2"},
+		},
+		"a client of no tenant": {
+			make: func(w *world) mutation.Mutation {
+				client := w.createClient("nobody", "web", `{"redirect_uris":["https://a.example/cb"]}`)
+				return w.changing([]mutation.Mutation{client})
+			},
+			code: store.CodeInvalid,
+			says: []string{`client/nobody/web: tenant "nobody" not found`},
+		},
+		"a protected tenant": {
+			make: func(w *world) mutation.Mutation {
+				w.must(w.updateTenant("globex", `{"protected":true}`))
+				return w.changing(nil, w.below("globex")...)
+			},
+			code: store.CodeRefused,
+			says: []string{`tenant/globex: protected: tenant "globex" is protected`},
+		},
+		"deleting a keyset without its tenant": {
+			make: func(w *world) mutation.Mutation { return w.changing(nil, store.KeysetPath("acme")) },
+			code: store.CodeRefused,
+			says: []string{"keyset/acme: a keyset can only be deleted together with its tenant"},
+		},
 	} {
 		w := atLevel2(t)
 		m := c.make(w)
 		before := w.image()
 		res := w.do(m)
-		if res.Refusal == nil || res.Refusal.Code != c.code || len(res.Refusal.Fields) != len(c.says) {
-			t.Errorf("%s: %+v, want %s with %d errors", fact, res.Refusal, c.code, len(c.says))
+		if !assert.NotNil(t, res.Refusal, "%s must be refused", fact) {
+			continue
+		}
+		assert.Equal(t, c.code, res.Refusal.Code, "%s: %v", fact, res.Refusal)
+		if !assert.Len(t, res.Refusal.Fields, len(c.says), fact) {
 			continue
 		}
 		for i, want := range c.says {
-			if got := res.Refusal.Fields[i]; !strings.HasPrefix(strings.Replace(got.Object+": "+got.Path+": "+got.Message, ": : ", ": ", 1), want) {
+			got := res.Refusal.Fields[i]
+			text := strings.Replace(got.Object+": "+got.Path+": "+got.Message, ": : ", ": ", 1)
+			if !strings.HasPrefix(text, want) {
 				t.Errorf("%s: error %d is %+v, want %s", fact, i, got, want)
 			}
 		}
@@ -182,16 +267,34 @@ func TestChangeIsStaleOnlyIfItsDocumentsChanged(t *testing.T) {
 		meanwhile func(w *world) mutation.Mutation
 		stale     bool
 	}{
-		"it was changed": {func(w *world) mutation.Mutation { return w.updateClient("acme", "web", `{"description":"x"}`) }, true},
-		"it was deleted": {func(w *world) mutation.Mutation { return w.delete(mutation.ClientDelete, "acme", "web", 0) }, true},
-		"a new one was created": {func(w *world) mutation.Mutation {
-			return w.createClient("acme", "new", `{"redirect_uris":["https://b.example/cb"]}`)
-		}, true},
-		"another client is changed": {func(w *world) mutation.Mutation { return w.updateClient("acme", "api", `{"description":"x"}`) }, false},
-		"another tenant is deleted": {func(w *world) mutation.Mutation { return w.delete(mutation.TenantDelete, "globex", "", 0) }, false},
+		"it was changed": {
+			meanwhile: func(w *world) mutation.Mutation { return w.updateClient("acme", "web", `{"description":"x"}`) },
+			stale:     true,
+		},
+		"it was deleted": {
+			meanwhile: func(w *world) mutation.Mutation { return w.delete(mutation.ClientDelete, "acme", "web", 0) },
+			stale:     true,
+		},
+		"a new one was created": {
+			meanwhile: func(w *world) mutation.Mutation {
+				return w.createClient("acme", "new", `{"redirect_uris":["https://b.example/cb"]}`)
+			},
+			stale: true,
+		},
+		"another client is changed": {
+			meanwhile: func(w *world) mutation.Mutation { return w.updateClient("acme", "api", `{"description":"x"}`) },
+			stale:     false,
+		},
+		"another tenant is deleted": {
+			meanwhile: func(w *world) mutation.Mutation { return w.delete(mutation.TenantDelete, "globex", "", 0) },
+			stale:     false,
+		},
 	} {
 		w := atLevel2(t)
-		m := w.changing([]mutation.Mutation{w.updateClient("acme", "web", `{"description":"mine"}`), w.createClient("acme", "new", `{"redirect_uris":["https://a.example/cb"]}`)})
+		m := w.changing([]mutation.Mutation{
+			w.updateClient("acme", "web", `{"description":"mine"}`),
+			w.createClient("acme", "new", `{"redirect_uris":["https://a.example/cb"]}`),
+		})
 		w.must(c.meanwhile(w))
 		if res := w.do(m); res.Stale != c.stale {
 			t.Errorf("%s: %+v, want stale %v", fact, res, c.stale)
@@ -225,13 +328,20 @@ func testStagedChange(t *testing.T, put func([]mutation.StageDoc) mutation.Stage
 	t.Helper()
 	inline, staged := atLevel2(t), atLevel2(t)
 	make := func(w *world) []mutation.Mutation {
-		return []mutation.Mutation{w.updateClient("acme", "web", `{"scopes":["invoices"]}`), w.createScope("acme", "invoices", `{}`)}
+		return []mutation.Mutation{
+			w.updateClient("acme", "web", `{"scopes":["invoices"]}`),
+			w.createScope("acme", "invoices", `{}`),
+		}
 	}
 
 	inline.must(inline.changing(make(inline), store.ClientPath("acme", "api")))
 
 	ms := make(staged)
-	docs := []mutation.StageDoc{{Path: ms[0].Ref().Path(), Bytes: ms[0].Payload}, {Path: ms[1].Ref().Path(), Bytes: ms[1].Payload}, {Path: store.ClientPath("acme", "api")}}
+	docs := []mutation.StageDoc{
+		{Path: ms[0].Ref().Path(), Bytes: ms[0].Payload},
+		{Path: ms[1].Ref().Path(), Bytes: ms[1].Payload},
+		{Path: store.ClientPath("acme", "api")},
+	}
 	staged.must(staged.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "s"}))
 	staged.must(staged.system(mutation.SysStagePut, put(docs)))
 	staged.restart()
@@ -247,8 +357,10 @@ func testStagedChange(t *testing.T, put func([]mutation.StageDoc) mutation.Stage
 		t.Errorf("documents are %v, want %v", got, want)
 	}
 	for _, path := range want {
-		if a, b := inline.tx.Get(path), staged.tx.Get(path); b == nil || a.Revision != b.Revision || a.CreateRevision != b.CreateRevision {
-			t.Errorf("%s is %+v, want %+v", path, b, a)
+		a, b := inline.tx.Get(path), staged.tx.Get(path)
+		if assert.NotNil(t, b, "staged %s", path) {
+			assert.Equal(t, a.Revision, b.Revision, "revision of %s", path)
+			assert.Equal(t, a.CreateRevision, b.CreateRevision, "create revision of %s", path)
 		}
 	}
 	if res := staged.do(staged.system(mutation.SysChange, change)); !errors.Is(res.Refusal, store.ErrConflict) {
@@ -274,7 +386,8 @@ func TestChangeEnforcesQuotas(t *testing.T) {
 			w.raise(3)
 			quotas := fmt.Sprintf(`{"quotas": {"max_scopes": %d, "max_registered_clients": %d}}`, scopes, registered)
 			w.must(w.updateTenant("acme", quotas))
-			return one(w.changing([]mutation.Mutation{w.createScope("acme", "new", `{}`), w.registerClient("acme", "new")}))
+			additions := []mutation.Mutation{w.createScope("acme", "new", `{}`), w.registerClient("acme", "new")}
+			return one(w.changing(additions))
 		}
 	}
 	check(t, []rule{
@@ -283,7 +396,8 @@ func TestChangeEnforcesQuotas(t *testing.T) {
 		rejects("too many registered clients", add(9, 0), store.CodeRefused, "quotas.max_registered_clients"),
 		accepts("update above the quotas", func(w *world) []mutation.Mutation {
 			w.must(add(9, 1)(w)...)
-			lower := w.updateTenant("acme", `{"quotas": {"max_scopes": 1, "max_clients": 1, "max_registered_clients": 0}}`)
+			quotas := `{"quotas": {"max_scopes": 1, "max_clients": 1, "max_registered_clients": 0}}`
+			lower := w.updateTenant("acme", quotas)
 			return one(w.changing(one(lower)))
 		}, tenantAt("acme")),
 	})
@@ -298,7 +412,8 @@ func TestChangeCannotBypassTheRulesOfSingleMutations(t *testing.T) {
 	}
 	setSystem := func(scope string, system bool) func(*world) []mutation.Mutation {
 		return atLevel4(func(w *world) mutation.Mutation {
-			return w.changing(one(edited(w, w.replaceScope("acme", scope, `{}`), func(s *store.Scope) { s.System = system })))
+			replacement := edited(w, w.replaceScope("acme", scope, `{}`), func(s *store.Scope) { s.System = system })
+			return w.changing(one(replacement))
 		})
 	}
 	useKey := func(n int) func(*world) []mutation.Mutation {
@@ -327,7 +442,8 @@ func TestChangeCannotBypassTheRulesOfSingleMutations(t *testing.T) {
 func TestChangeCountsTheErrorsThatItDoesNotList(t *testing.T) {
 	const n = 60
 	w := atLevel2(t)
-	res := w.do(w.scopeGraph(n, func(i int) []int { return []int{(i + 1) % n, n, n + 1} })) // a cycle and two missing scopes
+	// The graph has a cycle and two missing scopes.
+	res := w.do(w.scopeGraph(n, func(i int) []int { return []int{(i + 1) % n, n, n + 1} }))
 	wantResult(t, "count", res, store.CodeInvalid, "the change has 180 errors")
 	wantResult(t, "long cycle", res, store.CodeInvalid, "s0 -> ... -> s50 ->")
 	if got := len(res.Refusal.Fields); got != maxFieldErrors {

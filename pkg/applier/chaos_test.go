@@ -110,13 +110,18 @@ func (c *chaos) mutations(slug string) (ms []mutation.Mutation) {
 func (c *chaos) tenantPatch() string {
 	return fmt.Sprintf(`{"issuer":%q,"display_name":"T%d","token_policy":{"access_token_ttl":"5m","max_access_token_ttl":%q},`+
 		`"oauth_policy":{"require_pkce":%v,"grant_types_allowed":[%s"authorization_code","client_credentials"]},"quotas":{"max_clients":%d}}`,
-		c.pick("", "https://id.example/shared", "https://id.example/one", "https://id.example/two"), c.r.IntN(100), c.pick("5m", "1h", "2h"),
+		c.pick("", "https://id.example/shared", "https://id.example/one", "https://id.example/two"),
+		c.r.IntN(100),
+		c.pick("5m", "1h", "2h"),
 		c.one(2), c.pick("", `"refresh_token",`), 2+c.r.IntN(6))
 }
 
 func (c *chaos) clientPatch() string {
 	return fmt.Sprintf(`{"grant_types":[%s"client_credentials"],"scopes":[%q],"access_token_ttl":%q,"require_pkce":%v,"description":"D%d"}`,
-		c.pick("", "", "", "", `"refresh_token",`), c.pick("openid", "email", "phone", "orders:read", "a"), c.pick("", "", "", "5m", "1h"), !c.one(6), c.r.IntN(100))
+		c.pick("", "", "", "", `"refresh_token",`),
+		c.pick("openid", "email", "phone", "orders:read", "a"),
+		c.pick("", "", "", "5m", "1h"),
+		!c.one(6), c.r.IntN(100))
 }
 
 func (c *chaos) scopePatch(name string) string {
@@ -208,7 +213,8 @@ func (c *chaos) rotation(slug string) mutation.Mutation {
 	for _, k := range old.Keys {
 		switch k.State {
 		case store.KeyActive:
-			k.State, k.PrivateKey, k.RetiringAt, k.VerifyUntil = store.KeyRetiring, nil, now, now+store.Time(c.r.Int64N(int64(20*minute)))
+			k.State, k.PrivateKey = store.KeyRetiring, nil
+			k.RetiringAt, k.VerifyUntil = now, now+store.Time(c.r.Int64N(int64(20*minute)))
 			if c.one(5) {
 				k.State, k.RetiringAt, k.VerifyUntil, k.RevokedAt = store.KeyRevoked, 0, 0, now
 			}
@@ -255,7 +261,8 @@ func (c *chaos) cluster() []mutation.Mutation {
 	case 0:
 		return one(c.system(mutation.SysEpoch, mutation.Epoch{Node: c.pick("id1", "id2"), Term: uint64(c.index)}))
 	case 1:
-		return one(c.system(mutation.SysCert, cert(fmt.Sprintf("s%d", c.asked), c.pick("n1", "n2"), c.pick("id1", "id2", "id3"))))
+		issued := cert(fmt.Sprintf("s%d", c.asked), c.pick("n1", "n2"), c.pick("id1", "id2", "id3"))
+		return one(c.system(mutation.SysCert, issued))
 	case 2:
 		return one(c.system(mutation.SysRevoke, mutation.Revoke{NodeID: c.pick("id1", "id2", "id3"), Why: "removed"}))
 	case 3:

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/growth"
@@ -90,8 +92,9 @@ func TestScopeCycleCheckTakesLinearTime(t *testing.T) {
 					if (refusal != nil) != c.rejected {
 						t.Fatalf("rejection: %v", refusal)
 					}
-					if c.rejected && (refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Message, fmt.Sprintf("has %d errors", n))) {
-						t.Errorf("got %q, want %d errors", refusal.Message, n)
+					if c.rejected {
+						assert.Equal(t, store.CodeInvalid, refusal.Code)
+						assert.Contains(t, refusal.Message, fmt.Sprintf("has %d errors", n))
 					}
 				}
 			})

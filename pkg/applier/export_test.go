@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -15,16 +17,51 @@ func TestKeyExportsAreRecorded(t *testing.T) {
 		return sys(mutation.SysExport, mutation.Export{Tenant: tenant, KID: kid, Node: "n1"})
 	}
 	check(t, []rule{
-		{"the active key, whichever it is", export("acme", ""), "", "", ExportsPath("acme"), active},
-		{"the active key by its id", export("acme", kid(1)), "", "", ExportsPath("acme"), active},
-		{"the next key", export("acme", kid(2)), "", "", ExportsPath("acme"), "key/acme/" + kid(2)},
-		{"a global key", export("global", ""), "", "", ExportsPath("global"), "key/global/" + kid(9)},
-		{"a retiring key has no private part", export("acme", kid(3)), store.CodeRefused, "is retiring and its private key has been deleted", "", ""},
-		{"a revoked key has no private part", export("acme", kid(4)), store.CodeRefused, "is revoked and its private key has been deleted", "", ""},
-		{"a key of another owner", export("acme", kid(9)), store.CodeNotFound, kid(9), "", ""},
-		{"a tenant without keys", export("globex", ""), store.CodeNotFound, "has no signing keys", "", ""},
-		{"no such tenant", export("nobody", ""), store.CodeNotFound, "nobody", "", ""},
-		{"an invalid tenant slug", export("../acme", ""), store.CodeInvalid, "slug", "", ""},
+		{
+			fact:    "the active key, whichever it is",
+			command: export("acme", ""),
+			changes: ExportsPath("acme"),
+			names:   active,
+		},
+		{
+			fact:    "the active key by its id",
+			command: export("acme", kid(1)),
+			changes: ExportsPath("acme"),
+			names:   active,
+		},
+		{
+			fact:    "the next key",
+			command: export("acme", kid(2)),
+			changes: ExportsPath("acme"),
+			names:   "key/acme/" + kid(2),
+		},
+		{
+			fact:    "a global key",
+			command: export("global", ""),
+			changes: ExportsPath("global"),
+			names:   "key/global/" + kid(9),
+		},
+		{
+			fact:    "a retiring key has no private part",
+			command: export("acme", kid(3)),
+			code:    store.CodeRefused,
+			says:    "is retiring and its private key has been deleted",
+		},
+		{
+			fact:    "a revoked key has no private part",
+			command: export("acme", kid(4)),
+			code:    store.CodeRefused,
+			says:    "is revoked and its private key has been deleted",
+		},
+		{fact: "a key of another owner", command: export("acme", kid(9)), code: store.CodeNotFound, says: kid(9)},
+		{
+			fact:    "a tenant without keys",
+			command: export("globex", ""),
+			code:    store.CodeNotFound,
+			says:    "has no signing keys",
+		},
+		{fact: "no such tenant", command: export("nobody", ""), code: store.CodeNotFound, says: "nobody"},
+		{fact: "an invalid tenant slug", command: export("../acme", ""), code: store.CodeInvalid, says: "slug"},
 	})
 }
 
@@ -36,9 +73,9 @@ func TestKeyExportHistoryIsBounded(t *testing.T) {
 	}
 	w.restart() // the record of the export must survive a restart from a snapshot
 	var all mutation.Exports
-	if !w.tx.System(ExportsPath("acme"), &all) || all.Total != mutation.MaxExports+5 || len(all.Last) != mutation.MaxExports {
-		t.Fatalf("%d of %d exports are remembered", len(all.Last), all.Total)
-	}
+	require.True(t, w.tx.System(ExportsPath("acme"), &all), "the exports must have a record")
+	require.Equal(t, uint64(mutation.MaxExports+5), all.Total, "total of exports")
+	require.Len(t, all.Last, mutation.MaxExports)
 	want := mutation.Exported{KID: first, Actor: actor, Node: fmt.Sprint("n", mutation.MaxExports+4), At: w.now}
 	if got := all.Last[len(all.Last)-1]; got != want {
 		t.Errorf("the last one is %+v, want %+v", got, want)

@@ -19,7 +19,8 @@ func TestGoldenLogOfLevel4FeaturesReplays(t *testing.T) {
 	log := bytes.Join(golden(t, name), nil)
 	for _, feature := range []string{
 		"sys.token.mirror", "sys.trust", "sys.trust.delete", "sys.login", "sys.login.expire",
-		`"resources"`, `"introspection_client"`, `"client_metadata_hosts"`, `"server_metadata"`, `"refresh_token_idle_ttl"`,
+		`"resources"`, `"introspection_client"`, `"client_metadata_hosts"`, `"server_metadata"`,
+		`"refresh_token_idle_ttl"`,
 		`"locked_fields"`, `"reason"`, `"reinstate"`, `"key_import"`, `"backup"`, `"auditor"`, "com.example.app:cb",
 	} {
 		if !bytes.Contains(log, []byte(feature)) {
@@ -70,7 +71,8 @@ func level4Log(t *testing.T) (entries [][]byte) {
 	accept(w.system(mutation.SysToken, oneUse("t2", "backup", "nightly")))
 	accept(w.system(mutation.SysEnrol, use("t2", "key", "c2", "backup", "nightly")))
 	accept(w.system(mutation.SysToken, bound(oneUse("t3", "auditor", "collector"), "acme")))
-	accept(w.system(mutation.SysSettings, mutation.Settings{Set: map[string]json.RawMessage{"key_import": []byte(`"admins"`)}}))
+	settings := mutation.Settings{Set: map[string]json.RawMessage{"key_import": []byte(`"admins"`)}}
+	accept(w.system(mutation.SysSettings, settings))
 
 	// Set the tenant and client fields that level 4 added.
 	accept(w.updateTenant("acme", `{"resources": [{"uri": "https://mcp.example/", "introspection_client": "api"}],
@@ -78,7 +80,8 @@ func level4Log(t *testing.T) (entries [][]byte) {
 		"token_policy": {"refresh_token_idle_ttl": "2h"}, "quotas": {"max_registered_clients": 10}}`))
 	accept(w.createClient("acme", "app", `{"application_type": "native", "token_endpoint_auth_method": "none",
 		"redirect_uris": ["com.example.app:cb"], "refresh_token_idle_ttl": "1h"}`))
-	accept(edit(w.createClient("acme", "registered", `{"redirect_uris": ["https://app.example/cb"]}`), func(c *store.Client) {
+	registered := w.createClient("acme", "registered", `{"redirect_uris": ["https://app.example/cb"]}`)
+	accept(edit(registered, func(c *store.Client) {
 		c.Registered, c.LockedFields = true, []string{"scopes"}
 	}))
 
@@ -91,7 +94,13 @@ func level4Log(t *testing.T) (entries [][]byte) {
 	archived := w.tx.Get(store.ClientPath("acme", "api"))
 	accept(edit(w.updateClient("acme", "api", `{}`), func(c *store.Client) {
 		c.Secrets = []store.Secret{}
-		c.EndedSecrets = []store.EndedSecret{{ID: "s1", Hash: secret.Hash, EndedAt: w.now, EndedBy: actor, Reason: "leaked"}}
+		c.EndedSecrets = []store.EndedSecret{{
+			ID:      "s1",
+			Hash:    secret.Hash,
+			EndedAt: w.now,
+			EndedBy: actor,
+			Reason:  "leaked",
+		}}
 	}))
 	accept(w.delete(mutation.ClientDelete, "acme", "api", 0))
 	reject(edit(w.createClient("acme", "api", machine), addSecret))
@@ -101,7 +110,8 @@ func level4Log(t *testing.T) (entries [][]byte) {
 			stage = "reinstate-revoked"
 		}
 		accept(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: stage}))
-		accept(w.system(mutation.SysStagePut, mutation.StagePut{Stage: stage, Docs: []mutation.StageDoc{{Path: archived.Path, Bytes: archived.Bytes}}}))
+		docs := []mutation.StageDoc{{Path: archived.Path, Bytes: archived.Bytes}}
+		accept(w.system(mutation.SysStagePut, mutation.StagePut{Stage: stage, Docs: docs}))
 		var commit mutation.StageCommit
 		w.fatal(json.Unmarshal(w.commit(stage, archived.Revision).Payload, &commit))
 		if commit.Reinstate = reinstate; reinstate {
@@ -124,15 +134,39 @@ func level4Log(t *testing.T) (entries [][]byte) {
 	accept(w.system(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: "m2"}))
 
 	// Exercise trusted JWT issuers and logins through them.
-	trust := mutation.Trust{ID: "0a", Name: "staff", Issuer: "https://sso.example", Audience: "cpctl", ClientID: "cpctl",
-		Claims: []mutation.Claim{{Name: "groups", Value: "ops"}}, Scopes: []string{"groups"}, IssuerCA: "PEM", IssuerTokenFile: "/run/token",
-		Role: "operator", Tenant: "acme", TTL: 900e9, Authority: hash}
+	trust := mutation.Trust{
+		ID:              "0a",
+		Name:            "staff",
+		Issuer:          "https://sso.example",
+		Audience:        "cpctl",
+		ClientID:        "cpctl",
+		Claims:          []mutation.Claim{{Name: "groups", Value: "ops"}},
+		Scopes:          []string{"groups"},
+		IssuerCA:        "PEM",
+		IssuerTokenFile: "/run/token",
+		Role:            "operator",
+		Tenant:          "acme",
+		TTL:             900e9,
+		Authority:       hash,
+	}
 	accept(w.system(mutation.SysTrust, trust))
 	trust.ID = "0b"
 	reject(w.system(mutation.SysTrust, trust))
-	accept(w.system(mutation.SysTrust, mutation.Trust{ID: "0c", Name: "pods", Issuer: "https://k8s.example", JWKS: `{"keys":[]}`, Role: "mirror",
-		Mirror: &mutation.TrustedMirrors{Tenants: []string{"acme"}, SigningKeys: true}}))
-	login := mutation.Login{Trust: "0a", Hash: hash, PublicKey: "first", ExpiresAt: w.now + minute, NotAfter: w.now + hour}
+	accept(w.system(mutation.SysTrust, mutation.Trust{
+		ID:     "0c",
+		Name:   "pods",
+		Issuer: "https://k8s.example",
+		JWKS:   `{"keys":[]}`,
+		Role:   "mirror",
+		Mirror: &mutation.TrustedMirrors{Tenants: []string{"acme"}, SigningKeys: true},
+	}))
+	login := mutation.Login{
+		Trust:     "0a",
+		Hash:      hash,
+		PublicKey: "first",
+		ExpiresAt: w.now + minute,
+		NotAfter:  w.now + hour,
+	}
 	accept(w.system(mutation.SysLogin, login))
 	accept(w.system(mutation.SysLogin, login))
 	login.PublicKey = "second"

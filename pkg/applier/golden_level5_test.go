@@ -23,7 +23,8 @@ func TestGoldenLogOfLevel5FeaturesReplays(t *testing.T) {
 		accept(w.createTenant("acme", `{"login": {"upstream": "corp", "allow": [{"groups": "eng"}]}}`)...)
 		accept(w.updateTenant("acme", `{"login": {"deny": [{"email": "x@acme.example"}], "max_session": "1h"}}`))
 		accept(w.updateTenant("acme", `{"login": null}`))
-		accept(w.createClient("acme", "job", `{"jwks_uri": "https://ci.example/jwks", "workload": {"issuer": "https://ci.example", "subject": "job"}}`))
+		accept(w.createClient("acme", "job",
+			`{"jwks_uri": "https://ci.example/jwks", "workload": {"issuer": "https://ci.example", "subject": "job"}}`))
 		accept(w.updateClient("acme", "job", `{"workload": {"claims": {"project_id": "7"}, "reusable": true}}`))
 		accept(w.updateClient("acme", "job", `{"workload": null}`))
 		return entries

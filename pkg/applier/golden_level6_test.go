@@ -33,7 +33,8 @@ func TestGoldenLogOfLevel6FeaturesReplays(t *testing.T) {
 			"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "restrict": [
 				{"client": "web", "allow": []}, {"scope": "email", "allow": [{"groups": "sre"}]}, {"resource": "ledger", "allow": []}]}}`)...)
 		apply(true, w.updateTenant("acme", `{"login": {"restrict": null}, "logo_uri": null, "support_uri": null}`))
-		apply(true, withRevocations(store.SessionRevocation{ID: "r1", Claims: map[string]string{"sub": "u1"}, RevokedAt: w.now}))
+		revocation := store.SessionRevocation{ID: "r1", Claims: map[string]string{"sub": "u1"}, RevokedAt: w.now}
+		apply(true, withRevocations(revocation))
 		apply(false, withRevocations())
 		apply(true, withRevocations(store.SessionRevocation{ID: "r2", RevokedAt: w.now}))
 		apply(true, w.createClient("acme", "app", `{"token_endpoint_auth_method": "none", "redirect_uris": ["com.example.app:/cb"],

@@ -20,10 +20,12 @@ func TestGoldenLogOfLevel7FeaturesReplays(t *testing.T) {
 
 		apply(true, w.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Generation: 1, Level: 1}))
 		apply(true, w.system(mutation.SysLevel, mutation.Raise{Level: 7}))
-		apply(true, w.createTenant("acme", `{"gated": true, "login": {"upstream": "corp", "allow": [{"groups": "eng"}], "subject_prefix": ""}}`)...)
+		apply(true, w.createTenant("acme",
+			`{"gated": true, "login": {"upstream": "corp", "allow": [{"groups": "eng"}], "subject_prefix": ""}}`)...)
 		apply(true, w.updateTenant("acme", `{"login": {"subject_prefix": "user:"}}`))
 		apply(true, w.updateTenant("acme", `{"gated": false, "login": {"subject_prefix": null}}`))
-		apply(true, w.createClient("acme", "shop", `{"token_endpoint_auth_method": "none", "redirect_uris": ["http://shop.localhost:3000/cb"]}`))
+		apply(true, w.createClient("acme", "shop",
+			`{"token_endpoint_auth_method": "none", "redirect_uris": ["http://shop.localhost:3000/cb"]}`))
 		return entries
 	})
 }
@@ -47,9 +49,21 @@ func TestGoldenLogOfGatesReplays(t *testing.T) {
 		apply(true, w.system(mutation.SysTokenMirror, token))
 		token.Gate = false
 		apply(false, w.system(mutation.SysTokenMirror, token))
-		apply(false, w.system(mutation.SysTokenMirror, mutation.MirrorToken{ID: "g2", Hash: "ab", Name: "ledger", AllTenants: true, SigningKeys: true, Gate: true}))
-		apply(true, w.system(mutation.SysTrust, mutation.Trust{ID: "0a", Name: "pods", Issuer: "https://k8s.example", Role: "gate",
-			Mirror: &mutation.TrustedMirrors{AllTenants: true}}))
+		apply(false, w.system(mutation.SysTokenMirror, mutation.MirrorToken{
+			ID:          "g2",
+			Hash:        "ab",
+			Name:        "ledger",
+			AllTenants:  true,
+			SigningKeys: true,
+			Gate:        true,
+		}))
+		apply(true, w.system(mutation.SysTrust, mutation.Trust{
+			ID:     "0a",
+			Name:   "pods",
+			Issuer: "https://k8s.example",
+			Role:   "gate",
+			Mirror: &mutation.TrustedMirrors{AllTenants: true},
+		}))
 		apply(true, w.system(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: "g1"}))
 		return entries
 	})

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -94,9 +96,11 @@ func byHandLog(t *testing.T) (entries [][]byte) {
 		}
 		do(w.updateClient("acme", "web", `{"audience": [`+strings.Join(audience, ",")+`]}`))
 	}
-	if r := record(web); !r.Deleted || !r.Overflow || r.Marks != nil || r.Owner != "git" {
-		t.Fatalf("got the record %+v", r)
-	}
+	overflowed := record(web)
+	require.True(t, overflowed.Deleted, "Deleted")
+	require.True(t, overflowed.Overflow, "Overflow")
+	require.Nil(t, overflowed.Marks)
+	require.Equal(t, "git", overflowed.Owner)
 
 	// 4. A cascading deletion exceeds the tenant's limit, and then its limit of owners.
 	for batch := range 12 {
@@ -106,7 +110,8 @@ func byHandLog(t *testing.T) (entries [][]byte) {
 			if batch >= 10 {
 				owner = fmt.Sprintf("Team/%d-%d", batch, i)
 			}
-			clients = append(clients, w.managedBy(owner, w.createClient("acme", fmt.Sprintf("c%02d-%d", batch, i), service)))
+			client := w.createClient("acme", fmt.Sprintf("c%02d-%d", batch, i), service)
+			clients = append(clients, w.managedBy(owner, client))
 		}
 		do(clients...)
 	}

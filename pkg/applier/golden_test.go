@@ -59,7 +59,7 @@ func wantGolden(t *testing.T, name string, generate func() [][]byte) {
 		}
 	}
 	if wrong := inconsistent(w.image()); wrong != "" {
-		t.Error(wrong)
+		t.Errorf("the state is inconsistent: %s", wrong)
 	}
 }
 
@@ -114,7 +114,8 @@ func randomLog(t *testing.T, level uint32) (entries [][]byte) {
 	t.Helper()
 	ahead := newWorld(t) // the state against which commands are generated
 	c := newChaos(ahead, uint64(level))
-	c.past = append(c.past, c.command(ahead.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Generation: 1, Level: 1})))
+	found := ahead.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Generation: 1, Level: 1})
+	c.past = append(c.past, c.command(found))
 	ahead.apply(c.past[0])
 	var parts [][]byte
 	flush := func() {

@@ -38,7 +38,14 @@ func newWorld(t testing.TB) *world { return &world{t: t, tx: store.NewImage().Be
 func (w *world) command(ms ...mutation.Mutation) *mutation.Command {
 	w.asked++
 	w.now += second
-	c := &mutation.Command{ID: fmt.Sprintf("req-%d", w.asked), Op: "test", Actor: actor, Time: w.now, Level: max(w.tx.Counters().Level, mutation.FoundingLevel), Mutations: ms}
+	c := &mutation.Command{
+		ID:        fmt.Sprintf("req-%d", w.asked),
+		Op:        "test",
+		Actor:     actor,
+		Time:      w.now,
+		Level:     max(w.tx.Counters().Level, mutation.FoundingLevel),
+		Mutations: ms,
+	}
 	if len(ms) > 0 {
 		c.Op = string(ms[0].Kind)
 	}
@@ -121,7 +128,12 @@ func (w *world) createTenant(slug, patch string) []mutation.Mutation {
 	ms := []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: slug, Payload: store.Encode(v)}}
 	for _, s := range store.SystemScopes(slug) {
 		s.UID, s.Meta = w.meta("scope", slug+"/"+s.Name)
-		ms = append(ms, mutation.Mutation{Kind: mutation.ScopeCreate, Tenant: slug, Name: s.Name, Payload: store.Encode(s)})
+		ms = append(ms, mutation.Mutation{
+			Kind:    mutation.ScopeCreate,
+			Tenant:  slug,
+			Name:    s.Name,
+			Payload: store.Encode(s),
+		})
 	}
 	return ms
 }
@@ -158,7 +170,13 @@ func (w *world) updateClient(slug, id, patch string) mutation.Mutation {
 	v, err := store.CompleteClient(old, slug, id, []byte(patch))
 	w.fatal(err)
 	w.next(&v.Meta)
-	return mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: slug, Name: id, Base: d.Revision, Payload: store.Encode(v)}
+	return mutation.Mutation{
+		Kind:    mutation.ClientUpdate,
+		Tenant:  slug,
+		Name:    id,
+		Base:    d.Revision,
+		Payload: store.Encode(v),
+	}
 }
 
 func (w *world) createScope(slug, name, patch string) mutation.Mutation {
@@ -177,7 +195,14 @@ func (w *world) replaceScope(slug, name, patch string) mutation.Mutation {
 	v, err := store.CompleteScope(old, slug, name, []byte(patch))
 	w.fatal(err)
 	w.next(&v.Meta)
-	return mutation.Mutation{Kind: mutation.ScopeCreate, Tenant: slug, Name: name, Base: d.Revision, Flags: mutation.Replace, Payload: store.Encode(v)}
+	return mutation.Mutation{
+		Kind:    mutation.ScopeCreate,
+		Tenant:  slug,
+		Name:    name,
+		Base:    d.Revision,
+		Flags:   mutation.Replace,
+		Payload: store.Encode(v),
+	}
 }
 
 // delete returns a deletion based on the document's current revision.
@@ -191,7 +216,12 @@ func (w *world) delete(kind mutation.Kind, slug, name string, flags mutation.Fla
 func (w *world) rotate(slug string, keys ...store.Key) mutation.Mutation {
 	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: "keyset", Tenant: slug, Keys: keys}
 	_, ks.Meta = w.meta("keyset", slug)
-	return mutation.Mutation{Kind: mutation.KeyRotate, Tenant: slug, Base: w.base(store.KeysetPath(slug)), Payload: store.Encode(ks)}
+	return mutation.Mutation{
+		Kind:    mutation.KeyRotate,
+		Tenant:  slug,
+		Base:    w.base(store.KeysetPath(slug)),
+		Payload: store.Encode(ks),
+	}
 }
 
 // signingKey returns the nth deterministic test key in the given state. Retiring keys
@@ -203,9 +233,10 @@ func signingKey(n int, state string) store.Key {
 	if err != nil {
 		panic(err) // the JWK is well formed
 	}
+	publicJWK := fmt.Sprintf(`{"kty":"OKP","crv":"Ed25519","x":%q,"kid":%q,"use":"sig","alg":"EdDSA"}`, x, kid)
 	k := store.Key{
 		KID: kid, Alg: "EdDSA", State: state, CreatedAt: begin, PublishedAt: begin,
-		PublicJWK: json.RawMessage(fmt.Sprintf(`{"kty":"OKP","crv":"Ed25519","x":%q,"kid":%q,"use":"sig","alg":"EdDSA"}`, x, kid)),
+		PublicJWK: json.RawMessage(publicJWK),
 	}
 	if state != store.KeyNext {
 		k.ActivatedAt = begin
@@ -213,7 +244,12 @@ func signingKey(n int, state string) store.Key {
 	switch state {
 	case store.KeyNext, store.KeyActive:
 		b64 := base64.RawURLEncoding.EncodeToString
-		k.PrivateKey = &store.Sealed{Enc: "A256GCM", KeyID: "7f3a", Nonce: b64(make([]byte, 12)), Ciphertext: b64(seed[:])}
+		k.PrivateKey = &store.Sealed{
+			Enc:        "A256GCM",
+			KeyID:      "7f3a",
+			Nonce:      b64(make([]byte, 12)),
+			Ciphertext: b64(seed[:]),
+		}
 	case store.KeyRetiring:
 		k.RetiringAt, k.VerifyUntil = begin, begin+hour
 	case store.KeyRevoked:
@@ -241,10 +277,14 @@ func populated(t testing.TB) *world {
 	for _, slug := range []string{"acme", "globex"} {
 		w.must(w.createScope(slug, "orders:read", `{}`))
 		w.must(w.createScope(slug, "orders:write", `{"depends_on":["orders:read","openid"]}`))
-		w.must(w.createClient(slug, "web", `{"redirect_uris":["https://app.example/cb"],"scopes":["openid","orders:read"],"id_token_ttl":"30m","refresh_token_ttl":"24h"}`))
-		w.must(w.createClient(slug, "api", `{"grant_types":["client_credentials"],"scopes":["orders:write"],"access_token_ttl":"10m"}`))
+		w.must(w.createClient(slug, "web",
+			`{"redirect_uris":["https://app.example/cb"],"scopes":["openid","orders:read"],"id_token_ttl":"30m","refresh_token_ttl":"24h"}`))
+		w.must(w.createClient(slug, "api",
+			`{"grant_types":["client_credentials"],"scopes":["orders:write"],"access_token_ttl":"10m"}`))
 	}
-	w.must(w.rotate("acme", signingKey(1, store.KeyActive), signingKey(2, store.KeyNext), signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
+	w.must(w.rotate("acme",
+		signingKey(1, store.KeyActive), signingKey(2, store.KeyNext),
+		signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
 	w.must(w.rotate("global", signingKey(9, store.KeyActive)))
 	return w
 }

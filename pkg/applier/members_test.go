@@ -3,6 +3,8 @@ package applier
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -39,21 +41,70 @@ func TestMembershipMutations(t *testing.T) {
 		}
 	}
 	check(t, []rule{
-		{"records a pending removal", after(n1, leave("id1")), "", "", LeavingPath, ""},
-		{"records a removal only once", after(n1, leave("id1"), leave("id1")), "", "", "", ""},
-		{"allows a second pending removal", after(n1, n2, leave("id1"), leave("id2")), "", "", LeavingPath, ""},
-		{"refuses to remove a non-member", after(n1, leave("id9")), store.CodeNotFound, `node "n9" is not a member`, "", ""},
-		{"refuses to remove a node twice", after(n1, gone, leave("id1")), store.CodeNotFound, "not a member", "", ""},
-		{"revoking the node finishes its removal", after(n1, leave("id1"), gone), "", "", CertPath("a1") + " " + LeavingPath, ""},
-		{"revoking the node keeps other pending removals", after(n1, n2, leave("id1"), leave("id2"), gone), "", "", CertPath("a1") + " " + LeavingPath, ""},
-		{"revoking a certificate does not finish the removal", after(n1, leave("id1"), mutation.Revoke{Line: "a1", Why: "x"}), "", "", CertPath("a1"), ""},
-		{"promotes a node", after(n1, mutation.Vote{NodeID: "id1"}), "", "", CertPath("a1"), ""},
-		{"promoting a voter changes nothing", after(voter, mutation.Vote{NodeID: "id1"}), "", "", "", ""},
-		{"refuses to promote a leaving node", after(n1, leave("id1"), mutation.Vote{NodeID: "id1"}), store.CodeRefused, `node "n1" is about to be removed`, "", ""},
-		{"refuses to promote a removed node", after(n1, gone, mutation.Vote{NodeID: "id1"}), store.CodeNotFound, "not a member", "", ""},
-		{"enables autoremove", after(mutation.Autoremove{After: 1, MinVoters: 3}), "", "", AutoremovePath, ""},
-		{"disables autoremove", after(mutation.Autoremove{After: 1, MinVoters: 3}, mutation.Autoremove{}), "", "", AutoremovePath, ""},
-		{"refuses autoremove without a minimum of voters", after(mutation.Autoremove{After: 1}), store.CodeInvalid, "voters for automatic removal must be at least 1", "", ""},
+		{fact: "records a pending removal", command: after(n1, leave("id1")), changes: LeavingPath},
+		{fact: "records a removal only once", command: after(n1, leave("id1"), leave("id1"))},
+		{
+			fact:    "allows a second pending removal",
+			command: after(n1, n2, leave("id1"), leave("id2")),
+			changes: LeavingPath,
+		},
+		{
+			fact:    "refuses to remove a non-member",
+			command: after(n1, leave("id9")),
+			code:    store.CodeNotFound,
+			says:    `node "n9" is not a member`,
+		},
+		{
+			fact:    "refuses to remove a node twice",
+			command: after(n1, gone, leave("id1")),
+			code:    store.CodeNotFound,
+			says:    "not a member",
+		},
+		{
+			fact:    "revoking the node finishes its removal",
+			command: after(n1, leave("id1"), gone),
+			changes: CertPath("a1") + " " + LeavingPath,
+		},
+		{
+			fact:    "revoking the node keeps other pending removals",
+			command: after(n1, n2, leave("id1"), leave("id2"), gone),
+			changes: CertPath("a1") + " " + LeavingPath,
+		},
+		{
+			fact:    "revoking a certificate does not finish the removal",
+			command: after(n1, leave("id1"), mutation.Revoke{Line: "a1", Why: "x"}),
+			changes: CertPath("a1"),
+		},
+		{fact: "promotes a node", command: after(n1, mutation.Vote{NodeID: "id1"}), changes: CertPath("a1")},
+		{fact: "promoting a voter changes nothing", command: after(voter, mutation.Vote{NodeID: "id1"})},
+		{
+			fact:    "refuses to promote a leaving node",
+			command: after(n1, leave("id1"), mutation.Vote{NodeID: "id1"}),
+			code:    store.CodeRefused,
+			says:    `node "n1" is about to be removed`,
+		},
+		{
+			fact:    "refuses to promote a removed node",
+			command: after(n1, gone, mutation.Vote{NodeID: "id1"}),
+			code:    store.CodeNotFound,
+			says:    "not a member",
+		},
+		{
+			fact:    "enables autoremove",
+			command: after(mutation.Autoremove{After: 1, MinVoters: 3}),
+			changes: AutoremovePath,
+		},
+		{
+			fact:    "disables autoremove",
+			command: after(mutation.Autoremove{After: 1, MinVoters: 3}, mutation.Autoremove{}),
+			changes: AutoremovePath,
+		},
+		{
+			fact:    "refuses autoremove without a minimum of voters",
+			command: after(mutation.Autoremove{After: 1}),
+			code:    store.CodeInvalid,
+			says:    "voters for automatic removal must be at least 1",
+		},
 	})
 }
 
@@ -61,13 +112,15 @@ func TestMembershipMutations(t *testing.T) {
 func TestRetriedRemovalReturnsTheRemovedNode(t *testing.T) {
 	w := populated(t)
 	w.must(w.system(mutation.SysCert, cert("a1", "n1", "id1")))
-	c := w.command(w.system(mutation.SysLeave, mutation.Leave{NodeID: "id1", Name: "n1", Why: mutation.Removal("unix/0")}))
+	removal := mutation.Leave{NodeID: "id1", Name: "n1", Why: mutation.Removal("unix/0")}
+	c := w.command(w.system(mutation.SysLeave, removal))
 	c.ID = "r1"
 	w.apply(c)
 	w.must(w.system(mutation.SysRevoke, mutation.Revoke{NodeID: "id1", Name: "n1", Why: mutation.Removal("unix/0")}))
-	if res := w.apply(c); res.Replayed == nil || res.Refusal != nil || len(res.Names) != 1 || res.Names[0] != "node/id1" {
-		t.Errorf("again: %+v", res)
-	}
+	res := w.apply(c)
+	assert.NotNil(t, res.Replayed, "the retry must be replayed")
+	assert.Nil(t, res.Refusal)
+	assert.Equal(t, []string{"node/id1"}, res.Names)
 }
 
 func TestCertRecordShowsIfANodeLeftOrWasRemoved(t *testing.T) {

@@ -35,14 +35,29 @@ func TestMirrorTokenIsValidated(t *testing.T) {
 		change mutation.Mutation
 		want   store.Code
 	}{
-		"ID of another mirror token": {w.system(mutation.SysTokenMirror, otherSecret), store.CodeExists},
-		"ID of a login token":        {w.system(mutation.SysTokenMirror, mirrorToken("t1")), store.CodeExists},
-		"login token with its ID":    {w.system(mutation.SysToken, oneUse("m1", "reader", "ci2")), store.CodeExists},
-		"already expired":            {w.system(mutation.SysTokenMirror, expired), store.CodeInvalid},
-		"some and all tenants":       {w.system(mutation.SysTokenMirror, both), store.CodeInvalid},
-		"no tenants":                 {w.system(mutation.SysTokenMirror, mutation.MirrorToken{ID: "m2"}), store.CodeInvalid},
-		"missing tenant":             {w.system(mutation.SysTokenMirror, mirrorToken("m2", "acme", "initech")), store.CodeNotFound},
-		"exchange for a certificate": {w.system(mutation.SysEnrol, use("m1", "key", "c1", "mirror", "login")), store.CodeDenied},
+		"ID of another mirror token": {change: w.system(mutation.SysTokenMirror, otherSecret), want: store.CodeExists},
+		"ID of a login token": {
+			change: w.system(mutation.SysTokenMirror, mirrorToken("t1")),
+			want:   store.CodeExists,
+		},
+		"login token with its ID": {
+			change: w.system(mutation.SysToken, oneUse("m1", "reader", "ci2")),
+			want:   store.CodeExists,
+		},
+		"already expired":      {change: w.system(mutation.SysTokenMirror, expired), want: store.CodeInvalid},
+		"some and all tenants": {change: w.system(mutation.SysTokenMirror, both), want: store.CodeInvalid},
+		"no tenants": {
+			change: w.system(mutation.SysTokenMirror, mutation.MirrorToken{ID: "m2"}),
+			want:   store.CodeInvalid,
+		},
+		"missing tenant": {
+			change: w.system(mutation.SysTokenMirror, mirrorToken("m2", "acme", "initech")),
+			want:   store.CodeNotFound,
+		},
+		"exchange for a certificate": {
+			change: w.system(mutation.SysEnrol, use("m1", "key", "c1", "mirror", "login")),
+			want:   store.CodeDenied,
+		},
 	} {
 		if refusal := w.do(c.change).Refusal; refusal == nil || refusal.Code != c.want {
 			t.Errorf("%s: got %v, want %s", name, refusal, c.want)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -17,23 +19,30 @@ import (
 // No mutation accepts a name that could reach another object's file, and an empty name
 // never acts as a wildcard.
 func TestMutationsRejectUnsafeNames(t *testing.T) {
-	slugs := []string{"", ".", "..", "/", "../globex", "acme/..", "acme/../globex", "globex/clients", "Acme", "ACME", "acme ", "-acme", "acme-", "a_b", "a.b",
-		"acme\x00", "acme\n", "%61cme", "ácme", strings.Repeat("a", 64), "*"}
+	slugs := []string{
+		"", ".", "..", "/", "../globex", "acme/..", "acme/../globex", "globex/clients",
+		"Acme", "ACME", "acme ", "-acme", "acme-", "a_b", "a.b",
+		"acme\x00", "acme\n", "%61cme", "ácme", strings.Repeat("a", 64), "*",
+	}
 	names := []string{"", "web\x00", "web\n", "web ", `we"b`, `we\b`, "ünicode", strings.Repeat("a", 81)}
-	paths := []string{".", "..", "../web", "../../globex/clients/web", "a/b", "/etc/passwd"} // these are valid scope names
+	// These are valid scope names.
+	paths := []string{".", "..", "../web", "../../globex/clients/web", "a/b", "/etc/passwd"}
 	w := populated(t)
 	payload := w.createScope("acme", "x", `{}`).Payload
 	try := func(kind mutation.Kind, slug, name string) {
 		for _, flags := range []mutation.Flags{0, mutation.Replace, mutation.Detach} {
-			before, c := w.image(), w.command(mutation.Mutation{Kind: kind, Tenant: slug, Name: name, Flags: flags, Payload: payload})
+			before := w.image()
+			c := w.command(mutation.Mutation{Kind: kind, Tenant: slug, Name: name, Flags: flags, Payload: payload})
 			wantRefused(t, w, before, c, w.apply(c), rule{code: store.CodeInvalid})
 			if t.Failed() {
 				t.Fatalf("%s of %q, %q with flags %d", kind, slug, name, flags)
 			}
 		}
 	}
-	for _, kind := range []mutation.Kind{mutation.TenantCreate, mutation.TenantUpdate, mutation.TenantDelete, mutation.KeyRotate,
-		mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete, mutation.ScopeCreate, mutation.ScopeDelete} {
+	for _, kind := range []mutation.Kind{
+		mutation.TenantCreate, mutation.TenantUpdate, mutation.TenantDelete, mutation.KeyRotate,
+		mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete, mutation.ScopeCreate, mutation.ScopeDelete,
+	} {
 		for _, slug := range slugs {
 			try(kind, slug, "web")
 		}
@@ -41,7 +50,9 @@ func TestMutationsRejectUnsafeNames(t *testing.T) {
 			try(kind, store.GlobalOwner, "web")
 		}
 	}
-	for _, kind := range []mutation.Kind{mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete, mutation.ScopeCreate, mutation.ScopeDelete} {
+	for _, kind := range []mutation.Kind{
+		mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete, mutation.ScopeCreate, mutation.ScopeDelete,
+	} {
 		for _, name := range names {
 			try(kind, "acme", name)
 		}
@@ -55,8 +66,10 @@ func TestMutationsRejectUnsafeNames(t *testing.T) {
 		before := w.image()
 		w.must(w.createScope("acme", name, `{}`))
 		changed := differing(before, w.image())
-		if len(changed) != 1 || filepath.Dir(filepath.Clean(changed[0])) != "tenants/acme/scopes" || strings.HasPrefix(filepath.Base(changed[0]), ".") {
-			t.Errorf("the scope %q is stored at %v", name, changed)
+		if assert.Len(t, changed, 1, "paths of the scope %q", name) {
+			dir := filepath.Dir(filepath.Clean(changed[0]))
+			assert.Equal(t, "tenants/acme/scopes", dir, "directory of scope %q", name)
+			assert.NotRegexp(t, `^\.`, filepath.Base(changed[0]), "the file of scope %q must not be hidden", name)
 		}
 	}
 }
@@ -131,7 +144,14 @@ func TestEveryFieldOfADocumentIsStored(t *testing.T) {
 	v, err := store.Stored[store.Client](&store.Doc{Bytes: client.Payload})
 	w.fatal(err)
 	hash := "sha256$" + strings.Repeat("A", 22) + "$" + strings.Repeat("A", 43)
-	v.Secrets = []store.Secret{{ID: "s2", State: "active", Hint: "...9fQ2", Hash: hash, CreatedAt: begin, ExpiresAt: begin + hour}}
+	v.Secrets = []store.Secret{{
+		ID:        "s2",
+		State:     "active",
+		Hint:      "...9fQ2",
+		Hash:      hash,
+		CreatedAt: begin,
+		ExpiresAt: begin + hour,
+	}}
 	client.Payload = store.Encode(v)
 	w.must(client)
 	retiring := signingKey(81, store.KeyRetiring)

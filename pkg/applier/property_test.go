@@ -1,9 +1,13 @@
 package applier
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -38,9 +42,12 @@ func TestMutationsStayWithinTheirTenant(t *testing.T) {
 			}
 			after, touched := steady.tx.Freeze(steady.index, 1)
 			wantWithin(t, cmd, res, before, after, touched)
-			if got := restarted.apply(cmd); (got.Refusal == nil) != (res.Refusal == nil) || got.Stale != res.Stale || got.Revision != res.Revision {
-				t.Fatalf("seed %d: command %d has another answer after restarts: %+v, want %+v", seed, i, got, res)
-			}
+			got := restarted.apply(cmd)
+			where := fmt.Sprintf("seed %d, command %d after restarts", seed, i)
+			require.Equal(t, res.Refusal == nil, got.Refusal == nil,
+				"%s: refusal %v, want %v", where, got.Refusal, res.Refusal)
+			require.Equal(t, res.Stale, got.Stale, "%s: Stale", where)
+			require.Equal(t, res.Revision, got.Revision, "%s: revision", where)
 			if got := restarted.tx.StateDigest(); got != after.StateDigest() {
 				t.Fatalf("seed %d: command %d (%s) leads to another state after restarts", seed, i, cmd.Op)
 			}
@@ -74,7 +81,9 @@ func sameAnswer(a, b Result) bool {
 		}
 		return words
 	}
-	return said(a) == said(b) && a.Stale == b.Stale && a.Revision == b.Revision && slices.Equal(a.Names, b.Names) && (a.Replayed == nil) == (b.Replayed == nil)
+	sameRefusal := said(a) == said(b) && a.Stale == b.Stale
+	sameEffect := a.Revision == b.Revision && slices.Equal(a.Names, b.Names)
+	return sameRefusal && sameEffect && (a.Replayed == nil) == (b.Replayed == nil)
 }
 
 // wantWithin checks that a command changed only what it may.
@@ -82,8 +91,10 @@ func wantWithin(t *testing.T, cmd *mutation.Command, res Result, before, after *
 	t.Helper()
 	changed := differing(before, after)
 	silent := res.Refusal != nil || res.Replayed != nil
-	if silent && (len(changed) > 0 || len(touched) > 0 || after.Revision() != before.Revision()) {
-		t.Errorf("refused or replayed, it changed %v", changed)
+	if silent {
+		assert.Empty(t, changed, "paths changed by a refused or replayed command")
+		assert.Empty(t, touched, "paths touched by a refused or replayed command")
+		assert.Equal(t, before.Revision(), after.Revision(), "revision after a refused or replayed command")
 	}
 	published := 0
 	for _, path := range changed {
@@ -103,12 +114,13 @@ func wantWithin(t *testing.T, cmd *mutation.Command, res Result, before, after *
 		if !slices.ContainsFunc(cmd.Mutations, func(m mutation.Mutation) bool { return owns(m, path) }) {
 			t.Errorf("%s changed %s, which is not its tenant's", cmd.Op, path)
 		}
-		if d := after.Get(path); d != nil && d.Head != nil && d.Revision != res.Revision {
-			t.Errorf("%s is at revision %d, want %d", path, d.Revision, res.Revision)
+		if d := after.Get(path); d != nil && d.Head != nil {
+			assert.Equal(t, res.Revision, d.Revision, "revision of %s", path)
 		}
 	}
-	if published > 0 && after.Revision() <= before.Revision() || after.Revision() < before.Revision() {
-		t.Errorf("revision %d after %d", after.Revision(), before.Revision())
+	assert.GreaterOrEqual(t, after.Revision(), before.Revision(), "the revision must not fall")
+	if published > 0 {
+		assert.Greater(t, after.Revision(), before.Revision(), "revision after a published change")
 	}
 	if after.Counters().Time < before.Counters().Time {
 		t.Errorf("the time fell to %s", after.Counters().Time)
@@ -124,7 +136,9 @@ func owns(m mutation.Mutation, path string) bool {
 			return d.Path == path || strings.TrimSuffix(d.Path, "keyset.json")+"jwks.json" == path
 		})
 	}
-	return m.Tenant != "" && (strings.HasPrefix(path, "keys/"+m.Tenant+"/") || m.Tenant != store.GlobalOwner && strings.HasPrefix(path, "tenants/"+m.Tenant+"/"))
+	inKeys := strings.HasPrefix(path, "keys/"+m.Tenant+"/")
+	inTenant := m.Tenant != store.GlobalOwner && strings.HasPrefix(path, "tenants/"+m.Tenant+"/")
+	return m.Tenant != "" && (inKeys || inTenant)
 }
 
 func tally(kinds map[mutation.Kind]int, codes map[store.Code]int, cmd *mutation.Command, res Result) {
@@ -147,14 +161,25 @@ func tally(kinds map[mutation.Kind]int, codes map[store.Code]int, cmd *mutation.
 func wantVariety(t *testing.T, kinds map[mutation.Kind]int, codes map[store.Code]int) {
 	t.Helper()
 	for _, kind := range []mutation.Kind{
-		mutation.TenantCreate, mutation.TenantUpdate, mutation.TenantDelete, mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete,
-		mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate, mutation.SysEpoch, mutation.SysCert, mutation.SysStagePut, mutation.SysStageCommit,
+		mutation.TenantCreate, mutation.TenantUpdate, mutation.TenantDelete,
+		mutation.ClientCreate, mutation.ClientUpdate, mutation.ClientDelete,
+		mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate,
+		mutation.SysEpoch, mutation.SysCert, mutation.SysStagePut, mutation.SysStageCommit,
 	} {
 		if kinds[kind] == 0 {
 			t.Errorf("no %s was accepted", kind)
 		}
 	}
-	for _, code := range []store.Code{store.CodeInvalid, store.CodeNotFound, store.CodeExists, store.CodeConflict, store.CodeRequestReused, store.CodeRefused, stale, "replayed"} {
+	for _, code := range []store.Code{
+		store.CodeInvalid,
+		store.CodeNotFound,
+		store.CodeExists,
+		store.CodeConflict,
+		store.CodeRequestReused,
+		store.CodeRefused,
+		stale,
+		"replayed",
+	} {
 		if codes[code] == 0 {
 			t.Errorf("nothing was refused as %s", code)
 		}

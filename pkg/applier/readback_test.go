@@ -29,8 +29,10 @@ func TestAcceptedDocumentsCanBeReadBack(t *testing.T) {
 	}
 	kinds, past := map[mutation.Kind]int{}, map[string]int{}
 	missing := func() (cases []string) {
-		for _, kind := range []mutation.Kind{mutation.TenantCreate, mutation.TenantUpdate, mutation.ClientCreate, mutation.ClientUpdate,
-			mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate, mutation.SysChange, mutation.SysStagePut} {
+		for _, kind := range []mutation.Kind{
+			mutation.TenantCreate, mutation.TenantUpdate, mutation.ClientCreate, mutation.ClientUpdate,
+			mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate, mutation.SysChange, mutation.SysStagePut,
+		} {
 			if kinds[kind] == 0 {
 				cases = append(cases, "an accepted "+string(kind))
 			}
@@ -59,7 +61,8 @@ func TestAcceptedDocumentsCanBeReadBack(t *testing.T) {
 				}
 			}
 			before := w.image()
-			rollback := w.tx.Savepoint() // undo the change afterward, because later commands assume documents within the limits
+			// Undo the change afterward, because later commands assume documents within the limits.
+			rollback := w.tx.Savepoint()
 			for _, cmd := range c.excessive() {
 				if w.apply(cmd).Refusal != nil {
 					continue
@@ -100,7 +103,11 @@ func certificates(t *testing.T) (chain []string) {
 		t.Fatal(err)
 	}
 	for i := range 10 {
-		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: big.NewInt(int64(i + 1)), DNSNames: []string{strings.Repeat("x", 11<<10)}}, &x509.Certificate{}, key.Public(), key)
+		template := &x509.Certificate{
+			SerialNumber: big.NewInt(int64(i + 1)),
+			DNSNames:     []string{strings.Repeat("x", 11<<10)},
+		}
+		der, err := x509.CreateCertificate(rand.Reader, template, &x509.Certificate{}, key.Public(), key)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +140,13 @@ func (c *excess) excessive() []*mutation.Command {
 		commands = command(c.system(mutation.SysStageAbort, mutation.StageAbort{Stage: open.ID}))
 	}
 	commands = append(commands, command(c.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "large"}))...)
-	commands = append(commands, command(c.system(mutation.SysStagePut, mutation.StagePut{Stage: "large", Docs: []mutation.StageDoc{}, Packed: mutation.PackDocs(docs), Complete: true}))...)
+	upload := mutation.StagePut{
+		Stage:    "large",
+		Docs:     []mutation.StageDoc{},
+		Packed:   mutation.PackDocs(docs),
+		Complete: true,
+	}
+	commands = append(commands, command(c.system(mutation.SysStagePut, upload))...)
 	if c.one(4) {
 		return commands // the upload is left uncommitted
 	}
@@ -168,7 +181,8 @@ func (c *excess) exceed(m *mutation.Mutation) {
 		v := reflect.ValueOf(doc).Elem()
 		for range 1 + c.r.IntN(3) {
 			field := c.r.IntN(v.NumField())
-			if !slices.Contains([]string{"FormatVersion", "Kind", "Slug", "Tenant", "ClientID", "Name"}, v.Type().Field(field).Name) { // the leader checks these fields
+			checkedByLeader := []string{"FormatVersion", "Kind", "Slug", "Tenant", "ClientID", "Name"}
+			if !slices.Contains(checkedByLeader, v.Type().Field(field).Name) {
 				c.enlarge(v.Field(field))
 			}
 		}
@@ -181,8 +195,11 @@ func (c *excess) exceed(m *mutation.Mutation) {
 // These string lengths, in characters, and list lengths are at or just beyond the
 // limits.
 var (
-	lengths = []int{0, 1, 63, 64, 128, 200, 201, 255, 256, 1000, 1001, 2048, 2049, 30 << 10, 62 << 10, 64 << 10, 150 << 10}
-	items   = []int{0, 1, 10, 20, 21, 50, 51, 64, 65, 200, 201, 501, 3000}
+	lengths = []int{
+		0, 1, 63, 64, 128, 200, 201, 255, 256, 1000, 1001, 2048, 2049,
+		30 << 10, 62 << 10, 64 << 10, 150 << 10,
+	}
+	items = []int{0, 1, 10, 20, 21, 50, 51, 64, 65, 200, 201, 501, 3000}
 )
 
 func (c *excess) enlarge(v reflect.Value) {

@@ -30,7 +30,12 @@ func inconsistent(img *store.Image) string {
 			return fmt.Sprintf("%s is %v, built anew %v", c.what, c.got, c.want)
 		}
 	}
-	f := &findings{users: map[[2]string][]string{}, counts: map[[2]string]int{}, issuers: map[string]string{}, ends: map[string]store.Time{}}
+	f := &findings{
+		users:   map[[2]string][]string{},
+		counts:  map[[2]string]int{},
+		issuers: map[string]string{},
+		ends:    map[string]store.Time{},
+	}
 	for d := range img.Scan("") {
 		if err := f.collect(d); err != "" {
 			return err
@@ -154,15 +159,22 @@ func (f *findings) compare(img *store.Image) string {
 			return wrong
 		}
 	}
-	if got := img.Counts(); got.Tenants != len(f.tenants) || got.Clients != len(f.clients) || got.Scopes != scopes || got.Keys != f.live {
-		return fmt.Sprintf("counts %+v, want %d tenants, %d clients, %d scopes, %d keys", got, len(f.tenants), len(f.clients), scopes, f.live)
+	got := img.Counts()
+	if got.Tenants != len(f.tenants) || got.Clients != len(f.clients) || got.Scopes != scopes || got.Keys != f.live {
+		return fmt.Sprintf("counts %+v, want %d tenants, %d clients, %d scopes, %d keys",
+			got, len(f.tenants), len(f.clients), scopes, f.live)
 	}
 	for issuer, want := range f.issuers {
 		if got, ok := img.IssuerOf(issuer); got != want || !ok {
 			return fmt.Sprintf("%s is the issuer of %q, found %q", issuer, want, got)
 		}
 	}
-	for _, issuer := range []string{"", "https://nobody.example", "https://id.example/acme", "https://id.example/shared"} {
+	for _, issuer := range []string{
+		"",
+		"https://nobody.example",
+		"https://id.example/acme",
+		"https://id.example/shared",
+	} {
 		if _, want := f.issuers[issuer]; !want {
 			if got, ok := img.IssuerOf(issuer); ok {
 				return fmt.Sprintf("%q is nobody's issuer, found %q", issuer, got)
@@ -229,7 +241,8 @@ func (f *findings) compareTraits(img *store.Image, t *store.Tenant) string {
 	}
 	for _, g := range t.OAuthPolicy.GrantTypesAllowed {
 		add(func(p *store.Tenant) {
-			p.OAuthPolicy.GrantTypesAllowed = slices.DeleteFunc(slices.Clone(p.OAuthPolicy.GrantTypesAllowed), func(s string) bool { return s == g })
+			allowed := slices.Clone(p.OAuthPolicy.GrantTypesAllowed)
+			p.OAuthPolicy.GrantTypesAllowed = slices.DeleteFunc(allowed, func(s string) bool { return s == g })
 		})
 	}
 	for _, m := range t.OAuthPolicy.TokenEndpointAuthMethodsAllowed {
@@ -238,7 +251,8 @@ func (f *findings) compareTraits(img *store.Image, t *store.Tenant) string {
 	add(func(p *store.Tenant) { p.OAuthPolicy.RequirePKCE = true })
 	add(func(p *store.Tenant) { p.OAuthPolicy.RequirePKCE = false })
 	for i := range policies {
-		want := slices.ContainsFunc(mine, func(c *store.Client) bool { return store.CheckClientPolicy(c, &policies[i]) != nil })
+		violates := func(c *store.Client) bool { return store.CheckClientPolicy(c, &policies[i]) != nil }
+		want := slices.ContainsFunc(mine, violates)
 		if got := img.Violates(&policies[i]); got != want {
 			return fmt.Sprintf("policy %d of %q: violated %v, found %v", i, t.Slug, want, got)
 		}

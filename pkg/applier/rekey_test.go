@@ -3,8 +3,10 @@ package applier
 import (
 	"encoding/base64"
 	"fmt"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -18,7 +20,12 @@ var (
 // sealedUnderKey returns the nth fake value sealed under key, with a unique nonce.
 func sealedUnderKey(n int, key mutation.KeyName) store.Sealed {
 	b64 := base64.RawURLEncoding.EncodeToString
-	return store.Sealed{Enc: "A256GCM", KeyID: key.ID, Nonce: b64(fmt.Appendf(nil, "%.3s-%08d", key.ID, n)), Ciphertext: b64(fmt.Appendf(nil, "what is sealed under %s, %08d", key.ID, n))}
+	return store.Sealed{
+		Enc:        "A256GCM",
+		KeyID:      key.ID,
+		Nonce:      b64(fmt.Appendf(nil, "%.3s-%08d", key.ID, n)),
+		Ciphertext: b64(fmt.Appendf(nil, "what is sealed under %s, %08d", key.ID, n)),
+	}
 }
 
 func keyUnder(n int, state string, key mutation.KeyName) store.Key {
@@ -33,9 +40,18 @@ func keyUnder(n int, state string, key mutation.KeyName) store.Key {
 func (w *world) sealWorld() {
 	w.t.Helper()
 	requests := sealedUnderKey(101, oldKey)
-	w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{ClusterID: cluster, Generation: 1, CAKey: sealedUnderKey(100, oldKey),
-		KeyID: oldKey.ID, KeyCheck: oldKey.Check, Level: 1, RequestKey: &requests}))
-	w.must(w.rotate("acme", keyUnder(1, store.KeyActive, oldKey), keyUnder(2, store.KeyNext, oldKey), signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
+	w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{
+		ClusterID:  cluster,
+		Generation: 1,
+		CAKey:      sealedUnderKey(100, oldKey),
+		KeyID:      oldKey.ID,
+		KeyCheck:   oldKey.Check,
+		Level:      1,
+		RequestKey: &requests,
+	}))
+	w.must(w.rotate("acme",
+		keyUnder(1, store.KeyActive, oldKey), keyUnder(2, store.KeyNext, oldKey),
+		signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
 	w.must(w.rotate("global", keyUnder(9, store.KeyActive, oldKey)))
 }
 
@@ -77,7 +93,8 @@ func TestRekey(t *testing.T) {
 	step := func(phase, step, roll string, key mutation.KeyName) func(w *world) []mutation.Mutation {
 		return func(w *world) []mutation.Mutation { w.atPhase(phase); return one(w.rekeyStep(step, roll, key)) }
 	}
-	rewrapped := func(phase string, change func(w *world, r *mutation.Rewrap), paths ...string) func(w *world) []mutation.Mutation {
+	type edit = func(w *world, r *mutation.Rewrap)
+	rewrapped := func(phase string, change edit, paths ...string) func(w *world) []mutation.Mutation {
 		return func(w *world) []mutation.Mutation {
 			w.atPhase(phase)
 			r := w.rewrap(paths...)
@@ -89,86 +106,245 @@ func TestRekey(t *testing.T) {
 	}
 	none := func(*world, *mutation.Rewrap) {}
 	check(t, []rule{
-		{"begins", step("", mutation.RekeyBegin, "r1", newKey), "", "", RekeyPath, ""},
-		{"requires an initialized cluster", func(w *world) []mutation.Mutation {
-			w.tx.DeleteSystem(ClusterPath)
-			return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
-		}, store.CodeConflict, "not been initialized", "", ""},
-		{"begins once", step(mutation.RollBegun, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"refuses to reuse the current key", step("", mutation.RekeyBegin, "r1", oldKey), store.CodeConflict, "cannot be reused", "", ""},
-		{"does not begin after the switch", step(mutation.RollSwitched, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"needs a request key", func(w *world) []mutation.Mutation {
-			w.sealWorld()
-			w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}))
-			return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
-		}, store.CodeInternal, "lacks the request key", "", ""},
-		{"accepts the request key of an older cluster", func(w *world) []mutation.Mutation {
-			w.sealWorld()
-			w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}))
-			s := sealedUnderKey(77, oldKey)
-			return one(w.system(mutation.SysRekey, mutation.Rekey{Step: mutation.RekeyBegin, Roll: "r1", Key: newKey, RequestKey: &s}))
-		}, "", "", ClusterPath + " " + RekeyPath, ""},
-		{"restarts with a replacement key", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollBegun)
-			return one(w.system(mutation.SysRekey, mutation.Rekey{Step: mutation.RekeyBegin, Roll: "r1", Key: mutation.KeyName{ID: "x", Check: "y"}, Replaces: newKey.ID}))
-		}, "", "", RekeyPath, ""},
-		{"refuses to replace a key that is not the next one", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollBegun)
-			return one(w.system(mutation.SysRekey, mutation.Rekey{Step: mutation.RekeyBegin, Roll: "r1", Key: mutation.KeyName{ID: "x", Check: "y"}, Replaces: "z"}))
-		}, store.CodeConflict, "another cluster key rotation", "", ""},
+		{fact: "begins", command: step("", mutation.RekeyBegin, "r1", newKey), changes: RekeyPath},
+		{
+			fact: "requires an initialized cluster",
+			command: func(w *world) []mutation.Mutation {
+				w.tx.DeleteSystem(ClusterPath)
+				return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
+			},
+			code: store.CodeConflict,
+			says: "not been initialized",
+		},
+		{
+			fact:    "begins once",
+			command: step(mutation.RollBegun, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{
+			fact:    "refuses to reuse the current key",
+			command: step("", mutation.RekeyBegin, "r1", oldKey),
+			code:    store.CodeConflict,
+			says:    "cannot be reused",
+		},
+		{
+			fact:    "does not begin after the switch",
+			command: step(mutation.RollSwitched, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{
+			fact: "needs a request key",
+			command: func(w *world) []mutation.Mutation {
+				w.sealWorld()
+				found := mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}
+				w.fatal(w.tx.PutSystem(ClusterPath, found))
+				return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
+			},
+			code: store.CodeInternal,
+			says: "lacks the request key",
+		},
+		{
+			fact: "accepts the request key of an older cluster",
+			command: func(w *world) []mutation.Mutation {
+				w.sealWorld()
+				found := mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}
+				w.fatal(w.tx.PutSystem(ClusterPath, found))
+				s := sealedUnderKey(77, oldKey)
+				rekey := mutation.Rekey{Step: mutation.RekeyBegin, Roll: "r1", Key: newKey, RequestKey: &s}
+				return one(w.system(mutation.SysRekey, rekey))
+			},
+			changes: ClusterPath + " " + RekeyPath,
+		},
+		{
+			fact: "restarts with a replacement key",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollBegun)
+				return one(w.system(mutation.SysRekey, mutation.Rekey{
+					Step:     mutation.RekeyBegin,
+					Roll:     "r1",
+					Key:      mutation.KeyName{ID: "x", Check: "y"},
+					Replaces: newKey.ID,
+				}))
+			},
+			changes: RekeyPath,
+		},
+		{
+			fact: "refuses to replace a key that is not the next one",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollBegun)
+				return one(w.system(mutation.SysRekey, mutation.Rekey{
+					Step:     mutation.RekeyBegin,
+					Roll:     "r1",
+					Key:      mutation.KeyName{ID: "x", Check: "y"},
+					Replaces: "z",
+				}))
+			},
+			code: store.CodeConflict,
+			says: "another cluster key rotation",
+		},
 
-		{"switches", step(mutation.RollBegun, mutation.RekeySwitch, "r1", newKey), "", "", ClusterPath + " " + RekeyPath, ""},
-		{"switches once", step(mutation.RollSwitched, mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"switches only after it has begun", step("", mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "may have already finished", "", ""},
-		{"switches to its own key only", step(mutation.RollBegun, mutation.RekeySwitch, "r1", mutation.KeyName{ID: newKey.ID, Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"switches only its own rollover", step(mutation.RollBegun, mutation.RekeySwitch, "r2", newKey), store.CodeConflict, "another cluster key rotation", "", ""},
+		{
+			fact:    "switches",
+			command: step(mutation.RollBegun, mutation.RekeySwitch, "r1", newKey),
+			changes: ClusterPath + " " + RekeyPath,
+		},
+		{
+			fact:    "switches once",
+			command: step(mutation.RollSwitched, mutation.RekeySwitch, "r1", newKey),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{
+			fact:    "switches only after it has begun",
+			command: step("", mutation.RekeySwitch, "r1", newKey),
+			code:    store.CodeConflict,
+			says:    "may have already finished",
+		},
+		{
+			fact:    "switches to its own key only",
+			command: step(mutation.RollBegun, mutation.RekeySwitch, "r1", mutation.KeyName{ID: newKey.ID, Check: "y"}),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{
+			fact:    "switches only its own rollover",
+			command: step(mutation.RollBegun, mutation.RekeySwitch, "r2", newKey),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
 
-		{"re-encrypts", rewrapped(mutation.RollSwitched, none, acme, ClusterPath), "", "", acme + " " + ClusterPath + " " + RekeyPath, "keyset/acme"},
-		{"re-encrypts several documents", rewrapped(mutation.RollSwitched, none, acme, global), "", "", acme + " " + global + " " + RekeyPath, "keyset/acme keyset/global"},
-		{"refuses to re-encrypt before the switch", rewrapped(mutation.RollBegun, none, acme), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"refuses to re-encrypt without a rollover", rewrapped("", none, acme), store.CodeConflict, "may have already finished", "", ""},
-		{"is stale if the document changed", rewrapped(mutation.RollSwitched, func(w *world, _ *mutation.Rewrap) {
-			w.must(w.rotate("acme", keyUnder(1, store.KeyActive, oldKey), keyUnder(2, store.KeyNext, oldKey), signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
-		}, acme, global), stale, "", "", ""},
-		{"is stale if the document was deleted", rewrapped(mutation.RollSwitched, func(w *world, _ *mutation.Rewrap) {
-			w.must(w.delete(mutation.TenantDelete, "acme", "", 0))
-		}, global, acme), stale, "", "", ""},
-		{"refuses to re-encrypt under another key", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
-			r.Docs[0].Values[1].Now.KeyID = "x"
-		}, acme), store.CodeInternal, "has no value", "", ""},
-		{"refuses to replace a missing value", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
-			r.Docs[1].Values[0].From = "x"
-		}, global, acme), store.CodeInternal, "has no value", "", ""},
-		{"refuses a malformed sealed value", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
-			r.Docs[0].Values[0].Now.Nonce = "short"
-		}, acme), store.CodeInvalid, "nonce", "", ""},
-		{"refuses a duplicate document", rewrapped(mutation.RollSwitched, none, acme, acme), store.CodeInternal, "duplicate path", "", ""},
-		{"refuses a scope document", rewrapped(mutation.RollSwitched, none, acme, store.ScopePath("acme", "openid")), store.CodeInternal, "cannot contain encrypted values", "", ""},
+		{
+			fact:    "re-encrypts",
+			command: rewrapped(mutation.RollSwitched, none, acme, ClusterPath),
+			changes: acme + " " + ClusterPath + " " + RekeyPath,
+			names:   "keyset/acme",
+		},
+		{
+			fact:    "re-encrypts several documents",
+			command: rewrapped(mutation.RollSwitched, none, acme, global),
+			changes: acme + " " + global + " " + RekeyPath,
+			names:   "keyset/acme keyset/global",
+		},
+		{
+			fact:    "refuses to re-encrypt before the switch",
+			command: rewrapped(mutation.RollBegun, none, acme),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{
+			fact:    "refuses to re-encrypt without a rollover",
+			command: rewrapped("", none, acme),
+			code:    store.CodeConflict,
+			says:    "may have already finished",
+		},
+		{
+			fact: "is stale if the document changed",
+			command: rewrapped(mutation.RollSwitched, func(w *world, _ *mutation.Rewrap) {
+				w.must(w.rotate("acme",
+					keyUnder(1, store.KeyActive, oldKey), keyUnder(2, store.KeyNext, oldKey),
+					signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
+			}, acme, global),
+			code: stale,
+		},
+		{
+			fact: "is stale if the document was deleted",
+			command: rewrapped(mutation.RollSwitched, func(w *world, _ *mutation.Rewrap) {
+				w.must(w.delete(mutation.TenantDelete, "acme", "", 0))
+			}, global, acme),
+			code: stale,
+		},
+		{
+			fact: "refuses to re-encrypt under another key",
+			command: rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
+				r.Docs[0].Values[1].Now.KeyID = "x"
+			}, acme),
+			code: store.CodeInternal,
+			says: "has no value",
+		},
+		{
+			fact: "refuses to replace a missing value",
+			command: rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
+				r.Docs[1].Values[0].From = "x"
+			}, global, acme),
+			code: store.CodeInternal,
+			says: "has no value",
+		},
+		{
+			fact: "refuses a malformed sealed value",
+			command: rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
+				r.Docs[0].Values[0].Now.Nonce = "short"
+			}, acme),
+			code: store.CodeInvalid,
+			says: "nonce",
+		},
+		{
+			fact:    "refuses a duplicate document",
+			command: rewrapped(mutation.RollSwitched, none, acme, acme),
+			code:    store.CodeInternal,
+			says:    "duplicate path",
+		},
+		{
+			fact:    "refuses a scope document",
+			command: rewrapped(mutation.RollSwitched, none, acme, store.ScopePath("acme", "openid")),
+			code:    store.CodeInternal,
+			says:    "cannot contain encrypted values",
+		},
 
-		{"does not retire a key that is in use", step(mutation.RollSwitched, mutation.RekeyRetire, "r1", oldKey), store.CodeRefused, "cannot be retired yet", "", ""},
-		{"does not retire the key of the CA", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollSwitched)
-			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global)))
-			return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
-		}, store.CodeRefused, ClusterPath, "", ""},
-		{"does not retire a key that a stage uses", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollSwitched)
-			w.stage("st1", doc(w.tx.Get(acme)))
-			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
-			return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
-		}, store.CodeRefused, "in an unfinished restore", "", ""},
-		{"retires the old key", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollSwitched)
-			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
-			return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
-		}, "", "", RekeyPath, ""},
-		{"retires the old key only", func(w *world) []mutation.Mutation {
-			w.atPhase(mutation.RollSwitched)
-			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
-			return one(w.rekeyStep(mutation.RekeyRetire, "r1", newKey))
-		}, store.CodeConflict, "another cluster key rotation", "", ""},
-		{"refuses to keep a second key during a rollover", step(mutation.RollBegun, mutation.RekeyKeep, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
-		{"keeps a second key", step("", mutation.RekeyKeep, "r1", newKey), "", "", RekeyPath, ""},
+		{
+			fact:    "does not retire a key that is in use",
+			command: step(mutation.RollSwitched, mutation.RekeyRetire, "r1", oldKey),
+			code:    store.CodeRefused,
+			says:    "cannot be retired yet",
+		},
+		{
+			fact: "does not retire the key of the CA",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollSwitched)
+				w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global)))
+				return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
+			},
+			code: store.CodeRefused,
+			says: ClusterPath,
+		},
+		{
+			fact: "does not retire a key that a stage uses",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollSwitched)
+				w.stage("st1", doc(w.tx.Get(acme)))
+				w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
+				return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
+			},
+			code: store.CodeRefused,
+			says: "in an unfinished restore",
+		},
+		{
+			fact: "retires the old key",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollSwitched)
+				w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
+				return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
+			},
+			changes: RekeyPath,
+		},
+		{
+			fact: "retires the old key only",
+			command: func(w *world) []mutation.Mutation {
+				w.atPhase(mutation.RollSwitched)
+				w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
+				return one(w.rekeyStep(mutation.RekeyRetire, "r1", newKey))
+			},
+			code: store.CodeConflict,
+			says: "another cluster key rotation",
+		},
+		{
+			fact:    "refuses to keep a second key during a rollover",
+			command: step(mutation.RollBegun, mutation.RekeyKeep, "r2", mutation.KeyName{ID: "x", Check: "y"}),
+			code:    store.CodeConflict,
+			says:    "another cluster key rotation",
+		},
+		{fact: "keeps a second key", command: step("", mutation.RekeyKeep, "r1", newKey), changes: RekeyPath},
 	})
 }
 
@@ -180,7 +356,8 @@ func TestValuesEncryptedWithTheWrongKeyAreRejected(t *testing.T) {
 		phase string
 		good  []mutation.KeyName
 	}{
-		{"", []mutation.KeyName{oldKey, newKey, stranger}}, // before the first rekey, any key is accepted, as in earlier releases
+		// Before the first rekey, any key is accepted, as in earlier releases.
+		{"", []mutation.KeyName{oldKey, newKey, stranger}},
 		{mutation.RollBegun, []mutation.KeyName{oldKey}},
 		{mutation.RollSwitched, []mutation.KeyName{oldKey, newKey}},
 		{"retired", []mutation.KeyName{newKey}},
@@ -190,7 +367,8 @@ func TestValuesEncryptedWithTheWrongKeyAreRejected(t *testing.T) {
 				w := populated(t)
 				if tt.phase == "retired" {
 					w.atPhase(mutation.RollSwitched)
-					w.must(w.system(mutation.SysRewrap, w.rewrap(store.KeysetPath("acme"), store.KeysetPath(store.GlobalOwner), ClusterPath)))
+					rewrap := w.rewrap(store.KeysetPath("acme"), store.KeysetPath(store.GlobalOwner), ClusterPath)
+					w.must(w.system(mutation.SysRewrap, rewrap))
 					w.must(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
 				} else {
 					w.atPhase(tt.phase)
@@ -200,9 +378,12 @@ func TestValuesEncryptedWithTheWrongKeyAreRejected(t *testing.T) {
 					good = good || g == key
 				}
 				before := w.image()
-				res := w.do(w.rotate(store.GlobalOwner, keyUnder(9, store.KeyActive, key), keyUnder(10, store.KeyNext, key)))
-				if (res.Refusal == nil) != good || res.Refusal != nil && !res.Stale {
-					t.Errorf("a keyset: %v (stale %v), want it accepted: %v", res.Refusal, res.Stale, good)
+				rotation := w.rotate(store.GlobalOwner,
+					keyUnder(9, store.KeyActive, key), keyUnder(10, store.KeyNext, key))
+				res := w.do(rotation)
+				assert.Equal(t, good, res.Refusal == nil, "whether the keyset is accepted; refusal: %v", res.Refusal)
+				if res.Refusal != nil {
+					assert.True(t, res.Stale, "the refusal %v must be stale", res.Refusal)
 				}
 				w.tx = before.Begin()
 				ks, err := store.Stored[store.Keyset](before.Get(store.KeysetPath(store.GlobalOwner)))
@@ -210,9 +391,12 @@ func TestValuesEncryptedWithTheWrongKeyAreRejected(t *testing.T) {
 				s := sealedUnderKey(300, key)
 				ks.Keys[0].PrivateKey = &s
 				w.must(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st1"}))
-				res = w.do(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: store.KeysetPath(store.GlobalOwner), Bytes: store.Encode(ks)})))
-				if (res.Refusal == nil) != good || res.Refusal != nil && (res.Refusal.Code != store.CodeConflict || !strings.Contains(res.Refusal.Message, key.ID)) {
-					t.Errorf("staged: %v, want it accepted: %v", res.Refusal, good)
+				staged := mutation.StageDoc{Path: store.KeysetPath(store.GlobalOwner), Bytes: store.Encode(ks)}
+				res = w.do(w.system(mutation.SysStagePut, put("st1", staged)))
+				assert.Equal(t, good, res.Refusal == nil, "whether staging is accepted; refusal: %v", res.Refusal)
+				if res.Refusal != nil {
+					assert.Equal(t, store.CodeConflict, res.Refusal.Code, "code of %v", res.Refusal)
+					assert.Contains(t, res.Refusal.Message, key.ID)
 				}
 			})
 		}
@@ -248,12 +432,13 @@ func TestRekeyHistoryIsBounded(t *testing.T) {
 		t.Fatalf("%d keys are remembered, phase %q", len(state.Past), state.Phase)
 	}
 	past, ok := state.Done(fmt.Sprintf("roll-%d", rolls-1))
-	if !ok || past.By != now.ID || past.Values != 5 || past.ID != fmt.Sprintf("key-%d", rolls-2) {
-		t.Errorf("the last one is remembered as %+v, %v", past, ok)
-	}
-	if state.Knows(oldKey.Check) || !state.Knows(fmt.Sprintf("check-%d", rolls-2)) || state.Knows(now.Check) {
-		t.Error("the first key is remembered, or the last old one is not, or the one that seals counts as past")
-	}
+	require.True(t, ok, "the last rollover must be remembered")
+	assert.Equal(t, now.ID, past.By)
+	assert.Equal(t, 5, past.Values, "re-encrypted values")
+	assert.Equal(t, fmt.Sprintf("key-%d", rolls-2), past.ID)
+	assert.False(t, state.Knows(oldKey.Check), "the first key must be forgotten")
+	assert.True(t, state.Knows(fmt.Sprintf("check-%d", rolls-2)), "the last old key must be remembered")
+	assert.False(t, state.Knows(now.Check), "the current key must not count as past")
 }
 
 func TestRekeyNeverReturnsToARetiredKey(t *testing.T) {

@@ -1,9 +1,11 @@
 package applier
 
 import (
-	"bytes"
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -38,21 +40,46 @@ func TestRetryGetsTheFirstResult(t *testing.T) {
 		first []mutation.Mutation
 		retry func() []mutation.Mutation // the mutations as rebuilt from the newer state
 	}{
-		{"a creation", one(w.createClient("acme", "app", machine)), func() []mutation.Mutation { return one(w.createClient("acme", "app", machine)) }},
-		{"an update", one(w.updateClient("acme", "web", `{"description":"x"}`)), func() []mutation.Mutation { return one(w.updateClient("acme", "web", `{"description":"x"}`)) }},
-		{"a rotation", one(w.rotate("acme", rotatedKeys(w)...)), func() []mutation.Mutation { return one(w.rotate("acme", rotatedKeys(w)...)) }},
-		{"a deletion", one(w.delete(mutation.ClientDelete, "acme", "api", 0)), func() []mutation.Mutation {
-			return one(mutation.Mutation{Kind: mutation.ClientDelete, Tenant: "acme", Name: "api"})
-		}},
-		{"a refusal", one(w.createClient("acme", "web", machine)), func() []mutation.Mutation { return one(w.createClient("acme", "web2", machine)) }},
+		{
+			fact:  "a creation",
+			first: one(w.createClient("acme", "app", machine)),
+			retry: func() []mutation.Mutation { return one(w.createClient("acme", "app", machine)) },
+		},
+		{
+			fact:  "an update",
+			first: one(w.updateClient("acme", "web", `{"description":"x"}`)),
+			retry: func() []mutation.Mutation {
+				return one(w.updateClient("acme", "web", `{"description":"x"}`))
+			},
+		},
+		{
+			fact:  "a rotation",
+			first: one(w.rotate("acme", rotatedKeys(w)...)),
+			retry: func() []mutation.Mutation { return one(w.rotate("acme", rotatedKeys(w)...)) },
+		},
+		{
+			fact:  "a deletion",
+			first: one(w.delete(mutation.ClientDelete, "acme", "api", 0)),
+			retry: func() []mutation.Mutation {
+				return one(mutation.Mutation{Kind: mutation.ClientDelete, Tenant: "acme", Name: "api"})
+			},
+		},
+		{
+			fact:  "a refusal",
+			first: one(w.createClient("acme", "web", machine)),
+			retry: func() []mutation.Mutation { return one(w.createClient("acme", "web2", machine)) },
+		},
 	} {
 		first := w.command(c.first...)
 		want := w.apply(first)
 		for range 2 {
 			got := wantNothing(t, w, c.fact, w.again(first, c.retry()...))
-			if got.Replayed == nil || got.Replayed.Index == 0 || got.Revision != want.Revision || !reflect.DeepEqual(got.Names, want.Names) || got.Stale {
-				t.Errorf("%s: retried: %+v, want the answer %+v", c.fact, got, want)
+			if assert.NotNil(t, got.Replayed, "%s: the retry must be replayed", c.fact) {
+				assert.NotZero(t, got.Replayed.Index, "%s: index of the first attempt", c.fact)
 			}
+			assert.Equal(t, want.Revision, got.Revision, "%s: revision of the retry", c.fact)
+			assert.Equal(t, want.Names, got.Names, "%s: names of the retry", c.fact)
+			assert.False(t, got.Stale, "%s: Stale of the retry", c.fact)
 			if want.Refusal != nil {
 				short := *want.Refusal
 				short.Fields = nil
@@ -73,9 +100,9 @@ func TestRequestIDCannotBeReused(t *testing.T) {
 	w.apply(first)
 	other := w.again(first, w.createClient("acme", "app2", machine))
 	other.Digest[0]++
-	if res := wantNothing(t, w, "another request", other); res.Refusal == nil || res.Refusal.Code != store.CodeRequestReused || res.Replayed != nil {
-		t.Errorf("another request under the same id: %+v, want code %s", res, store.CodeRequestReused)
-	}
+	res := wantNothing(t, w, "another request", other)
+	wantResult(t, "another request under the same ID", res, store.CodeRequestReused, "")
+	assert.Nil(t, res.Replayed)
 	if res := wantNothing(t, w, "the first once more", w.again(first)); res.Replayed == nil {
 		t.Errorf("the first request once more: %+v, want it replayed", res)
 	}
@@ -92,9 +119,9 @@ func TestStaleCommandIsNotStoredForDeduplication(t *testing.T) {
 		t.Fatalf("a completion of an older document: %+v, want it stale and not remembered", res)
 	}
 	res := w.apply(w.again(first, w.updateClient("acme", "web", `{"description":"first"}`)))
-	if res.Refusal != nil || w.tx.Request(first.ID) == nil || !bytes.Contains(w.tx.Get(clientAt("acme", "web")).Bytes, []byte(`"description": "first"`)) {
-		t.Errorf("completed again: %+v", res)
-	}
+	require.Nil(t, res.Refusal, "completed again")
+	assert.NotNil(t, w.tx.Request(first.ID), "record of the request")
+	assert.Contains(t, string(w.tx.Get(clientAt("acme", "web")).Bytes), `"description": "first"`)
 }
 
 // System commands have no ID, and may be applied any number of times.
@@ -162,9 +189,9 @@ func TestRetryThatIsTooOldIsNeverExecuted(t *testing.T) {
 				}
 				continue
 			}
-			if res := wantNothing(t, w, c.fact, retry); res.Refusal == nil || res.Refusal.Code != store.CodeRequestReused || res.Replayed != nil {
-				t.Errorf("%s: %+v, want code %s", c.fact, res, store.CodeRequestReused)
-			}
+			res := wantNothing(t, w, c.fact, retry)
+			wantResult(t, c.fact, res, store.CodeRequestReused, "")
+			assert.Nil(t, res.Replayed, c.fact)
 		}
 	}
 }
@@ -183,8 +210,10 @@ func TestRetryOfAnyAgeIsNeverExecutedTwice(t *testing.T) {
 		w.must(w.delete(mutation.ClientDelete, "acme", "app", 0)) // evicts expired requests
 		retry := w.again(first, w.createClient("acme", "app", machine))
 		res := wantNothing(t, w, "a retry after "+later.Std().Sub(store.Time(0).Std()).String(), retry)
-		if remembered := w.tx.Request(first.ID) != nil; remembered != (res.Replayed != nil) || !remembered && res.Refusal == nil {
-			t.Errorf("%d us later: remembered %v, answered %+v", later, remembered, res)
+		remembered := w.tx.Request(first.ID) != nil
+		assert.Equal(t, remembered, res.Replayed != nil, "%d us later: whether the retry is replayed", later)
+		if !remembered {
+			assert.NotNil(t, res.Refusal, "%d us later: a forgotten request must be refused", later)
 		}
 	}
 }
@@ -193,7 +222,10 @@ func TestRetryOfAnyAgeIsNeverExecutedTwice(t *testing.T) {
 func TestOlderCommandDoesNotMoveTheClockBack(t *testing.T) {
 	w := populated(t)
 	last := w.tx.Counters().Time
-	for _, ms := range [][]mutation.Mutation{one(w.createClient("acme", "app", machine)), one(w.createClient("acme", "web", machine))} {
+	for _, ms := range [][]mutation.Mutation{
+		one(w.createClient("acme", "app", machine)),
+		one(w.createClient("acme", "web", machine)),
+	} {
 		c := w.command(ms...)
 		c.Time = begin
 		w.apply(c)
@@ -222,16 +254,12 @@ func TestSettingTheTimeBackClearsStoredResponses(t *testing.T) {
 		t.Error("the time was set ahead")
 	}
 	to := was - 90*24*hour
-	if r := back(to); r.Refusal != nil {
-		t.Fatal(r.Refusal)
-	}
+	require.Nil(t, back(to).Refusal, "set the time back")
 	c := w.tx.Counters()
-	if c.Time != to || c.Horizon < to || w.tx.Request(done.ID) != nil {
-		t.Errorf("time %s, horizon %s, want %s and not before; the request is known: %v", c.Time, c.Horizon, to, w.tx.Request(done.ID) != nil)
-	}
-	if wrong := inconsistent(w.image()); wrong != "" {
-		t.Error(wrong)
-	}
+	assert.Equal(t, to, c.Time, "time")
+	assert.GreaterOrEqual(t, c.Horizon, to, "horizon")
+	assert.Nil(t, w.tx.Request(done.ID), "the request must be forgotten")
+	assert.Empty(t, inconsistent(w.image()), "inconsistency of the state")
 
 	retry := *done
 	retry.Time, retry.Asked = to+minute, to

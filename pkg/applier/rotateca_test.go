@@ -3,6 +3,9 @@ package applier
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -11,7 +14,8 @@ func TestCARolloverSteps(t *testing.T) {
 	key := &store.Sealed{Enc: "A256GCM", KeyID: "7f3a", Nonce: "AAAAAAAAAAAAAAAA", Ciphertext: "next"}
 	announce := mutation.Succession{Step: mutation.CAAnnounce, CA: "B", CAKey: key, Cross: "B by A"}
 	other := mutation.Succession{Step: mutation.CAAnnounce, CA: "C", CAKey: key}
-	toB, retireA := mutation.Succession{Step: mutation.CASwitch, CA: "B"}, mutation.Succession{Step: mutation.CARetire, CA: "A"}
+	toB := mutation.Succession{Step: mutation.CASwitch, CA: "B"}
+	retireA := mutation.Succession{Step: mutation.CARetire, CA: "A"}
 	for _, tt := range []struct {
 		fact   string
 		steps  []mutation.Succession
@@ -19,19 +23,67 @@ func TestCARolloverSteps(t *testing.T) {
 		bundle string
 		signs  string
 	}{
-		{"before", nil, "", "A", "A"},
-		{"announced", []mutation.Succession{announce}, "", "AB", "A"},
-		{"announced twice", []mutation.Succession{announce, other}, store.CodeRefused, "AB", "A"},
-		{"announced without a key", []mutation.Succession{{Step: mutation.CAAnnounce, CA: "B"}}, store.CodeInvalid, "A", "A"},
-		{"switched to what was not announced", []mutation.Succession{toB}, store.CodeConflict, "A", "A"},
-		{"retired before the switch", []mutation.Succession{announce, retireA}, "", "AB", "A"},
-		{"switched", []mutation.Succession{announce, toB}, "", "AB", "B"},
-		{"switched twice", []mutation.Succession{announce, toB, toB}, "", "AB", "B"},
-		{"a new rollover before the old CA is retired", []mutation.Succession{announce, toB, other}, store.CodeRefused, "AB", "B"},
-		{"the wrong CA is retired", []mutation.Succession{announce, toB, {Step: mutation.CARetire, CA: "B"}}, store.CodeConflict, "AB", "B"},
-		{"retired", []mutation.Succession{announce, toB, retireA}, "", "B", "B"},
-		{"retired twice", []mutation.Succession{announce, toB, retireA, retireA}, "", "B", "B"},
-		{"a second rollover", []mutation.Succession{announce, toB, retireA, other}, "", "BC", "B"},
+		{fact: "before", steps: nil, code: "", bundle: "A", signs: "A"},
+		{fact: "announced", steps: []mutation.Succession{announce}, code: "", bundle: "AB", signs: "A"},
+		{
+			fact:   "announced twice",
+			steps:  []mutation.Succession{announce, other},
+			code:   store.CodeRefused,
+			bundle: "AB",
+			signs:  "A",
+		},
+		{
+			fact:   "announced without a key",
+			steps:  []mutation.Succession{{Step: mutation.CAAnnounce, CA: "B"}},
+			code:   store.CodeInvalid,
+			bundle: "A",
+			signs:  "A",
+		},
+		{
+			fact:   "switched to what was not announced",
+			steps:  []mutation.Succession{toB},
+			code:   store.CodeConflict,
+			bundle: "A",
+			signs:  "A",
+		},
+		{
+			fact:   "retired before the switch",
+			steps:  []mutation.Succession{announce, retireA},
+			code:   "",
+			bundle: "AB",
+			signs:  "A",
+		},
+		{fact: "switched", steps: []mutation.Succession{announce, toB}, code: "", bundle: "AB", signs: "B"},
+		{fact: "switched twice", steps: []mutation.Succession{announce, toB, toB}, code: "", bundle: "AB", signs: "B"},
+		{
+			fact:   "a new rollover before the old CA is retired",
+			steps:  []mutation.Succession{announce, toB, other},
+			code:   store.CodeRefused,
+			bundle: "AB",
+			signs:  "B",
+		},
+		{
+			fact:   "the wrong CA is retired",
+			steps:  []mutation.Succession{announce, toB, {Step: mutation.CARetire, CA: "B"}},
+			code:   store.CodeConflict,
+			bundle: "AB",
+			signs:  "B",
+		},
+		{fact: "retired", steps: []mutation.Succession{announce, toB, retireA}, code: "", bundle: "B", signs: "B"},
+		{
+			fact:   "retired twice",
+			steps:  []mutation.Succession{announce, toB, retireA, retireA},
+			code:   "",
+			bundle: "B",
+			signs:  "B",
+		},
+		{
+			fact:   "a second rollover",
+			steps:  []mutation.Succession{announce, toB, retireA, other},
+			code:   "",
+			bundle: "BC",
+			signs:  "B",
+		},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
 			w := newWorld(t)
@@ -44,9 +96,11 @@ func TestCARolloverSteps(t *testing.T) {
 				}
 			}
 			var f mutation.Found
-			if !w.tx.System(ClusterPath, &f) || code != tt.code || f.Bundle() != tt.bundle || f.CA != tt.signs || f.ClusterID != cluster {
-				t.Errorf("refusal %q, trusted %q, %q signs; want %q, %q, %q", code, f.Bundle(), f.CA, tt.code, tt.bundle, tt.signs)
-			}
+			require.True(t, w.tx.System(ClusterPath, &f), "the cluster must have a record")
+			assert.Equal(t, tt.code, code, "code of the last step")
+			assert.Equal(t, tt.bundle, f.Bundle(), "trusted CAs")
+			assert.Equal(t, tt.signs, f.CA, "signing CA")
+			assert.Equal(t, cluster, f.ClusterID)
 			if f.CA == "B" && f.CAKey != *key {
 				t.Errorf("the key of B is %+v", f.CAKey)
 			}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -47,21 +50,22 @@ func check(t *testing.T, rules []rule) {
 
 func wantAccepted(t *testing.T, w *world, before *store.Image, res Result, r rule) {
 	t.Helper()
-	if res.Refusal != nil || res.Stale || res.Replayed != nil {
-		t.Fatalf("refused: %v (stale %v), want it accepted", res.Refusal, res.Stale)
-	}
+	require.Nil(t, res.Refusal, "the command must be accepted (stale: %v)", res.Stale)
+	require.False(t, res.Stale, "Stale")
+	require.Nil(t, res.Replayed)
 	after, touched := w.tx.Freeze(w.index, 1)
 	got, want := differing(before, after), strings.Fields(r.changes)
 	if slices.Sort(want); !slices.Equal(got, want) {
 		t.Errorf("changed %v, want %v", got, want)
 	}
-	published := slices.DeleteFunc(slices.Clone(got), func(p string) bool { return strings.HasPrefix(p, store.SystemPrefix) })
+	isSystem := func(p string) bool { return strings.HasPrefix(p, store.SystemPrefix) }
+	published := slices.DeleteFunc(slices.Clone(got), isSystem)
 	for _, path := range published {
 		if !slices.Contains(touched, path) {
 			t.Errorf("%s changed and would not be published", path)
 		}
-		if d := after.Get(path); d != nil && d.Head != nil && d.Revision != res.Revision {
-			t.Errorf("%s is at revision %d, want %d", path, d.Revision, res.Revision)
+		if d := after.Get(path); d != nil && d.Head != nil {
+			assert.Equal(t, res.Revision, d.Revision, "revision of %s", path)
 		}
 	}
 	revision := before.Revision()
@@ -74,9 +78,7 @@ func wantAccepted(t *testing.T, w *world, before *store.Image, res Result, r rul
 	if r.names != "" && strings.Join(res.Names, " ") != r.names {
 		t.Errorf("names %v, want %s", res.Names, r.names)
 	}
-	if wrong := inconsistent(after); wrong != "" {
-		t.Error(wrong)
-	}
+	assert.Empty(t, inconsistent(after), "inconsistency of the state")
 }
 
 // wantRefused checks the error, and that only the request's record was added to the
@@ -84,9 +86,10 @@ func wantAccepted(t *testing.T, w *world, before *store.Image, res Result, r rul
 func wantRefused(t *testing.T, w *world, before *store.Image, c *mutation.Command, res Result, r rule) {
 	t.Helper()
 	after, touched := w.tx.Freeze(w.index, 1)
-	if len(touched) > 0 || after.Revision() != before.Revision() || len(differing(before, after)) > 0 || after.DataDigest() != before.DataDigest() {
-		t.Errorf("it left a trace: touched %v, changed %v, revision %d, was %d", touched, differing(before, after), after.Revision(), before.Revision())
-	}
+	assert.Empty(t, touched, "paths touched by a refused command")
+	assert.Equal(t, before.Revision(), after.Revision(), "revision after a refused command")
+	assert.Empty(t, differing(before, after), "paths changed by a refused command")
+	assert.Equal(t, before.DataDigest(), after.DataDigest(), "data digest after a refused command")
 	if res.Refusal == nil {
 		t.Fatalf("accepted, want a refusal with code %s", r.code)
 	}
@@ -96,7 +99,15 @@ func wantRefused(t *testing.T, w *world, before *store.Image, c *mutation.Comman
 		t.Errorf("stale = %v: %v", res.Stale, res.Refusal)
 	}
 	if !res.Stale {
-		want.Remember(store.Record{ID: c.ID, Digest: c.Digest, Time: c.Time, Op: c.Op, Index: w.index, Revision: before.Revision(), Refusal: res.Refusal})
+		want.Remember(store.Record{
+			ID:       c.ID,
+			Digest:   c.Digest,
+			Time:     c.Time,
+			Op:       c.Op,
+			Index:    w.index,
+			Revision: before.Revision(),
+			Refusal:  res.Refusal,
+		})
 		if res.Refusal.Code != r.code {
 			t.Errorf("code %s, want %s: %v", res.Refusal.Code, r.code, res.Refusal)
 		}

@@ -23,35 +23,95 @@ func TestScopeCreate(t *testing.T) {
 		return func(w *world) []mutation.Mutation { return one(w.createScope(slug, name, patch)) }
 	}
 	check(t, []rule{
-		{"creates the scope", create("acme", "new", `{"depends_on":["openid","orders:write"]}`), "", "", scopeAt("acme", "new"), "scope/acme/new"},
-		{"accepts a dependency created earlier in the command", func(w *world) []mutation.Mutation {
-			return []mutation.Mutation{w.createScope("acme", "a", `{}`), w.createScope("acme", "b", `{"depends_on":["a"]}`)}
-		}, "", "", scopeAt("acme", "a") + " " + scopeAt("acme", "b"), ""},
-		{"refuses a dependency created later in the command", func(w *world) []mutation.Mutation {
-			return []mutation.Mutation{w.createScope("acme", "b", `{"depends_on":["a"]}`), w.createScope("acme", "a", `{}`)}
-		}, store.CodeInvalid, `depends_on[0]: scope "a" does not exist in tenant "acme"`, "", ""},
-		{"accepts the last scope within the quota", func(w *world) []mutation.Mutation {
-			w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":9}}`))
-			return one(w.createScope("acme", "new", `{}`))
-		}, "", "", scopeAt("acme", "new"), ""},
-		{"refuses more than the quota", func(w *world) []mutation.Mutation {
-			w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":8}}`))
-			return one(w.createScope("acme", "new", `{}`))
-		}, store.CodeRefused, `tenant "acme" has 8 scopes and has reached its quota of 8`, "", ""},
-		{"refuses a name that is taken", create("acme", "orders:read", `{}`), store.CodeExists, `scope "orders:read" already exists`, "", ""},
-		{"refuses the name of a system scope", create("acme", "openid", `{}`), store.CodeExists, "already exists", "", ""},
-		{"refuses a missing tenant", create("nobody", "new", `{}`), store.CodeNotFound, `tenant "nobody" not found`, "", ""},
-		{"refuses the document of another scope", func(w *world) []mutation.Mutation {
-			m := w.createScope("acme", "new", `{}`)
-			m.Name = "new2"
-			return one(m)
-		}, store.CodeInternal, "describes a different scope", "", ""},
-		{"refuses a system scope added after its tenant", func(w *world) []mutation.Mutation {
-			return one(editScope(w, w.createScope("acme", "new", `{}`), func(s *store.Scope) { s.System = true }))
-		}, store.CodeRefused, `cannot change whether scope "new" is a system scope`, "", ""},
-		{"refuses a scope that depends on itself", func(w *world) []mutation.Mutation {
-			return one(editScope(w, w.createScope("acme", "new", `{}`), func(s *store.Scope) { s.DependsOn = []string{"new"} }))
-		}, store.CodeInvalid, "depends_on: creates a dependency cycle: new -> new", "", ""},
+		{
+			fact:    "creates the scope",
+			command: create("acme", "new", `{"depends_on":["openid","orders:write"]}`),
+			changes: scopeAt("acme", "new"),
+			names:   "scope/acme/new",
+		},
+		{
+			fact: "accepts a dependency created earlier in the command",
+			command: func(w *world) []mutation.Mutation {
+				return []mutation.Mutation{
+					w.createScope("acme", "a", `{}`),
+					w.createScope("acme", "b", `{"depends_on":["a"]}`),
+				}
+			},
+			changes: scopeAt("acme", "a") + " " + scopeAt("acme", "b"),
+		},
+		{
+			fact: "refuses a dependency created later in the command",
+			command: func(w *world) []mutation.Mutation {
+				return []mutation.Mutation{
+					w.createScope("acme", "b", `{"depends_on":["a"]}`),
+					w.createScope("acme", "a", `{}`),
+				}
+			},
+			code: store.CodeInvalid,
+			says: `depends_on[0]: scope "a" does not exist in tenant "acme"`,
+		},
+		{
+			fact: "accepts the last scope within the quota",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":9}}`))
+				return one(w.createScope("acme", "new", `{}`))
+			},
+			changes: scopeAt("acme", "new"),
+		},
+		{
+			fact: "refuses more than the quota",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":8}}`))
+				return one(w.createScope("acme", "new", `{}`))
+			},
+			code: store.CodeRefused,
+			says: `tenant "acme" has 8 scopes and has reached its quota of 8`,
+		},
+		{
+			fact:    "refuses a name that is taken",
+			command: create("acme", "orders:read", `{}`),
+			code:    store.CodeExists,
+			says:    `scope "orders:read" already exists`,
+		},
+		{
+			fact:    "refuses the name of a system scope",
+			command: create("acme", "openid", `{}`),
+			code:    store.CodeExists,
+			says:    "already exists",
+		},
+		{
+			fact:    "refuses a missing tenant",
+			command: create("nobody", "new", `{}`),
+			code:    store.CodeNotFound,
+			says:    `tenant "nobody" not found`,
+		},
+		{
+			fact: "refuses the document of another scope",
+			command: func(w *world) []mutation.Mutation {
+				m := w.createScope("acme", "new", `{}`)
+				m.Name = "new2"
+				return one(m)
+			},
+			code: store.CodeInternal,
+			says: "describes a different scope",
+		},
+		{
+			fact: "refuses a system scope added after its tenant",
+			command: func(w *world) []mutation.Mutation {
+				return one(editScope(w, w.createScope("acme", "new", `{}`), func(s *store.Scope) { s.System = true }))
+			},
+			code: store.CodeRefused,
+			says: `cannot change whether scope "new" is a system scope`,
+		},
+		{
+			fact: "refuses a scope that depends on itself",
+			command: func(w *world) []mutation.Mutation {
+				dependOnItself := func(s *store.Scope) { s.DependsOn = []string{"new"} }
+				return one(editScope(w, w.createScope("acme", "new", `{}`), dependOnItself))
+			},
+			code: store.CodeInvalid,
+			says: "depends_on: creates a dependency cycle: new -> new",
+		},
 	})
 }
 
@@ -60,43 +120,100 @@ func TestScopeReplace(t *testing.T) {
 		return func(w *world) []mutation.Mutation { return one(w.replaceScope("acme", name, patch)) }
 	}
 	check(t, []rule{
-		{"changes the scope", replace("orders:read", `{"description":"new"}`), "", "", scopeAt("acme", "orders:read"), "scope/acme/orders:read"},
-		{"changes a system scope", replace("openid", `{"description":"new"}`), "", "", scopeAt("acme", "openid"), ""},
-		{"works when the quota is exhausted", func(w *world) []mutation.Mutation {
-			w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":0}}`))
-			return one(w.replaceScope("acme", "orders:read", `{"description":"new"}`))
-		}, "", "", scopeAt("acme", "orders:read"), ""},
-		{"refuses a cycle and shows it", replace("orders:read", `{"depends_on":["orders:write"]}`), store.CodeInvalid,
-			"depends_on: creates a dependency cycle: orders:read -> orders:write -> orders:read", "", ""},
-		{"refuses a longer cycle behind other scopes", func(w *world) []mutation.Mutation {
-			w.must(w.createScope("acme", "a", `{"depends_on":["email","orders:write"]}`))
-			w.must(w.createScope("acme", "b", `{"depends_on":["email","a"]}`))
-			return one(w.replaceScope("acme", "orders:read", `{"depends_on":["email","b"]}`))
-		}, store.CodeInvalid, "creates a dependency cycle: orders:read -> b -> a -> orders:write -> orders:read", "", ""},
-		{"accepts a diamond dependency", func(w *world) []mutation.Mutation {
-			w.must(w.createScope("acme", "a", `{"depends_on":["orders:read","openid"]}`))
-			return one(w.replaceScope("acme", "orders:write", `{"depends_on":["a","orders:read","openid"]}`))
-		}, "", "", scopeAt("acme", "orders:write"), ""},
-		{"refuses a missing dependency", replace("orders:read", `{"depends_on":["none"]}`), store.CodeInvalid, `scope "none" does not exist`, "", ""},
-		{"refuses to make a system scope an ordinary one", func(w *world) []mutation.Mutation {
-			return one(editScope(w, w.replaceScope("acme", "openid", `{}`), func(s *store.Scope) { s.System = false }))
-		}, store.CodeRefused, `cannot change whether scope "openid" is a system scope`, "", ""},
-		{"refuses to make a scope a system one", func(w *world) []mutation.Mutation {
-			return one(editScope(w, w.replaceScope("acme", "orders:read", `{}`), func(s *store.Scope) { s.System = true }))
-		}, store.CodeRefused, `cannot change whether scope "orders:read" is a system scope`, "", ""},
-		{"refuses a missing scope", func(w *world) []mutation.Mutation {
-			m := w.replaceScope("acme", "orders:read", `{}`)
-			m.Name = "none"
-			return one(m)
-		}, store.CodeNotFound, `scope "none" not found in tenant "acme"`, "", ""},
-		{"is stale after another change", func(w *world) []mutation.Mutation {
-			m := w.replaceScope("acme", "orders:read", `{"description":"first"}`)
-			w.must(w.replaceScope("acme", "orders:read", `{"description":"second"}`))
-			return one(m)
-		}, stale, "", "", ""},
-		{"is a conflict when the caller named the revision", func(w *world) []mutation.Mutation {
-			return one(with(w.replaceScope("acme", "orders:read", `{}`), mutation.Expected, 1))
-		}, store.CodeConflict, "scope/acme/orders:read has changed", "", ""},
+		{
+			fact:    "changes the scope",
+			command: replace("orders:read", `{"description":"new"}`),
+			changes: scopeAt("acme", "orders:read"),
+			names:   "scope/acme/orders:read",
+		},
+		{
+			fact:    "changes a system scope",
+			command: replace("openid", `{"description":"new"}`),
+			changes: scopeAt("acme", "openid"),
+		},
+		{
+			fact: "works when the quota is exhausted",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":0}}`))
+				return one(w.replaceScope("acme", "orders:read", `{"description":"new"}`))
+			},
+			changes: scopeAt("acme", "orders:read"),
+		},
+		{
+			fact:    "refuses a cycle and shows it",
+			command: replace("orders:read", `{"depends_on":["orders:write"]}`),
+			code:    store.CodeInvalid,
+			says:    "depends_on: creates a dependency cycle: orders:read -> orders:write -> orders:read",
+		},
+		{
+			fact: "refuses a longer cycle behind other scopes",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.createScope("acme", "a", `{"depends_on":["email","orders:write"]}`))
+				w.must(w.createScope("acme", "b", `{"depends_on":["email","a"]}`))
+				return one(w.replaceScope("acme", "orders:read", `{"depends_on":["email","b"]}`))
+			},
+			code: store.CodeInvalid,
+			says: "creates a dependency cycle: orders:read -> b -> a -> orders:write -> orders:read",
+		},
+		{
+			fact: "accepts a diamond dependency",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.createScope("acme", "a", `{"depends_on":["orders:read","openid"]}`))
+				return one(w.replaceScope("acme", "orders:write", `{"depends_on":["a","orders:read","openid"]}`))
+			},
+			changes: scopeAt("acme", "orders:write"),
+		},
+		{
+			fact:    "refuses a missing dependency",
+			command: replace("orders:read", `{"depends_on":["none"]}`),
+			code:    store.CodeInvalid,
+			says:    `scope "none" does not exist`,
+		},
+		{
+			fact: "refuses to make a system scope an ordinary one",
+			command: func(w *world) []mutation.Mutation {
+				replacement := w.replaceScope("acme", "openid", `{}`)
+				return one(editScope(w, replacement, func(s *store.Scope) { s.System = false }))
+			},
+			code: store.CodeRefused,
+			says: `cannot change whether scope "openid" is a system scope`,
+		},
+		{
+			fact: "refuses to make a scope a system one",
+			command: func(w *world) []mutation.Mutation {
+				replacement := w.replaceScope("acme", "orders:read", `{}`)
+				return one(editScope(w, replacement, func(s *store.Scope) { s.System = true }))
+			},
+			code: store.CodeRefused,
+			says: `cannot change whether scope "orders:read" is a system scope`,
+		},
+		{
+			fact: "refuses a missing scope",
+			command: func(w *world) []mutation.Mutation {
+				m := w.replaceScope("acme", "orders:read", `{}`)
+				m.Name = "none"
+				return one(m)
+			},
+			code: store.CodeNotFound,
+			says: `scope "none" not found in tenant "acme"`,
+		},
+		{
+			fact: "is stale after another change",
+			command: func(w *world) []mutation.Mutation {
+				m := w.replaceScope("acme", "orders:read", `{"description":"first"}`)
+				w.must(w.replaceScope("acme", "orders:read", `{"description":"second"}`))
+				return one(m)
+			},
+			code: stale,
+		},
+		{
+			fact: "is a conflict when the caller named the revision",
+			command: func(w *world) []mutation.Mutation {
+				return one(with(w.replaceScope("acme", "orders:read", `{}`), mutation.Expected, 1))
+			},
+			code: store.CodeConflict,
+			says: "scope/acme/orders:read has changed",
+		},
 	})
 }
 
@@ -105,40 +222,100 @@ func TestScopeDelete(t *testing.T) {
 		return func(w *world) []mutation.Mutation { return one(w.delete(mutation.ScopeDelete, "acme", name, flags)) }
 	}
 	check(t, []rule{
-		{"deletes an unused scope", func(w *world) []mutation.Mutation {
-			w.must(w.createScope("acme", "new", `{}`))
-			return one(w.delete(mutation.ScopeDelete, "acme", "new", mutation.Expected))
-		}, "", "", scopeAt("acme", "new"), "scope/acme/new"},
-		{"deletes a scope after its last user", func(w *world) []mutation.Mutation {
-			w.must(w.delete(mutation.ClientDelete, "acme", "api", 0))
-			return one(w.delete(mutation.ScopeDelete, "acme", "orders:write", 0))
-		}, "", "", scopeAt("acme", "orders:write"), ""},
-		{"deletes a scope together with its user", func(w *world) []mutation.Mutation {
-			return []mutation.Mutation{w.delete(mutation.ClientDelete, "acme", "api", 0), w.delete(mutation.ScopeDelete, "acme", "orders:write", 0)}
-		}, "", "", clientAt("acme", "api") + " " + scopeAt("acme", "orders:write"), ""},
-		{"detaches it from clients and scopes", del("orders:read", mutation.Detach), "", "",
-			clientAt("acme", "web") + " " + scopeAt("acme", "orders:read") + " " + scopeAt("acme", "orders:write"),
-			"scope/acme/orders:read"},
-		{"detaches an unused scope", func(w *world) []mutation.Mutation {
-			w.must(w.createScope("acme", "new", `{}`))
-			return one(w.delete(mutation.ScopeDelete, "acme", "new", mutation.Detach))
-		}, "", "", scopeAt("acme", "new"), ""},
-		{"refuses a scope in use and lists its users", del("orders:read", 0), store.CodeRefused, `scope "orders:read" is used by client web, scope orders:write`, "", ""},
-		{"lists ten users of many", func(w *world) []mutation.Mutation {
-			for i := range 12 {
-				w.must(w.createScope("acme", "s"+string(rune('a'+i)), `{"depends_on":["orders:write"]}`))
-			}
-			return one(w.delete(mutation.ScopeDelete, "acme", "orders:write", 0))
-		}, store.CodeRefused, "scope si and 3 more", "", ""},
-		{"refuses a system scope", del("openid", 0), store.CodeRefused, "is a system scope and cannot be deleted", "", ""},
-		{"refuses a system scope also when detached", del("openid", mutation.Detach), store.CodeRefused, "is a system scope", "", ""},
-		{"refuses a missing scope", del("none", mutation.Detach), store.CodeNotFound, `scope "none" not found`, "", ""},
-		{"refuses a missing tenant", func(w *world) []mutation.Mutation {
-			return one(w.delete(mutation.ScopeDelete, "nobody", "openid", 0))
-		}, store.CodeNotFound, `tenant "nobody" not found`, "", ""},
-		{"refuses a wrong expected revision", func(w *world) []mutation.Mutation {
-			return one(with(w.delete(mutation.ScopeDelete, "acme", "orders:read", mutation.Detach), mutation.Expected, 1))
-		}, store.CodeConflict, "expected 1", "", ""},
+		{
+			fact: "deletes an unused scope",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.createScope("acme", "new", `{}`))
+				return one(w.delete(mutation.ScopeDelete, "acme", "new", mutation.Expected))
+			},
+			changes: scopeAt("acme", "new"),
+			names:   "scope/acme/new",
+		},
+		{
+			fact: "deletes a scope after its last user",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.delete(mutation.ClientDelete, "acme", "api", 0))
+				return one(w.delete(mutation.ScopeDelete, "acme", "orders:write", 0))
+			},
+			changes: scopeAt("acme", "orders:write"),
+		},
+		{
+			fact: "deletes a scope together with its user",
+			command: func(w *world) []mutation.Mutation {
+				return []mutation.Mutation{
+					w.delete(mutation.ClientDelete, "acme", "api", 0),
+					w.delete(mutation.ScopeDelete, "acme", "orders:write", 0),
+				}
+			},
+			changes: clientAt("acme", "api") + " " + scopeAt("acme", "orders:write"),
+		},
+		{
+			fact:    "detaches it from clients and scopes",
+			command: del("orders:read", mutation.Detach),
+			changes: clientAt("acme", "web") + " " +
+				scopeAt("acme", "orders:read") + " " + scopeAt("acme", "orders:write"),
+			names: "scope/acme/orders:read",
+		},
+		{
+			fact: "detaches an unused scope",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.createScope("acme", "new", `{}`))
+				return one(w.delete(mutation.ScopeDelete, "acme", "new", mutation.Detach))
+			},
+			changes: scopeAt("acme", "new"),
+		},
+		{
+			fact:    "refuses a scope in use and lists its users",
+			command: del("orders:read", 0),
+			code:    store.CodeRefused,
+			says:    `scope "orders:read" is used by client web, scope orders:write`,
+		},
+		{
+			fact: "lists ten users of many",
+			command: func(w *world) []mutation.Mutation {
+				for i := range 12 {
+					w.must(w.createScope("acme", "s"+string(rune('a'+i)), `{"depends_on":["orders:write"]}`))
+				}
+				return one(w.delete(mutation.ScopeDelete, "acme", "orders:write", 0))
+			},
+			code: store.CodeRefused,
+			says: "scope si and 3 more",
+		},
+		{
+			fact:    "refuses a system scope",
+			command: del("openid", 0),
+			code:    store.CodeRefused,
+			says:    "is a system scope and cannot be deleted",
+		},
+		{
+			fact:    "refuses a system scope also when detached",
+			command: del("openid", mutation.Detach),
+			code:    store.CodeRefused,
+			says:    "is a system scope",
+		},
+		{
+			fact:    "refuses a missing scope",
+			command: del("none", mutation.Detach),
+			code:    store.CodeNotFound,
+			says:    `scope "none" not found`,
+		},
+		{
+			fact: "refuses a missing tenant",
+			command: func(w *world) []mutation.Mutation {
+				return one(w.delete(mutation.ScopeDelete, "nobody", "openid", 0))
+			},
+			code: store.CodeNotFound,
+			says: `tenant "nobody" not found`,
+		},
+		{
+			fact: "refuses a wrong expected revision",
+			command: func(w *world) []mutation.Mutation {
+				deletion := w.delete(mutation.ScopeDelete, "acme", "orders:read", mutation.Detach)
+				return one(with(deletion, mutation.Expected, 1))
+			},
+			code: store.CodeConflict,
+			says: "expected 1",
+		},
 	})
 }
 

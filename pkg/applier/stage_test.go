@@ -7,6 +7,8 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -22,7 +24,12 @@ func (w *world) stage(id string, docs ...mutation.StageDoc) {
 func (w *world) commit(id string, revision uint64) mutation.Mutation {
 	over := w.image().Overlay()
 	over.CommitStage()
-	return w.system(mutation.SysStageCommit, mutation.StageCommit{Stage: id, Base: w.tx.Counters().Revision, Digest: over.DataDigest(), Revision: revision})
+	return w.system(mutation.SysStageCommit, mutation.StageCommit{
+		Stage:    id,
+		Base:     w.tx.Counters().Revision,
+		Digest:   over.DataDigest(),
+		Revision: revision,
+	})
 }
 
 // expecting adds an expected revision to a commit.
@@ -45,108 +52,216 @@ func TestStage(t *testing.T) {
 	web := doc(populated(t).tx.Get(clientAt("acme", "web")))
 	const stagePath = "system/stage.json"
 	check(t, []rule{
-		{"opens", func(w *world) []mutation.Mutation {
-			return one(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st1"}))
-		}, "", "", stagePath, ""},
-		{"refuses a second stage", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st2"}))
-		}, store.CodeConflict, "another restore is in progress", "", ""},
-		{"keeps staged documents invisible", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, put("st1", web, mutation.StageDoc{Path: tenantAt("globex")})))
-		}, "", "", "", ""},
-		{"refuses packed documents at level 1", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, mutation.StagePut{Stage: "st1", Packed: mutation.PackDocs([]mutation.StageDoc{web})}))
-		}, store.CodeRefused, "uploading objects in packed form requires cluster level 2", "", ""},
-		{"refuses unchecked documents at level 1", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, mutation.StagePut{Stage: "st1", Docs: []mutation.StageDoc{web}, Complete: true}))
-		}, store.CodeRefused, "requires cluster level 2", "", ""},
-		{"refuses a document that is not valid", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			bad := web
-			bad.Bytes = []byte(strings.Replace(string(web.Bytes), "client_secret_basic", "client_secret_magic", 1))
-			return one(w.system(mutation.SysStagePut, put("st1", doc(w.tx.Get(tenantAt("acme"))), bad)))
-		}, store.CodeInvalid, "token_endpoint_auth_method: ", "", ""},
-		{"refuses a document that is not canonical", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			bad := web
-			bad.Bytes = append([]byte(" "), web.Bytes...)
-			return one(w.system(mutation.SysStagePut, put("st1", bad)))
-		}, store.CodeInvalid, "not in canonical form", "", ""},
-		{"refuses a document of a newer format", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			bad := web
-			bad.Bytes = []byte(strings.Replace(string(web.Bytes), `"1.0"`, `"1.1"`, 1))
-			return one(w.system(mutation.SysStagePut, put("st1", bad)))
-		}, store.CodeNewer, "format version", "", ""},
-		{"refuses a document at another's path", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: clientAt("globex", "web"), Bytes: web.Bytes})))
-		}, store.CodeInvalid, "tenant: ", "", ""},
-		{"refuses a system document", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: ClusterPath, Bytes: []byte("{}\n")})))
-		}, store.CodeInvalid, "not a valid object path", "", ""},
-		{"refuses to delete an invalid path", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: "../../etc/passwd"})))
-		}, store.CodeInvalid, "not a valid object path", "", ""},
-		{"refuses documents of a stage that is not open", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStagePut, put("st2", web)))
-		}, store.CodeConflict, "upload st2 was canceled", "", ""},
-		{"refuses to abort another stage", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st2"}))
-		}, store.CodeConflict, "was canceled", "", ""},
-		{"is dropped on abort", func(w *world) []mutation.Mutation {
-			w.stage("st1", web, mutation.StageDoc{Path: tenantAt("globex")})
-			return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st1"}))
-		}, "", "", stagePath, ""},
-		{"is dropped when a new leader starts", func(w *world) []mutation.Mutation {
-			w.stage("st1", web)
-			return one(w.system(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 2}))
-		}, "", "", stagePath + " " + EpochPath, ""},
-		{"refuses a commit of another stage", func(w *world) []mutation.Mutation {
-			w.stage("st1")
-			return one(w.commit("st2", 0))
-		}, store.CodeConflict, "was canceled", "", ""},
-		{"refuses a commit after the leader changed", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			m := w.commit("st1", 0)
-			w.must(w.system(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 2}))
-			return one(m)
-		}, store.CodeConflict, "a new leader was elected; nothing was changed", "", ""},
-		{"is stale if the state changed", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			m := w.commit("st1", 0)
-			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
-			return one(m)
-		}, stale, "the cluster is at revision 13, but the archive was compared with revision 12", "", ""},
-		{"commits at the expected revision", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			return one(w.expecting(12, w.commit("st1", 0)))
-		}, "", "", clientAt("acme", "web") + " " + stagePath, ""},
-		{"refuses a commit at another revision", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
-			return one(w.expecting(12, w.commit("st1", 0)))
-		}, store.CodeConflict, "the cluster is at revision 13, expected 12; nothing was changed", "", ""},
-		{"reports a conflict for a change after the comparison", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			m := w.expecting(12, w.commit("st1", 0))
-			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
-			return one(m)
-		}, store.CodeConflict, "the cluster is at revision 13, expected 12; nothing was changed", "", ""},
-		{"refuses a commit with the wrong digest", func(w *world) []mutation.Mutation {
-			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
-			m := w.commit("st1", 0)
-			w.must(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: clientAt("acme", "api")})))
-			return one(m)
-		}, store.CodeIntegrity, "nothing was changed", "", ""},
+		{
+			fact: "opens",
+			command: func(w *world) []mutation.Mutation {
+				return one(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st1"}))
+			},
+			changes: stagePath,
+		},
+		{
+			fact: "refuses a second stage",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st2"}))
+			},
+			code: store.CodeConflict,
+			says: "another restore is in progress",
+		},
+		{
+			fact: "keeps staged documents invisible",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.system(mutation.SysStagePut, put("st1", web, mutation.StageDoc{Path: tenantAt("globex")})))
+			},
+		},
+		{
+			fact: "refuses packed documents at level 1",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				packed := mutation.PackDocs([]mutation.StageDoc{web})
+				return one(w.system(mutation.SysStagePut, mutation.StagePut{Stage: "st1", Packed: packed}))
+			},
+			code: store.CodeRefused,
+			says: "uploading objects in packed form requires cluster level 2",
+		},
+		{
+			fact: "refuses unchecked documents at level 1",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				upload := mutation.StagePut{Stage: "st1", Docs: []mutation.StageDoc{web}, Complete: true}
+				return one(w.system(mutation.SysStagePut, upload))
+			},
+			code: store.CodeRefused,
+			says: "requires cluster level 2",
+		},
+		{
+			fact: "refuses a document that is not valid",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				bad := web
+				bad.Bytes = []byte(strings.Replace(string(web.Bytes), "client_secret_basic", "client_secret_magic", 1))
+				return one(w.system(mutation.SysStagePut, put("st1", doc(w.tx.Get(tenantAt("acme"))), bad)))
+			},
+			code: store.CodeInvalid,
+			says: "token_endpoint_auth_method: ",
+		},
+		{
+			fact: "refuses a document that is not canonical",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				bad := web
+				bad.Bytes = append([]byte(" "), web.Bytes...)
+				return one(w.system(mutation.SysStagePut, put("st1", bad)))
+			},
+			code: store.CodeInvalid,
+			says: "not in canonical form",
+		},
+		{
+			fact: "refuses a document of a newer format",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				bad := web
+				bad.Bytes = []byte(strings.Replace(string(web.Bytes), `"1.0"`, `"1.1"`, 1))
+				return one(w.system(mutation.SysStagePut, put("st1", bad)))
+			},
+			code: store.CodeNewer,
+			says: "format version",
+		},
+		{
+			fact: "refuses a document at another's path",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				misplaced := mutation.StageDoc{Path: clientAt("globex", "web"), Bytes: web.Bytes}
+				return one(w.system(mutation.SysStagePut, put("st1", misplaced)))
+			},
+			code: store.CodeInvalid,
+			says: "tenant: ",
+		},
+		{
+			fact: "refuses a system document",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				system := mutation.StageDoc{Path: ClusterPath, Bytes: []byte("{}\n")}
+				return one(w.system(mutation.SysStagePut, put("st1", system)))
+			},
+			code: store.CodeInvalid,
+			says: "not a valid object path",
+		},
+		{
+			fact: "refuses to delete an invalid path",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: "../../etc/passwd"})))
+			},
+			code: store.CodeInvalid,
+			says: "not a valid object path",
+		},
+		{
+			fact: "refuses documents of a stage that is not open",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.system(mutation.SysStagePut, put("st2", web)))
+			},
+			code: store.CodeConflict,
+			says: "upload st2 was canceled",
+		},
+		{
+			fact: "refuses to abort another stage",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st2"}))
+			},
+			code: store.CodeConflict,
+			says: "was canceled",
+		},
+		{
+			fact: "is dropped on abort",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", web, mutation.StageDoc{Path: tenantAt("globex")})
+				return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st1"}))
+			},
+			changes: stagePath,
+		},
+		{
+			fact: "is dropped when a new leader starts",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", web)
+				return one(w.system(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 2}))
+			},
+			changes: stagePath + " " + EpochPath,
+		},
+		{
+			fact: "refuses a commit of another stage",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1")
+				return one(w.commit("st2", 0))
+			},
+			code: store.CodeConflict,
+			says: "was canceled",
+		},
+		{
+			fact: "refuses a commit after the leader changed",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				m := w.commit("st1", 0)
+				w.must(w.system(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 2}))
+				return one(m)
+			},
+			code: store.CodeConflict,
+			says: "a new leader was elected; nothing was changed",
+		},
+		{
+			fact: "is stale if the state changed",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				m := w.commit("st1", 0)
+				w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
+				return one(m)
+			},
+			code: stale,
+			says: "the cluster is at revision 13, but the archive was compared with revision 12",
+		},
+		{
+			fact: "commits at the expected revision",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				return one(w.expecting(12, w.commit("st1", 0)))
+			},
+			changes: clientAt("acme", "web") + " " + stagePath,
+		},
+		{
+			fact: "refuses a commit at another revision",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
+				return one(w.expecting(12, w.commit("st1", 0)))
+			},
+			code: store.CodeConflict,
+			says: "the cluster is at revision 13, expected 12; nothing was changed",
+		},
+		{
+			fact: "reports a conflict for a change after the comparison",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				m := w.expecting(12, w.commit("st1", 0))
+				w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
+				return one(m)
+			},
+			code: store.CodeConflict,
+			says: "the cluster is at revision 13, expected 12; nothing was changed",
+		},
+		{
+			fact: "refuses a commit with the wrong digest",
+			command: func(w *world) []mutation.Mutation {
+				w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
+				m := w.commit("st1", 0)
+				w.must(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: clientAt("acme", "api")})))
+				return one(m)
+			},
+			code: store.CodeIntegrity,
+			says: "nothing was changed",
+		},
 	})
 }
 
@@ -182,9 +297,9 @@ func TestStagedUploadIsCommittedAtomically(t *testing.T) {
 		if got := w.tx.Counters().Revision; got != c.want || res.Revision != c.want {
 			t.Errorf("%s: revision %d (answered %d), want %d", c.fact, got, res.Revision, c.want)
 		}
-		if w.tx.Get(ClusterPath) != system || w.tx.OpenStage() != nil || w.tx.StageBytes() != 0 {
-			t.Errorf("%s: system documents or the stage are not as they should be", c.fact)
-		}
+		assert.Same(t, system, w.tx.Get(ClusterPath), "%s: the cluster's record must be untouched", c.fact)
+		assert.Nil(t, w.tx.OpenStage(), "%s: open stage", c.fact)
+		assert.Zero(t, w.tx.StageBytes(), "%s: staged bytes", c.fact)
 		if wrong := inconsistent(w.image()); wrong != "" {
 			t.Errorf("%s: %s", c.fact, wrong)
 		}
@@ -261,13 +376,15 @@ func TestStageValidatesArchivedDocuments(t *testing.T) {
 		rejects("undecodable", upload(3, web, web, "true", "1"), store.CodeInvalid, "must be true or false"),
 		rejects("system path", upload(3, web, ClusterPath), store.CodeInvalid, "not a valid object path"),
 		accepts("field of this level", upload(7, tenant, tenant, revision, gated)),
-		rejects("field of a higher level", upload(6, tenant, tenant, revision, gated), store.CodeRefused, "cluster level 7"),
+		rejects("field of a higher level", upload(6, tenant, tenant, revision, gated),
+			store.CodeRefused, "cluster level 7"),
 	}
 	for _, path := range []string{tenant, web, scopeAt("acme", "openid"), store.KeysetPath("acme")} {
 		elsewhere := strings.Replace(path, "acme", "globex", 1)
 		rules = append(rules,
 			accepts("invalid "+path, upload(3, path, path, actor, "nobody")),
-			rejects("misplaced "+path, upload(3, path, elsewhere, actor, "nobody"), store.CodeInvalid, `must be "globex"`))
+			rejects("misplaced "+path, upload(3, path, elsewhere, actor, "nobody"),
+				store.CodeInvalid, `must be "globex"`))
 	}
 	check(t, rules)
 }
@@ -312,5 +429,6 @@ func TestStageChecksThePathsOfDocumentsFromTheLeader(t *testing.T) {
 	upload.Complete = true
 	w.must(w.system(mutation.SysStagePut, upload))
 	upload.Docs[0].Path = ClusterPath
-	wantResult(t, "system path", w.do(w.system(mutation.SysStagePut, upload)), store.CodeInternal, "not a valid object path")
+	rejected := w.do(w.system(mutation.SysStagePut, upload))
+	wantResult(t, "system path", rejected, store.CodeInternal, "not a valid object path")
 }

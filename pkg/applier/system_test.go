@@ -6,12 +6,22 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func cert(serial, name, node string) mutation.Certificate {
-	return mutation.Certificate{Serial: serial, Role: "node", Name: name, NodeID: node, NotAfter: begin + hour, IssuedAt: begin}
+	return mutation.Certificate{
+		Serial:   serial,
+		Role:     "node",
+		Name:     name,
+		NodeID:   node,
+		NotAfter: begin + hour,
+		IssuedAt: begin,
+	}
 }
 
 // sys returns a rule's command for a system payload, after applying the payloads in
@@ -33,32 +43,88 @@ func sys(kind mutation.Kind, v any, before ...any) func(w *world) []mutation.Mut
 func TestSystemMutationsAreValidatedAndApplied(t *testing.T) {
 	revoked := mutation.Revoke{NodeID: "id1", Name: "n1", Why: "removed by unix/0"}
 	check(t, []rule{
-		{"records an epoch without a new revision", sys(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 3}), "", "", EpochPath, ""},
-		{"a cluster is founded once", sys(mutation.SysFound, mutation.Found{ClusterID: "other", Level: 1}), store.CodeExists, "already initialized", "", ""},
-		{"the level may stay", sys(mutation.SysLevel, mutation.Raise{Level: 1}), "", "", "", ""},
-		{"the level never falls", sys(mutation.SysLevel, mutation.Raise{Level: 0}), store.CodeRefused, "cannot lower the cluster level from 1 to 0", "", ""},
-		{"records a certificate", sys(mutation.SysCert, cert("a1", "n1", "id1")), "", "", CertPath("a1"), ""},
-		{"a node may have another certificate", sys(mutation.SysCert, cert("a2", "n1", "id1"), cert("a1", "n1", "id1")), "", "", CertPath("a2"), ""},
-		{"refuses a duplicate node name", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1")), store.CodeExists, `a node named "n1" already exists in the cluster`, "", ""},
-		{"a name is free after its node was removed", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1"), revoked), "", "", CertPath("a2"), ""},
-		{"allows the same name in another role", func(w *world) []mutation.Mutation {
-			w.must(w.system(mutation.SysCert, cert("a1", "n1", "id1")))
-			admin := cert("a2", "n1", "")
-			admin.Role = "admin"
-			return one(w.system(mutation.SysCert, admin))
-		}, "", "", CertPath("a2"), ""},
-		{"refuses a certificate for a removed node", sys(mutation.SysCert, cert("a2", "n2", "id1"), cert("a1", "n1", "id1"), revoked), store.CodeDenied, `node "id1" was removed from this cluster: removed by unix/0`, "", ""},
-		{"revokes every certificate of a node", sys(mutation.SysRevoke, revoked, cert("a1", "n1", "id1"), cert("b1", "n2", "id2"), cert("a2", "n1", "id1")),
-			"", "", CertPath("a1") + " " + CertPath("a2"), ""},
-		{"revokes a certificate only once", sys(mutation.SysRevoke, mutation.Revoke{NodeID: "id1", Why: "another reason"}, cert("a1", "n1", "id1"), revoked), "", "", "", ""},
-		{"revokes nothing for an unknown node", sys(mutation.SysRevoke, mutation.Revoke{NodeID: "id9"}, cert("a1", "n1", "id1")), "", "", "", ""},
+		{
+			fact:    "records an epoch without a new revision",
+			command: sys(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 3}),
+			changes: EpochPath,
+		},
+		{
+			fact:    "a cluster is founded once",
+			command: sys(mutation.SysFound, mutation.Found{ClusterID: "other", Level: 1}),
+			code:    store.CodeExists,
+			says:    "already initialized",
+		},
+		{fact: "the level may stay", command: sys(mutation.SysLevel, mutation.Raise{Level: 1})},
+		{
+			fact:    "the level never falls",
+			command: sys(mutation.SysLevel, mutation.Raise{Level: 0}),
+			code:    store.CodeRefused,
+			says:    "cannot lower the cluster level from 1 to 0",
+		},
+		{
+			fact:    "records a certificate",
+			command: sys(mutation.SysCert, cert("a1", "n1", "id1")),
+			changes: CertPath("a1"),
+		},
+		{
+			fact:    "a node may have another certificate",
+			command: sys(mutation.SysCert, cert("a2", "n1", "id1"), cert("a1", "n1", "id1")),
+			changes: CertPath("a2"),
+		},
+		{
+			fact:    "refuses a duplicate node name",
+			command: sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1")),
+			code:    store.CodeExists,
+			says:    `a node named "n1" already exists in the cluster`,
+		},
+		{
+			fact:    "a name is free after its node was removed",
+			command: sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1"), revoked),
+			changes: CertPath("a2"),
+		},
+		{
+			fact: "allows the same name in another role",
+			command: func(w *world) []mutation.Mutation {
+				w.must(w.system(mutation.SysCert, cert("a1", "n1", "id1")))
+				admin := cert("a2", "n1", "")
+				admin.Role = "admin"
+				return one(w.system(mutation.SysCert, admin))
+			},
+			changes: CertPath("a2"),
+		},
+		{
+			fact:    "refuses a certificate for a removed node",
+			command: sys(mutation.SysCert, cert("a2", "n2", "id1"), cert("a1", "n1", "id1"), revoked),
+			code:    store.CodeDenied,
+			says:    `node "id1" was removed from this cluster: removed by unix/0`,
+		},
+		{
+			fact: "revokes every certificate of a node",
+			command: sys(mutation.SysRevoke, revoked,
+				cert("a1", "n1", "id1"), cert("b1", "n2", "id2"), cert("a2", "n1", "id1")),
+			changes: CertPath("a1") + " " + CertPath("a2"),
+		},
+		{
+			fact: "revokes a certificate only once",
+			command: sys(mutation.SysRevoke, mutation.Revoke{NodeID: "id1", Why: "another reason"},
+				cert("a1", "n1", "id1"), revoked),
+		},
+		{
+			fact:    "revokes nothing for an unknown node",
+			command: sys(mutation.SysRevoke, mutation.Revoke{NodeID: "id9"}, cert("a1", "n1", "id1")),
+		},
 	})
 }
 
 func TestSystemPayloadsAreParsedStrictly(t *testing.T) {
-	for _, kind := range []mutation.Kind{mutation.SysEpoch, mutation.SysFound, mutation.SysRecover, mutation.SysLevel, mutation.SysCert, mutation.SysRevoke, mutation.SysCA, mutation.SysAnswer, mutation.SysExport,
-		mutation.SysToken, mutation.SysTokenRevoke, mutation.SysEnrol, mutation.SysLeave, mutation.SysVote, mutation.SysAutoremove,
-		mutation.SysStageBegin, mutation.SysStagePut, mutation.SysStageCommit, mutation.SysStageAbort, mutation.SysChange, mutation.SysSettings} {
+	for _, kind := range []mutation.Kind{
+		mutation.SysEpoch, mutation.SysFound, mutation.SysRecover, mutation.SysLevel,
+		mutation.SysCert, mutation.SysRevoke, mutation.SysCA, mutation.SysAnswer, mutation.SysExport,
+		mutation.SysToken, mutation.SysTokenRevoke, mutation.SysEnrol,
+		mutation.SysLeave, mutation.SysVote, mutation.SysAutoremove,
+		mutation.SysStageBegin, mutation.SysStagePut, mutation.SysStageCommit, mutation.SysStageAbort,
+		mutation.SysChange, mutation.SysSettings,
+	} {
 		for _, payload := range []string{"", "{", "[]", `{"surprise":1}`, "\x00"} {
 			w := populated(t)
 			before := w.image()
@@ -70,13 +136,15 @@ func TestSystemPayloadsAreParsedStrictly(t *testing.T) {
 
 func TestBootstrapSetsTheClusterLevel(t *testing.T) {
 	w := newWorld(t)
-	if res := w.must(w.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Level: 1, KeyID: "7f3a"})); res.Revision != 0 {
+	found := mutation.Found{ClusterID: cluster, Level: 1, KeyID: "7f3a"}
+	if res := w.must(w.system(mutation.SysFound, found)); res.Revision != 0 {
 		t.Errorf("founding is revision %d, want none", res.Revision)
 	}
 	var f mutation.Found
-	if !w.tx.System(ClusterPath, &f) || f.ClusterID != cluster || f.KeyID != "7f3a" || w.tx.Counters().Level != 1 {
-		t.Errorf("founded as %+v at level %d", f, w.tx.Counters().Level)
-	}
+	require.True(t, w.tx.System(ClusterPath, &f), "the cluster must have a record")
+	assert.Equal(t, cluster, f.ClusterID)
+	assert.Equal(t, "7f3a", f.KeyID)
+	assert.Equal(t, uint32(1), w.tx.Counters().Level, "level")
 }
 
 func TestRevokedCertificateKeepsItsFirstReason(t *testing.T) {
@@ -126,5 +194,6 @@ func TestClusterSettingsAreBounded(t *testing.T) {
 	}
 	w.must(w.system(mutation.SysSettings, settings))
 	settings.Set["more"] = []byte("1")
-	wantResult(t, "one more", w.do(w.system(mutation.SysSettings, settings)), store.CodeRefused, "more than 100 settings")
+	res := w.do(w.system(mutation.SysSettings, settings))
+	wantResult(t, "one more", res, store.CodeRefused, "more than 100 settings")
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -70,6 +72,9 @@ func after(last any, before ...any) func(w *world) []mutation.Mutation {
 
 func bound(t mutation.Token, tenant string) mutation.Token { t.Tenant = tenant; return t }
 
+// extended returns the token with an expiry that is later by the given time.
+func extended(t mutation.Token, by store.Time) mutation.Token { t.ExpiresAt += by; return t }
+
 func TestTokens(t *testing.T) {
 	ana, n1 := oneUse("t1", "operator", "ana"), oneUse("t2", "node", "n1")
 	usedAna, usedN1 := use("t1", "key-a", "a1", "operator", "ana"), use("t2", "key-n", "b1", "node", "n1")
@@ -80,54 +85,181 @@ func TestTokens(t *testing.T) {
 	longer.ExpiresAt += hour
 	stolen := usedN1
 	stolen.Token, stolen.Certificate.Serial, stolen.Certificate.Name = "t3", "b9", "n3"
+	otherSerial := usedAna
+	otherSerial.Certificate.Serial = "a7"
 	revoked := mutation.TokenRevoke{ID: "t1"}
 	const path, day = "system/tokens/t1.json", 24 * hour
 	check(t, []rule{
-		{"a token is recorded", after(ana), "", "", path, ""},
-		{"the same token again changes nothing", after(ana, ana), "", "", "", ""},
-		{"a retry does not extend the token", after(longer, ana), "", "", "", ""},
-		{"a duplicate token ID", after(oneUse("t1", "operator", "bob"), ana), store.CodeExists, "token t1 already exists", "", ""},
-		{"a token that is already expired", after(late), store.CodeInvalid, "would expire before it is created", "", ""},
-		{"a token for a tenant", after(bound(ana, "acme")), "", "", path, ""},
-		{"a token for a missing tenant", after(bound(ana, "nobody")), store.CodeNotFound, "nobody", "", ""},
-		{"a token for a name that a node has", after(n1, cert("c1", "n1", "id1")), store.CodeExists, `a node named "n1" already exists in the cluster`, "", ""},
-		{"two tokens for one name", after(oneUse("t9", "operator", "ana"), ana), "", "", "system/tokens/t9.json", ""},
-		{"a token for a name that a person has", after(oneUse("t9", "operator", "ana"), ana, usedAna), store.CodeExists, `name "ana" is already in use: the operator with that name has a certificate that expires at 2026-04-05`, "", ""},
-		{"the same name of another role", after(oneUse("t9", "admin", "ana"), ana, usedAna), "", "", "system/tokens/t9.json", ""},
-		{"a name is free when its certificate has expired", after(func() mutation.Token { v := oneUse("t9", "operator", "ana"); v.ExpiresAt += 91 * day; return v }(), ana, usedAna, 91*day), "", "", path + " system/tokens/t9.json", ""},
-		{"a node keeps its name beyond its certificate", after(func() mutation.Token { v := oneUse("t9", "node", "n1"); v.ExpiresAt += 91 * day; return v }(), n1, usedN1, 91*day), store.CodeExists, `a node named "n1"`, "", ""},
+		{fact: "a token is recorded", command: after(ana), changes: path},
+		{fact: "the same token again changes nothing", command: after(ana, ana)},
+		{fact: "a retry does not extend the token", command: after(longer, ana)},
+		{
+			fact:    "a duplicate token ID",
+			command: after(oneUse("t1", "operator", "bob"), ana),
+			code:    store.CodeExists,
+			says:    "token t1 already exists",
+		},
+		{
+			fact:    "a token that is already expired",
+			command: after(late),
+			code:    store.CodeInvalid,
+			says:    "would expire before it is created",
+		},
+		{fact: "a token for a tenant", command: after(bound(ana, "acme")), changes: path},
+		{
+			fact:    "a token for a missing tenant",
+			command: after(bound(ana, "nobody")),
+			code:    store.CodeNotFound,
+			says:    "nobody",
+		},
+		{
+			fact:    "a token for a name that a node has",
+			command: after(n1, cert("c1", "n1", "id1")),
+			code:    store.CodeExists,
+			says:    `a node named "n1" already exists in the cluster`,
+		},
+		{
+			fact:    "two tokens for one name",
+			command: after(oneUse("t9", "operator", "ana"), ana),
+			changes: "system/tokens/t9.json",
+		},
+		{
+			fact:    "a token for a name that a person has",
+			command: after(oneUse("t9", "operator", "ana"), ana, usedAna),
+			code:    store.CodeExists,
+			says:    `name "ana" is already in use: the operator with that name has a certificate that expires at 2026-04-05`,
+		},
+		{
+			fact:    "the same name of another role",
+			command: after(oneUse("t9", "admin", "ana"), ana, usedAna),
+			changes: "system/tokens/t9.json",
+		},
+		{
+			fact:    "a name is free when its certificate has expired",
+			command: after(extended(oneUse("t9", "operator", "ana"), 91*day), ana, usedAna, 91*day),
+			changes: path + " system/tokens/t9.json",
+		},
+		{
+			fact:    "a node keeps its name beyond its certificate",
+			command: after(extended(oneUse("t9", "node", "n1"), 91*day), n1, usedN1, 91*day),
+			code:    store.CodeExists,
+			says:    `a node named "n1"`,
+		},
 
-		{"a token is revoked", after(revoked, ana), "", "", path, ""},
-		{"a revoked token is revoked once", after(revoked, ana, revoked), "", "", "", ""},
-		{"revoking an expired token changes nothing", after(revoked, ana, hour), "", "", "", ""},
-		{"a used token cannot be revoked", after(revoked, ana, usedAna), store.CodeRefused, "was already used at 2026-01-05T10:", "", ""},
-		{"no such token", after(revoked), store.CodeNotFound, `token "t1" not found`, "", ""},
+		{fact: "a token is revoked", command: after(revoked, ana), changes: path},
+		{fact: "a revoked token is revoked once", command: after(revoked, ana, revoked)},
+		{fact: "revoking an expired token changes nothing", command: after(revoked, ana, hour)},
+		{
+			fact:    "a used token cannot be revoked",
+			command: after(revoked, ana, usedAna),
+			code:    store.CodeRefused,
+			says:    "was already used at 2026-01-05T10:",
+		},
+		{fact: "no such token", command: after(revoked), code: store.CodeNotFound, says: `token "t1" not found`},
 
-		{"a token is used by a person", after(usedAna, ana), "", "", path + " " + CertPath("a1"), ""},
-		{"a token is used by a node", after(usedN1, n1), "", "", "system/tokens/t2.json " + CertPath("b1"), ""},
-		{"the same key again changes nothing", after(func() mutation.Enrol { v := usedAna; v.Certificate.Serial = "a7"; return v }(), ana, usedAna), "", "", "", ""},
-		{"the same key again after the token expired", after(usedAna, ana, usedAna, 2*hour), "", "", "", ""},
-		{"another key for a used token", after(another, ana, usedAna), store.CodeDenied, "token t1 was already used at 2026-01-05T10:", "", ""},
-		{"an expired token", after(usedAna, ana, hour), store.CodeDenied, "token t1 expired at 2026-01-05T11:00:00Z", "", ""},
-		{"a revoked token", after(usedAna, ana, revoked), store.CodeDenied, "token t1 was revoked at", "", ""},
-		{"an unknown token", after(usedAna), store.CodeDenied, "token t1 is not known to this cluster", "", ""},
-		{"a token of another name", after(use("t1", "k", "a1", "operator", "bob"), ana), store.CodeInternal, "token t1 is for operator/ana, but the certificate is for operator/bob", "", ""},
-		{"a token of another role", after(use("t1", "k", "a1", "admin", "ana"), ana), store.CodeInternal, "token t1 is for operator/ana", "", ""},
-		{"a name that was taken meanwhile", after(use("t9", "k", "a2", "operator", "ana"), ana, oneUse("t9", "operator", "ana"), usedAna), store.CodeExists, `name "ana" is already in use`, "", ""},
-		{"a node's name that was taken meanwhile", after(usedN1, n1, cert("c1", "n1", "id1")), store.CodeExists, `a node named "n1"`, "", ""},
-		{"a node ID that is in use", after(stolen, n1, usedN1, oneUse("t3", "node", "n3")), store.CodeExists, `node ID id-n1 is already used by node "n1"`, "", ""},
-		{"a node that was removed", after(stolen, n1, usedN1, oneUse("t3", "node", "n3"), mutation.Revoke{NodeID: "id-n1", Why: "removed by unix/0"}), store.CodeDenied, "was removed from this cluster", "", ""},
-		{"a serial is issued once", after(use("t9", "k", "a1", "operator", "bob"), ana, usedAna, oneUse("t9", "operator", "bob")), store.CodeExists, "certificate a1 already exists", "", ""},
-		{"a tenant that is gone", func(w *world) []mutation.Mutation {
-			ms := after(use("t9", "k", "a1", "reader", "ci"), bound(oneUse("t9", "reader", "ci"), "globex"))(w)
-			w.must(w.delete(mutation.TenantDelete, "globex", "", 0))
-			return ms
-		}, store.CodeDenied, "token t9 was revoked at", "", ""},
+		{fact: "a token is used by a person", command: after(usedAna, ana), changes: path + " " + CertPath("a1")},
+		{
+			fact:    "a token is used by a node",
+			command: after(usedN1, n1),
+			changes: "system/tokens/t2.json " + CertPath("b1"),
+		},
+		{fact: "the same key again changes nothing", command: after(otherSerial, ana, usedAna)},
+		{fact: "the same key again after the token expired", command: after(usedAna, ana, usedAna, 2*hour)},
+		{
+			fact:    "another key for a used token",
+			command: after(another, ana, usedAna),
+			code:    store.CodeDenied,
+			says:    "token t1 was already used at 2026-01-05T10:",
+		},
+		{
+			fact:    "an expired token",
+			command: after(usedAna, ana, hour),
+			code:    store.CodeDenied,
+			says:    "token t1 expired at 2026-01-05T11:00:00Z",
+		},
+		{
+			fact:    "a revoked token",
+			command: after(usedAna, ana, revoked),
+			code:    store.CodeDenied,
+			says:    "token t1 was revoked at",
+		},
+		{
+			fact:    "an unknown token",
+			command: after(usedAna),
+			code:    store.CodeDenied,
+			says:    "token t1 is not known to this cluster",
+		},
+		{
+			fact:    "a token of another name",
+			command: after(use("t1", "k", "a1", "operator", "bob"), ana),
+			code:    store.CodeInternal,
+			says:    "token t1 is for operator/ana, but the certificate is for operator/bob",
+		},
+		{
+			fact:    "a token of another role",
+			command: after(use("t1", "k", "a1", "admin", "ana"), ana),
+			code:    store.CodeInternal,
+			says:    "token t1 is for operator/ana",
+		},
+		{
+			fact:    "a name that was taken meanwhile",
+			command: after(use("t9", "k", "a2", "operator", "ana"), ana, oneUse("t9", "operator", "ana"), usedAna),
+			code:    store.CodeExists,
+			says:    `name "ana" is already in use`,
+		},
+		{
+			fact:    "a node's name that was taken meanwhile",
+			command: after(usedN1, n1, cert("c1", "n1", "id1")),
+			code:    store.CodeExists,
+			says:    `a node named "n1"`,
+		},
+		{
+			fact:    "a node ID that is in use",
+			command: after(stolen, n1, usedN1, oneUse("t3", "node", "n3")),
+			code:    store.CodeExists,
+			says:    `node ID id-n1 is already used by node "n1"`,
+		},
+		{
+			fact: "a node that was removed",
+			command: after(stolen, n1, usedN1, oneUse("t3", "node", "n3"),
+				mutation.Revoke{NodeID: "id-n1", Why: "removed by unix/0"}),
+			code: store.CodeDenied,
+			says: "was removed from this cluster",
+		},
+		{
+			fact:    "a serial is issued once",
+			command: after(use("t9", "k", "a1", "operator", "bob"), ana, usedAna, oneUse("t9", "operator", "bob")),
+			code:    store.CodeExists,
+			says:    "certificate a1 already exists",
+		},
+		{
+			fact: "a tenant that is gone",
+			command: func(w *world) []mutation.Mutation {
+				ms := after(use("t9", "k", "a1", "reader", "ci"), bound(oneUse("t9", "reader", "ci"), "globex"))(w)
+				w.must(w.delete(mutation.TenantDelete, "globex", "", 0))
+				return ms
+			},
+			code: store.CodeDenied,
+			says: "token t9 was revoked at",
+		},
 
-		{"a new token prunes tokens used a day ago", after(func() mutation.Token { v := oneUse("t9", "node", "n9"); v.ExpiresAt += 2 * day; return v }(), ana, usedAna, n1, day), "", "", path + " system/tokens/t9.json", ""},
-		{"an enrollment prunes tokens that expired a day ago", after(func() mutation.Enrol { v := use("t9", "k", "a9", "node", "n9"); return v }(),
-			ana, func() mutation.Token { v := oneUse("t9", "node", "n9"); v.ExpiresAt += 3 * day; return v }(), day+2*hour), "", "", path + " system/tokens/t9.json " + CertPath("a9"), ""},
-		{"a refused enrollment prunes nothing", after(use("t9", "k", "a9", "node", "n9"), ana, day+2*hour), store.CodeDenied, "not known", "", ""},
+		{
+			fact:    "a new token prunes tokens used a day ago",
+			command: after(extended(oneUse("t9", "node", "n9"), 2*day), ana, usedAna, n1, day),
+			changes: path + " system/tokens/t9.json",
+		},
+		{
+			fact: "an enrollment prunes tokens that expired a day ago",
+			command: after(use("t9", "k", "a9", "node", "n9"),
+				ana, extended(oneUse("t9", "node", "n9"), 3*day), day+2*hour),
+			changes: path + " system/tokens/t9.json " + CertPath("a9"),
+		},
+		{
+			fact:    "a refused enrollment prunes nothing",
+			command: after(use("t9", "k", "a9", "node", "n9"), ana, day+2*hour),
+			code:    store.CodeDenied,
+			says:    "not known",
+		},
 	})
 }
 
@@ -138,11 +270,11 @@ func TestEnrollmentTokenCountIsBounded(t *testing.T) {
 		w.fatal(w.tx.PutSystem(TokenPath(id), mutation.TokenRecord{Token: oneUse(id, "operator", id)}))
 	}
 	w.must(w.system(mutation.SysToken, oneUse("last", "operator", "last")))
-	more := w.system(mutation.SysToken, func() mutation.Token { v := oneUse("more", "operator", "more"); v.ExpiresAt += 48 * hour; return v }())
+	more := w.system(mutation.SysToken, extended(oneUse("more", "operator", "more"), 48*hour))
 	res := w.do(more)
-	if res.Refusal == nil || res.Refusal.Code != store.CodeRefused || !strings.Contains(res.Refusal.Message, "reached its limit of 1000 tokens") {
-		t.Fatalf("one more: %v", res.Refusal)
-	}
+	require.NotNil(t, res.Refusal, "one more token must be refused")
+	require.Equal(t, store.CodeRefused, res.Refusal.Code, "code of %v", res.Refusal)
+	require.Contains(t, res.Refusal.Message, "reached its limit of 1000 tokens")
 	w.now = begin + hour + store.Time(0).Add(TokenMemory)
 	w.must(more)
 	var left []string
@@ -163,7 +295,15 @@ func TestUsedTokenRecordsTheIssuedCertificate(t *testing.T) {
 	w.must(w.system(mutation.SysEnrol, use("t1", "key-a", "a1", "operator", "ana")))
 	w.restart()
 	var got mutation.TokenRecord
-	want := mutation.TokenRecord{Token: oneUse("t1", "operator", "ana"), CreatedAt: made, CreatedBy: actor, UsedAt: w.now, PublicKey: "key-a", Serial: "a1", PEM: "certificate a1"}
+	want := mutation.TokenRecord{
+		Token:     oneUse("t1", "operator", "ana"),
+		CreatedAt: made,
+		CreatedBy: actor,
+		UsedAt:    w.now,
+		PublicKey: "key-a",
+		Serial:    "a1",
+		PEM:       "certificate a1",
+	}
 	if !w.tx.System(TokenPath("t1"), &got) || got != want {
 		t.Errorf("the record is %+v, want %+v", got, want)
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -57,9 +59,10 @@ func TestRestoreRecreatesAnArchivedClient(t *testing.T) {
 		t.Errorf("brought back: %s", got)
 	}
 	is := w.client("acme", "api")
-	if is.UID != was.UID || is.Secrets[0].Hash != was.Secrets[0].Hash || is.CreatedAt != was.CreatedAt || is.Applied == nil {
-		t.Errorf("the client was\n%+v\nand is\n%+v", was, is)
-	}
+	assert.Equal(t, was.UID, is.UID)
+	assert.Equal(t, was.Secrets[0].Hash, is.Secrets[0].Hash)
+	assert.Equal(t, was.CreatedAt, is.CreatedAt, "CreatedAt")
+	assert.NotNil(t, is.Applied, "Applied")
 	if p := w.applyWanted(mine, back); len(p.Objects) != 0 {
 		t.Errorf("a second time: %s", summary(p))
 	}

@@ -57,28 +57,31 @@ func BenchmarkNew(b *testing.B) {
 	b.Run("validate", func(b *testing.B) {
 		for b.Loop() {
 			if refusal := applier.CheckDocuments(empty, command, docs); refusal != nil {
-				b.Fatal(refusal)
+				b.Fatalf("CheckDocuments refused the change: %v", refusal)
 			}
 		}
 	})
 	b.Run("check", func(b *testing.B) {
 		for b.Loop() {
 			if r := applier.Check(empty, command); r.Refusal != nil {
-				b.Fatal(r.Refusal)
+				b.Fatalf("Check refused the change: %v", r.Refusal)
 			}
 		}
 	})
 
 	tx := empty.Overlay()
 	if r := applier.Apply(tx, 1, command); r.Refusal != nil {
-		b.Fatal(r.Refusal)
+		b.Fatalf("Apply refused the change: %v", r.Refusal)
 	}
 	full, _ := tx.Freeze(1, 1)
 	b.Run("unchanged", func(b *testing.B) {
 		for b.Loop() {
 			p, err := New(full, wanted, mine, s)
-			if err != nil || len(p.Objects) > 0 {
-				b.Fatal(len(p.Objects), err)
+			if err != nil {
+				b.Fatal(err)
+			}
+			if len(p.Objects) > 0 {
+				b.Fatalf("the plan has %d objects, want none", len(p.Objects))
 			}
 		}
 	})
@@ -86,8 +89,11 @@ func BenchmarkNew(b *testing.B) {
 		tenants := slices.DeleteFunc(slices.Clone(wanted), func(w Wanted) bool { return w.Kind != "tenant" })
 		for b.Loop() {
 			p, err := New(full, tenants, mine, s)
-			if err != nil || p.LeftTotal != len(wanted)-len(tenants) {
-				b.Fatal(p.LeftTotal, err)
+			if err != nil {
+				b.Fatal(err)
+			}
+			if want := len(wanted) - len(tenants); p.LeftTotal != want {
+				b.Fatalf("LeftTotal = %d, want %d", p.LeftTotal, want)
 			}
 		}
 	})

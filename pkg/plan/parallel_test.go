@@ -2,10 +2,12 @@ package plan
 
 import (
 	"encoding/json"
-	"errors"
 	"reflect"
 	"runtime"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -39,7 +41,7 @@ func TestPlanDoesNotDependOnGOMAXPROCS(t *testing.T) {
 	_, first := plan(1, faulty)
 	_, second := plan(4, faulty)
 	var refusal *store.Error
-	if !errors.As(first, &refusal) || len(refusal.Fields) != maxFieldErrors || !reflect.DeepEqual(first, second) {
-		t.Errorf("the errors are\n%v\nand with four processors\n%v", first, second)
-	}
+	require.ErrorAs(t, first, &refusal)
+	assert.Len(t, refusal.Fields, maxFieldErrors)
+	assert.Equal(t, first, second, "errors with one processor and with four")
 }

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -102,7 +105,7 @@ func (w *world) execute(p *Plan) {
 	result := applier.Apply(tx, w.img.Index+1, &mutation.Command{Op: "apply", Actor: "operator/ana", Time: w.source.now, Level: 2,
 		Mutations: []mutation.Mutation{{Kind: mutation.SysChange, Payload: payload}}})
 	if result.Refusal != nil {
-		w.t.Fatal(result.Refusal)
+		w.t.Fatalf("the planned change was refused: %v", result.Refusal)
 	}
 	w.img, _ = tx.Freeze(w.img.Index+1, 1)
 }
@@ -212,9 +215,9 @@ func TestNestedFieldsAreManagedIndividually(t *testing.T) {
 	w.apply(mine, `tenant/acme {"labels":{"env":"prod","team":"a"},"token_policy":{"access_token_ttl":"5m","id_token_ttl":"2h"},"settings":{"mail":{"host":"a","port":1},"x":1}}`)
 	w.apply(Options{Owner: "default"}, `tenant/acme {"labels":{"env":"test"},"token_policy":{"access_token_ttl":"5m"},"settings":{"mail":{"host":"b"}}}`)
 	tenant := w.img.Get(store.TenantPath("acme")).Head.(*store.Tenant)
-	if fmt.Sprint(tenant.Labels) != "map[env:test]" || tenant.TokenPolicy.IDTokenTTL.String() != "1h" || tenant.TokenPolicy.AccessTokenTTL.String() != "5m" {
-		t.Errorf("labels %v, policy %+v", tenant.Labels, tenant.TokenPolicy)
-	}
+	assert.Equal(t, map[string]string{"env": "test"}, tenant.Labels)
+	assert.Equal(t, "1h", tenant.TokenPolicy.IDTokenTTL.String(), "id_token_ttl")
+	assert.Equal(t, "5m", tenant.TokenPolicy.AccessTokenTTL.String(), "access_token_ttl")
 	if got := fmt.Sprintf("%s %d", tenant.Settings["mail"], len(tenant.Settings)); strings.Join(strings.Fields(got), "") != `{"host":"b"}1` {
 		t.Errorf("settings %s", got)
 	}
@@ -247,15 +250,16 @@ func TestApplyAdoptsAnUnmanagedObject(t *testing.T) {
 	if got := summary(w.apply(mine, web)); got != "=client/acme/web" {
 		t.Errorf("the first apply: %s", got)
 	}
-	if c := w.client("acme", "web"); c.Description != "x" || c.Applied.Owner != "default" || !slices.Contains(c.Applied.Fields, "client_name") {
-		t.Errorf("%+v", c)
-	}
+	adopted := w.client("acme", "web")
+	assert.Equal(t, "x", adopted.Description)
+	assert.Equal(t, "default", adopted.Applied.Owner)
+	assert.Contains(t, adopted.Applied.Fields, "client_name")
 
 	// Another owner gets an error that names the current owner.
 	_, err = New(w.img, wanted(t, web), Options{Owner: "portal"}, w.source)
-	if !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), `"default"`) || !strings.Contains(err.Error(), `"portal"`) {
-		t.Errorf("another owner: %v", err)
-	}
+	assert.ErrorIs(t, err, store.ErrInvalid)
+	assert.ErrorContains(t, err, `"default"`)
+	assert.ErrorContains(t, err, `"portal"`)
 	if got := summary(w.apply(Options{Owner: "portal", TakeOver: true}, web)); got != "=client/acme/web" {
 		t.Errorf("taken over: %s", got)
 	}
@@ -286,9 +290,9 @@ func TestApplyRotatesOnlyAChangedSecret(t *testing.T) {
 	w := newWorld(t)
 	api := `client/acme/api {"grant_types":["client_credentials"]}`
 	p, err := New(w.img, wanted(t, acme, api), mine, w.source)
-	if err != nil || !slices.ContainsFunc(p.Objects, func(o Object) bool { return o.Name == "client/acme/api" && o.NeedsSecret }) {
-		t.Fatalf("%+v, %v", p, err)
-	}
+	require.NoError(t, err)
+	needsSecret := func(o Object) bool { return o.Name == "client/acme/api" && o.NeedsSecret }
+	require.True(t, slices.ContainsFunc(p.Objects, needsSecret), "client/acme/api must need a secret: %+v", p.Objects)
 
 	with := func(secret string) *Plan {
 		all := wanted(t, acme, api)
@@ -308,18 +312,20 @@ func TestApplyRotatesOnlyAChangedSecret(t *testing.T) {
 	if got := summary(p); got != "~client/acme/api(client_secret)" || strings.Contains(fmt.Sprintf("%s", p.Objects[0].Fields), "second") {
 		t.Errorf("another secret: %s, %+v", got, p.Objects)
 	}
-	if s := w.client("acme", "api").Secrets; len(s) != 2 || s[0].State != store.SecretActive || s[1].ExpiresAt == 0 {
-		t.Errorf("the secrets are %+v", s)
-	}
+	secrets := w.client("acme", "api").Secrets
+	require.Len(t, secrets, 2)
+	assert.Equal(t, store.SecretActive, secrets[0].State)
+	assert.NotZero(t, secrets[1].ExpiresAt, "expiry of the old secret")
 
 	// Reverting to the old secret makes it active again, so it no longer expires.
 	p = with("first")
 	if got := fmt.Sprintf("%s %+v", summary(p), p.Objects); !strings.HasPrefix(got, "~client/acme/api(client_secret) ") || !strings.Contains(got, "s1 becomes active again") {
 		t.Errorf("the old secret again: %s", got)
 	}
-	if s := w.client("acme", "api").Secrets; len(s) != 2 || s[0].Hash != "$plain$first" || s[0].ExpiresAt != 0 {
-		t.Errorf("the secrets are %+v", s)
-	}
+	secrets = w.client("acme", "api").Secrets
+	require.Len(t, secrets, 2)
+	assert.Equal(t, "$plain$first", secrets[0].Hash)
+	assert.Zero(t, secrets[0].ExpiresAt, "expiry of the reactivated secret")
 }
 
 func TestPlanReportsErrorsOfAllManifests(t *testing.T) {
@@ -350,9 +356,9 @@ func TestDiffListsAddedAndRemovedItems(t *testing.T) {
 	w.apply(mine, acme, web)
 	p := w.apply(mine, strings.Replace(web, `"https://a.example/cb"`, `"https://b.example/cb"`, 1))
 	f := p.Objects[0].Fields[0]
-	if f.Path != "redirect_uris" || fmt.Sprintf("%s %s", f.Added, f.Removed) != `["https://b.example/cb"] ["https://a.example/cb"]` {
-		t.Errorf("%+v", f)
-	}
+	assert.Equal(t, "redirect_uris", f.Path)
+	assert.Equal(t, `["https://b.example/cb"]`, fmt.Sprintf("%s", f.Added), "added")
+	assert.Equal(t, `["https://a.example/cb"]`, fmt.Sprintf("%s", f.Removed), "removed")
 }
 
 // A diff without the secret files sends only empty placeholders. It reveals nothing
@@ -377,7 +383,7 @@ func TestErrorListCountsEscapedBytes(t *testing.T) {
 		p.addError(store.Ref{Kind: "tenant", Tenant: "acme"}, "issuer", "%s", strings.Repeat("&", 400))
 	}
 	sent, err := json.Marshal(p.validationError())
-	if err != nil || len(sent) < maxFieldErrorBytes/2 || len(sent) > maxFieldErrorBytes+100 {
-		t.Errorf("the error takes %d bytes (%v), want about %d", len(sent), err, maxFieldErrorBytes)
-	}
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, len(sent), maxFieldErrorBytes/2, "bytes of the error")
+	assert.LessOrEqual(t, len(sent), maxFieldErrorBytes+100, "bytes of the error")
 }

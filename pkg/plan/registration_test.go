@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -78,9 +80,11 @@ func TestPartialRestoreOfALabelKeepsWhatReadersAllow(t *testing.T) {
 		w.editWeb(c.level, func(web *store.Client) { web.Labels, web.UpdatedBy = map[string]string{"team": "web"}, c.updatedBy })
 
 		restored := w.restoreWeb(archive)
-		if !slices.Equal(restored.LockedFields, c.want) || restored.RegistrationTokenHash == "" || restored.UpdatedBy != w.source.Meta().UpdatedBy {
-			t.Errorf("%+v: got %s", c, store.Encode(restored))
+		if !slices.Equal(restored.LockedFields, c.want) {
+			t.Errorf("%+v: LockedFields = %q, want %q", c, restored.LockedFields, c.want)
 		}
+		assert.NotEmpty(t, restored.RegistrationTokenHash, "%+v: RegistrationTokenHash", c)
+		assert.Equal(t, w.source.Meta().UpdatedBy, restored.UpdatedBy, "%+v: UpdatedBy", c)
 	}
 }
 

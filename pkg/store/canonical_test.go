@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const sampleUID = "0198f0c2-6a1e-7c3b-9a55-0d1f5b7d2f10"
@@ -176,8 +179,9 @@ func TestCanonicalForm(t *testing.T) {
 	}
 	for _, doc := range []any{&Tenant{}, &Client{}, &Keyset{}, &JWKS{}} {
 		for _, line := range strings.Split(string(Encode(doc)), "\n") {
-			if strings.HasSuffix(line, "null,") && !strings.Contains(line, "_at\"") && !strings.Contains(line, `"jwks"`) {
-				t.Errorf("an empty %T has the line %s", doc, line)
+			nullable := strings.Contains(line, "_at\"") || strings.Contains(line, `"jwks"`)
+			if strings.HasSuffix(line, "null,") && !nullable {
+				t.Errorf("an empty %T has the line %s, want null only for times and jwks", doc, line)
 			}
 		}
 	}
@@ -321,9 +325,11 @@ func TestDecodeDocRejectsInvalidDocuments(t *testing.T) {
 		{"a turned direction", sp, edit(scope, "Read", "\u202e"), "control character U+202E"},
 	} {
 		doc, err := DecodeDoc(c.path, c.b)
-		if doc != nil || !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: DecodeDoc = %v, %v, want a refusal with %q", c.fact, doc, err, c.want)
+		if doc != nil {
+			t.Errorf("%s: DecodeDoc returned %v, want no document", c.fact, doc)
 		}
+		assert.ErrorIs(t, err, ErrInvalid, c.fact)
+		assert.ErrorContains(t, err, c.want, c.fact)
 	}
 }
 
@@ -360,8 +366,10 @@ func FuzzDecodeDoc(f *testing.F) {
 		doc, err := DecodeDoc(path, b)
 		if err != nil {
 			var e *Error
-			if !errors.As(err, &e) || e == nil || doc != nil {
-				t.Fatalf("DecodeDoc = %v, %#v", doc, err)
+			require.ErrorAs(t, err, &e)
+			require.NotNil(t, e)
+			if doc != nil {
+				t.Fatalf("DecodeDoc returned %v with the error %v, want no document", doc, err)
 			}
 			return
 		}
@@ -369,8 +377,9 @@ func FuzzDecodeDoc(f *testing.F) {
 			t.Fatalf("DecodeDoc(%s) accepts what Encode does not write:\n%s", path, b)
 		}
 		shown, err := View(b)
-		if err != nil || bytes.Contains(shown, []byte(`"ciphertext"`)) && !bytes.Contains(b, []byte(`ciphertext\"`)) && strings.HasPrefix(path, "keys/") {
-			t.Fatalf("View(%s) = %s, %v", path, shown, err)
+		require.NoError(t, err, "View(%s)", path)
+		if strings.HasPrefix(path, "keys/") && !bytes.Contains(b, []byte(`ciphertext\"`)) {
+			require.NotContains(t, string(shown), `"ciphertext"`, "View(%s)", path)
 		}
 	})
 }

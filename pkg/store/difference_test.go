@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // FuzzCompacted checks that compacted matches json.Compact.
@@ -43,9 +46,10 @@ func TestDiffOfANewDocumentListsTheGivenFields(t *testing.T) {
 
 func TestDifferenceListsEachFieldOfARotation(t *testing.T) {
 	fields, err := Difference([]byte(`{"keys":[]}`), []byte(`{"keys":[],"rotation":{"kid":"k","effective_at":"2026-06-01T00:00:00Z"}}`))
-	if err != nil || len(fields) != 2 || fields[0].Path != "rotation.effective_at" || fields[1].Path != "rotation.kid" {
-		t.Errorf("got %v, %v", fields, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, fields, 2)
+	assert.Equal(t, "rotation.effective_at", fields[0].Path)
+	assert.Equal(t, "rotation.kid", fields[1].Path)
 }
 
 func TestDifferenceShowsNoSecrets(t *testing.T) {

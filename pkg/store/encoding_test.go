@@ -8,6 +8,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // wantFault checks that err is an *Error with a field error that starts with want. If
@@ -21,8 +24,10 @@ func wantFault(t *testing.T, fact string, err error, want string) {
 		return
 	}
 	var e *Error
-	if !errors.As(err, &e) || e == nil || e.Code != CodeInvalid {
-		t.Errorf("%s: err = %v, want an invalid %q", fact, err, want)
+	if !assert.ErrorAs(t, err, &e, "%s: want an invalid %q", fact, want) || !assert.NotNil(t, e, fact) {
+		return
+	}
+	if !assert.Equal(t, CodeInvalid, e.Code, "%s: code of %v", fact, err) {
 		return
 	}
 	for _, f := range e.Fields {
@@ -176,9 +181,11 @@ func TestCloneDocMakesADeepCopy(t *testing.T) {
 	if ks.Keys[0].PrivateKey.Enc != "A256GCM" {
 		t.Error("a change of the clone's sealed key shows in the original")
 	}
-	if empty := cloneDoc(&Client{}); empty.Scopes == nil || empty.Labels == nil || empty.Settings == nil || empty.JWKS != nil {
-		t.Errorf("the clone of an empty client has nil lists or maps: %+v", empty)
-	}
+	empty := cloneDoc(&Client{})
+	assert.NotNil(t, empty.Scopes, "Scopes of an empty client's clone")
+	assert.NotNil(t, empty.Labels, "Labels of an empty client's clone")
+	assert.NotNil(t, empty.Settings, "Settings of an empty client's clone")
+	assert.Nil(t, empty.JWKS, "JWKS of an empty client's clone")
 }
 
 func FuzzForm(f *testing.F) {
@@ -198,9 +205,9 @@ func FuzzForm(f *testing.F) {
 			}
 			if err != nil {
 				var e *Error
-				if !errors.As(err, &e) || e == nil || len(e.Fields) == 0 {
-					t.Fatalf("%q: err = %#v", patch, err)
-				}
+				require.ErrorAs(t, err, &e, "patch %q", patch)
+				require.NotNil(t, e, "patch %q", patch)
+				require.NotEmpty(t, e.Fields, "field errors of %v for the patch %q", err, patch)
 				continue
 			}
 			c.UID, c.Meta = sampleUID, sampleMeta()

@@ -4,14 +4,18 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestErrorfWrapsACauseThatIsNeverEncoded(t *testing.T) {
 	cause := errors.New("cause")
 	err := Errorf(CodeDenied, "rejected%.0w", cause).WithHint("retry")
-	if !errors.Is(err, cause) || !errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) {
-		t.Errorf("%#v must match exactly its cause and its code", err)
-	}
+	require.NotNil(t, err)
+	assert.ErrorIs(t, err, cause)
+	assert.ErrorIs(t, err, ErrDenied)
+	assert.NotErrorIs(t, err, ErrInvalid)
 	if errors.Is(Errorf(CodeDenied, "%v", cause), cause) {
 		t.Error("an error that is only printed is wrapped")
 	}

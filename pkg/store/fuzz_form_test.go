@@ -3,11 +3,14 @@ package store
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
@@ -50,8 +53,10 @@ func FuzzPatch(f *testing.F) {
 func completed(t *testing.T, patch []byte, err error) bool {
 	t.Helper()
 	var e *Error
-	if err != nil && (!errors.As(err, &e) || e == nil || len(e.Fields) == 0) {
-		t.Fatalf("%q: err = %#v", patch, err)
+	if err != nil {
+		require.ErrorAs(t, err, &e, "patch %q", patch)
+		require.NotNil(t, e, "patch %q", patch)
+		require.NotEmpty(t, e.Fields, "field errors of %v for the patch %q", err, patch)
 	}
 	return err == nil
 }
@@ -105,8 +110,14 @@ func FuzzAmend(f *testing.F) {
 			t.Fatalf("%q amended by %q=%q is %q", patch, path, value, out)
 		}
 		in := slices.ContainsFunc(got.Items, func(x *jsontree.Node) bool { return bytes.Equal(canonicalJSON(x), canonicalJSON(want)) })
-		if how%3 == 0 && !bytes.Equal(canonicalJSON(got), canonicalJSON(want)) || how%3 == 1 && !in || how%3 == 2 && in {
-			t.Fatalf("%q amended by %q=%q is %q", patch, path, value, out)
+		amended := fmt.Sprintf("%q amended by %q=%q is %q", patch, path, value, out)
+		switch how % 3 {
+		case 0:
+			require.Equal(t, string(canonicalJSON(want)), string(canonicalJSON(got)), amended)
+		case 1:
+			require.True(t, in, "%s, want the element added", amended)
+		case 2:
+			require.False(t, in, "%s, want the element removed", amended)
 		}
 	})
 }
@@ -118,9 +129,11 @@ func FuzzTimes(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		if d, err := ParseDuration(s); err == nil {
-			if again, err := ParseDuration(d.String()); again != d || err != nil || d < 0 || d > maxDuration {
-				t.Errorf("%q is read as %d, written as %q, read again as %d, %v", s, d, d, again, err)
-			}
+			again, err := ParseDuration(d.String())
+			assert.NoError(t, err, "%q is written as %q", s, d)
+			assert.Equal(t, d, again, "%q is written as %q, and read again", s, d)
+			assert.GreaterOrEqual(t, d, Duration(0), "ParseDuration(%q)", s)
+			assert.LessOrEqual(t, d, Duration(maxDuration), "ParseDuration(%q)", s)
 		}
 		quoted, _ := json.Marshal(s)
 		var at, again Time
@@ -128,9 +141,9 @@ func FuzzTimes(f *testing.F) {
 			return
 		}
 		b, err := at.MarshalJSON()
-		if err != nil || again.UnmarshalJSON(b) != nil || again != at {
-			t.Errorf("%q is read as %d (%s), written as %s, read again as %d, %v", s, at, time.UnixMicro(int64(at)), b, again, err)
-		}
+		require.NoError(t, err, "%q is read as %d (%s)", s, at, time.UnixMicro(int64(at)))
+		require.NoError(t, again.UnmarshalJSON(b), "%q is written as %s", s, b)
+		assert.Equal(t, at, again, "%q is written as %s, and read again", s, b)
 	})
 }
 

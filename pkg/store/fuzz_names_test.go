@@ -3,6 +3,8 @@ package store
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // FuzzNames checks that each name has exactly one file name, which is safe and is
@@ -19,8 +21,11 @@ func FuzzNames(f *testing.F) {
 				t.Fatalf("EscapeName(%q) = %q, which is not safe", name, file)
 			}
 			back, err := UnescapeName(file)
-			if legal := name != "" && len(file) <= 3*maxName; legal != (err == nil) || legal && back != name {
-				t.Fatalf("UnescapeName(%q) = %q, %v, want %q", file, back, err, name)
+			if legal := name != "" && len(file) <= 3*maxName; legal {
+				require.NoError(t, err, "UnescapeName(%q)", file)
+				require.Equal(t, name, back, "UnescapeName(%q)", file)
+			} else {
+				require.Error(t, err, "UnescapeName(%q) = %q", file, back)
 			}
 			if CheckClientID(name) == nil || CheckScopeName(name) == nil {
 				if n := len(file + ".json"); err != nil || n > 255 {

@@ -1,11 +1,14 @@
 package store
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // FuzzURIs compares URI validation with a second parser that splits the text as a
@@ -19,9 +22,14 @@ func FuzzURIs(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		if path, usual := plainHTTPS(s); usual {
-			if u, err := parseURI(s); err != nil || checkHTTP(u) != nil || u.Path != path || s != "https://"+u.Host+path || u.Host != strings.ToLower(u.Host) || u.Port() != "" {
-				t.Fatalf("%q is taken to be usual, with the path %q; net/url says %+v, %v", s, path, u, err)
-			}
+			u, err := parseURI(s)
+			plain := fmt.Sprintf("plainHTTPS accepts %q", s)
+			require.NoError(t, err, plain)
+			require.NoError(t, checkHTTP(u), plain)
+			require.Equal(t, u.Path, path, plain)
+			require.Equal(t, "https://"+u.Host+path, s, plain)
+			require.Equal(t, strings.ToLower(u.Host), u.Host, plain)
+			require.Empty(t, u.Port(), plain)
 		}
 		for _, c := range []struct {
 			rule string
@@ -53,21 +61,26 @@ func plain(t *testing.T, rule, s string) {
 		scheme = strings.ToLower(scheme)
 	}
 	u, err := url.Parse(s)
-	if err != nil || u.Scheme != scheme || u.Host != authority || u.User != nil {
-		t.Fatalf("accepted as a %s: %q, of which net/url says %+v, %v", rule, s, u, err)
-	}
-	if again, err := url.Parse(u.String()); err != nil || again.Host != u.Host || again.Scheme != u.Scheme {
-		t.Fatalf("accepted as a %s: %q, which is another one when net/url writes it: %q", rule, s, u)
-	}
-	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || r == '\\' }) || strings.Contains(authority, "@") || strings.Contains(authority, "%") {
-		t.Fatalf("accepted as a %s: %q", rule, s)
-	}
+	accepted := fmt.Sprintf("%q was accepted as a %s", s, rule)
+	require.NoError(t, err, accepted)
+	require.Equal(t, scheme, u.Scheme, accepted)
+	require.Equal(t, authority, u.Host, accepted)
+	require.Nil(t, u.User, accepted)
+	again, err := url.Parse(u.String())
+	require.NoError(t, err, "%s, and net/url writes it as %q", accepted, u)
+	require.Equal(t, u.Host, again.Host, "%s, and net/url writes it as %q", accepted, u)
+	require.Equal(t, u.Scheme, again.Scheme, "%s, and net/url writes it as %q", accepted, u)
+	unsafe := func(r rune) bool { return r <= ' ' || r > '~' || r == '\\' }
+	require.False(t, strings.ContainsFunc(s, unsafe), "%s, but has an unsafe character", accepted)
+	require.NotContains(t, authority, "@", accepted)
+	require.NotContains(t, authority, "%", accepted)
 	host := authority
 	if i := strings.LastIndexByte(authority, ':'); i > strings.LastIndexByte(authority, ']') {
 		host = authority[:i]
-		if port, err := strconv.Atoi(authority[i+1:]); err != nil || port < 1 || port > 65535 {
-			t.Fatalf("accepted as a %s: %q with the port %q", rule, s, authority[i+1:])
-		}
+		port, err := strconv.Atoi(authority[i+1:])
+		require.NoError(t, err, accepted)
+		require.GreaterOrEqual(t, port, 1, accepted)
+		require.LessOrEqual(t, port, 65535, accepted)
 	}
 	switch loopback := slices.Contains([]string{"127.0.0.1", "localhost", "[::1]"}, host); {
 	case scheme == "https" && host != "":

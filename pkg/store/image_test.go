@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/tidwall/btree"
 )
 
@@ -243,9 +245,11 @@ func TestIndexesMatchARebuiltState(t *testing.T) {
 			tx.del(path)
 		}
 	}
-	if tx.Counts().Clients == 0 || treesOf(&tx.state).expiries.Len() == 0 || treesOf(&tx.state).issuers.Len() == 0 || treesOf(&tx.state).scopeUses.Len() == 0 {
-		t.Fatalf("nothing is left to compare: %+v", tx.Counts())
-	}
+	// The comparison below needs something in each index.
+	require.NotZero(t, tx.Counts().Clients, "clients")
+	require.NotZero(t, treesOf(&tx.state).expiries.Len(), "expiries")
+	require.NotZero(t, treesOf(&tx.state).issuers.Len(), "issuers")
+	require.NotZero(t, treesOf(&tx.state).scopeUses.Len(), "scope uses")
 	again := NewImage().Begin()
 	issuers := map[string]int{}
 	for d := range tx.Scan("") {
@@ -307,9 +311,10 @@ func TestNextExpiryReturnsTheEarliestKey(t *testing.T) {
 	}
 	next := func(wantSlug string, wantAt Time) {
 		t.Helper()
-		if slug, at, ok := tx.NextExpiry(); slug != wantSlug || at != wantAt || ok != (wantSlug != "") {
-			t.Errorf("NextExpiry = %q, %d, %v, want %q, %d", slug, at, ok, wantSlug, wantAt)
-		}
+		slug, at, ok := tx.NextExpiry()
+		assert.Equal(t, wantSlug, slug, "tenant of the next expiry")
+		assert.Equal(t, wantAt, at, "time of the next expiry")
+		assert.Equal(t, wantSlug != "", ok, "whether there is a next expiry")
 	}
 	next("", 0)
 	keyset("zeta")
@@ -333,18 +338,18 @@ func TestSystemDocumentsAreNeverPublished(t *testing.T) {
 		t.Fatal(err)
 	}
 	img, changed := tx.Freeze(2, 1)
-	if len(changed) != 0 || img.DataDigest() != data || img.StateDigest() == all {
-		t.Errorf("a system document: changed %v, data digest %s (was %s), state digest %s (was %s)", changed, img.DataDigest(), data, img.StateDigest(), all)
-	}
+	assert.Empty(t, changed, "paths to publish after a system document")
+	assert.Equal(t, data, img.DataDigest(), "a system document must not change the data digest")
+	assert.NotEqual(t, all, img.StateDigest(), "a system document must change the state digest")
 	tx.DeleteSystem("system/epoch.json")
 	tx.DeleteSystem("system/epoch.json")
 	if got := tx.StateDigest(); got != all {
 		t.Errorf("taken out again, the state digest is %s, want %s", got, all)
 	}
 	var v map[string]string
-	if !tx.System("system/cluster.json", &v) || v["cluster_id"] != "c1" || tx.System("system/none.json", &v) {
-		t.Errorf("System reads %v", v)
-	}
+	assert.True(t, tx.System("system/cluster.json", &v), "System must find cluster.json")
+	assert.Equal(t, "c1", v["cluster_id"])
+	assert.False(t, tx.System("system/none.json", &v), "System must not find none.json")
 }
 
 func TestEveryCounterIsInTheStateDigest(t *testing.T) {
@@ -396,9 +401,10 @@ func TestFrozenStatesAndOverlaysAreConcurrencySafe(t *testing.T) {
 		for d := range img.Scan("keys/") {
 			sum.add(documentDigest(d.Path, d.Bytes))
 		}
-		if sum != img.DataSum() || clients != img.Count("acme", "client") || len(slices.Collect(img.UsersOf("acme", "openid"))) < clients {
-			t.Errorf("image %d: %d clients (%d counted), digest %s, want %s", img.Index, clients, img.Count("acme", "client"), sum, img.DataDigest())
-		}
+		users := slices.Collect(img.UsersOf("acme", "openid"))
+		assert.Equal(t, sum, img.DataSum(), "digest of image %d", img.Index)
+		assert.Equal(t, clients, img.Count("acme", "client"), "clients of image %d", img.Index)
+		assert.GreaterOrEqual(t, len(users), clients, "users of openid in image %d", img.Index)
 	}
 	for range 2 {
 		beside(whole)
@@ -415,9 +421,9 @@ func TestFrozenStatesAndOverlaysAreConcurrencySafe(t *testing.T) {
 			rollback()
 			over.del(ClientPath("acme", "web"))
 			over.Remember(Record{ID: "mine", Time: 1 << 40})
-			if img.StateDigest() != before || img.Get(ClientPath("acme", "web")) == nil || img.Request("mine") != nil {
-				t.Errorf("image %d changed under its overlay", img.Index)
-			}
+			assert.Equal(t, before, img.StateDigest(), "digest of image %d under its overlay", img.Index)
+			assert.NotNil(t, img.Get(ClientPath("acme", "web")), "client of image %d under its overlay", img.Index)
+			assert.Nil(t, img.Request("mine"), "the overlay's request in image %d", img.Index)
 			whole(img)
 		})
 	}

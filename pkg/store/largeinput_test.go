@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/growth"
 )
 
@@ -23,9 +25,8 @@ func TestAddingElementsToAPatchTakesLinearTime(t *testing.T) {
 		return func() {
 			patch, err := Amend([]byte(`{"settings":{"list":["old",2,2]}}`), nil, set, add, remove)
 			var got struct{ Settings map[string]json.RawMessage }
-			if err != nil || json.Unmarshal(patch, &got) != nil {
-				t.Fatalf("%v: %.100s", err, patch)
-			}
+			require.NoError(t, err)
+			require.NoError(t, json.Unmarshal(patch, &got), "patch %.100s", patch)
 			if list := string(got.Settings["list"]); list != `["old",2,0,1]` {
 				t.Errorf("the list is %.100s", list)
 			}

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fullClient returns a client with every optional field set.
@@ -84,7 +86,8 @@ func TestOptionalFieldsRequireTheirLevel(t *testing.T) {
 		// are mutually exclusive, and workload, which a self-registered client cannot
 		// have and which has its own test.
 		value := full.FieldByIndex(f.index)
-		if absent(value) && !strings.HasPrefix(f.name, "tls_client_auth") && f.name != "workload" {
+		exempt := strings.HasPrefix(f.name, "tls_client_auth") || f.name == "workload"
+		if absent(value) && !exempt {
 			t.Errorf("the full client has no %s", f.name)
 		}
 		if absent(value) {
@@ -210,8 +213,10 @@ func TestClientEncryptionKeyValidation(t *testing.T) {
 		`{"kty":"oct","k":"AA"}`:                                   "private parameter",
 	} {
 		_, err := CompleteClient(nil, "acme", "web", []byte(`{"redirect_uris":["https://a.example/cb"],"jwks":{"keys":[`+jwk+`]}}`))
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %v, want %q", jwk, err, want)
+		if want == "" {
+			assert.NoError(t, err, jwk)
+		} else {
+			assert.ErrorContains(t, err, want, jwk)
 		}
 	}
 }
@@ -235,8 +240,11 @@ func TestMetadataRules(t *testing.T) {
 	} {
 		_, err := CompleteClient(nil, "acme", "web", []byte(strings.Replace(patch, "{", `{"redirect_uris":["https://a.example/cb"],`, 1)))
 		e, ok := err.(*Error)
-		if !ok || len(e.Fields) != 1 || e.Fields[0].Path != want {
-			t.Errorf("%s: %v, want one error at %s", patch, err, want)
+		if !assert.True(t, ok, "%s: got %v, want an *Error", patch, err) {
+			continue
+		}
+		if assert.Len(t, e.Fields, 1, patch) {
+			assert.Equal(t, want, e.Fields[0].Path, patch)
 		}
 	}
 }
@@ -244,22 +252,20 @@ func TestMetadataRules(t *testing.T) {
 // RFC 9864 names EdDSA with the Ed25519 curve "Ed25519".
 func TestEd25519IsAnAliasForEdDSA(t *testing.T) {
 	tenant, err := CompleteTenant(nil, []byte(`{"slug":"acme","key_policy":{"alg":"Ed25519"}}`))
-	if err != nil || tenant.KeyPolicy.Alg != "EdDSA" {
-		t.Errorf("%+v, %v", tenant, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "EdDSA", tenant.KeyPolicy.Alg)
 	tenant, err = CompleteTenant(nil, []byte(`{"slug":"acme","more_key_algs":["ES256","Ed25519"]}`))
-	if err != nil || fmt.Sprint(tenant.MoreKeyAlgs) != "[ES256 EdDSA]" {
-		t.Errorf("%+v, %v", tenant, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{"ES256", "EdDSA"}, tenant.MoreKeyAlgs)
 }
 
 // A default_max_age of zero differs from an unset one: it requires a new login
 // every time.
 func TestDefaultMaxAgeOfZeroIsKept(t *testing.T) {
 	c, err := CompleteClient(nil, "acme", "web", []byte(`{"redirect_uris":["https://a.example/cb"],"default_max_age":0}`))
-	if err != nil || c.DefaultMaxAge == nil || *c.DefaultMaxAge != 0 {
-		t.Fatalf("%+v, %v", c, err)
-	}
+	require.NoError(t, err)
+	require.NotNil(t, c.DefaultMaxAge, "DefaultMaxAge")
+	require.Zero(t, *c.DefaultMaxAge, "DefaultMaxAge")
 	if !bytes.Contains(Encode(c), []byte(`"default_max_age": 0,`)) {
 		t.Error("it is not written")
 	}
@@ -284,7 +290,7 @@ func TestKeysetSupportsAdditionalAlgorithms(t *testing.T) {
 	}
 	b := Encode(ks)
 	if _, err := DecodeDoc(KeysetPath("acme"), b); err != nil {
-		t.Errorf("%v\n%s", err, b)
+		t.Errorf("DecodeDoc = %v, want it to accept:\n%s", err, b)
 	}
 
 	set := JWKSOf(ks)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
@@ -124,8 +126,13 @@ func TestLoginHidesItsUpstreamWhileItRequiresFeatures(t *testing.T) {
 
 		guarded := step.requires != ""
 		level, _ := LevelOf(tenant)
-		if strings.Join(tenant.Login.Requires, " ") != step.requires || strings.Contains(string(stored), `"upstream"`) == guarded || (level == 6) != guarded {
-			t.Errorf("%s: got level %d for %s", step.patch, level, compactJSON(tenant.Login))
+		assert.Equal(t, step.requires, strings.Join(tenant.Login.Requires, " "), step.patch)
+		if guarded {
+			assert.NotContains(t, string(stored), `"upstream"`, step.patch)
+			assert.Equal(t, uint32(6), level, "%s: level", step.patch)
+		} else {
+			assert.Contains(t, string(stored), `"upstream"`, step.patch)
+			assert.NotEqual(t, uint32(6), level, "%s: level", step.patch)
 		}
 		shown, _ := View(stored)
 		if !strings.Contains(string(shown), `"upstream"`) || strings.Contains(string(shown), "guarded") {

@@ -3,6 +3,8 @@ package store
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestNameValidation(t *testing.T) {
@@ -185,8 +187,11 @@ func FuzzParsePath(f *testing.F) {
 			t.Fatalf("ParseRef(%q) = %+v, %v, want %+v", ref, again, err, ref)
 		}
 		for _, part := range strings.Split(path, "/") {
-			if part == "" || part[0] == '.' || len(part) >= 255 || strings.ToLower(part) != part && !strings.Contains(part, "%") {
-				t.Fatalf("ParsePath(%q) accepts the part %q", path, part)
+			require.NotEmpty(t, part, "ParsePath(%q) accepts an empty part", path)
+			require.NotEqual(t, byte('.'), part[0], "ParsePath(%q) accepts the hidden part %q", path, part)
+			require.Less(t, len(part), 255, "ParsePath(%q) accepts a long part", path)
+			if !strings.Contains(part, "%") {
+				require.Equal(t, strings.ToLower(part), part, "ParsePath(%q) accepts upper case", path)
 			}
 		}
 	})

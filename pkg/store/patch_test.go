@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
@@ -50,13 +53,15 @@ func TestNullsResetToDefaultsNotToZero(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !got.RequirePKCE || !got.Enabled || !reflect.DeepEqual(got.Scopes, []string{"openid"}) || got.ApplicationType != "web" || got.AccessTokenTTL != 0 {
-		t.Errorf("got %+v", got)
-	}
+	assert.True(t, got.RequirePKCE, "RequirePKCE")
+	assert.True(t, got.Enabled, "Enabled")
+	assert.Equal(t, []string{"openid"}, got.Scopes)
+	assert.Equal(t, "web", got.ApplicationType)
+	assert.Zero(t, got.AccessTokenTTL, "AccessTokenTTL")
 	again, err := CompleteClient(got, "acme", "web", []byte(`{"scopes": ["x"]}`))
-	if err != nil || defaultClient("a", "b").Scopes[0] != "openid" || again.Scopes[0] != "x" {
-		t.Errorf("the default was changed through a document: %v, %v", again, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "openid", defaultClient("a", "b").Scopes[0], "a document must not change the default")
+	assert.Equal(t, "x", again.Scopes[0])
 }
 
 func TestPatchRevision(t *testing.T) {
@@ -82,9 +87,9 @@ func TestPatchRevision(t *testing.T) {
 		{"given twice", `{"revision": 1, "revision": 2}`, 0, false, false},
 	} {
 		rev, given, err := PatchRevision([]byte(c.patch))
-		if rev != c.rev || given != c.given || (err == nil) != c.ok {
-			t.Errorf("%s: PatchRevision = %d, %t, %v, want %d, %t", c.fact, rev, given, err, c.rev, c.given)
-		}
+		assert.Equal(t, c.rev, rev, "%s: revision", c.fact)
+		assert.Equal(t, c.given, given, "%s: whether a revision is given", c.fact)
+		assert.Equal(t, c.ok, err == nil, "%s: whether the patch is accepted; error: %v", c.fact, err)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPropertiesDescribeFields(t *testing.T) {
@@ -35,16 +37,17 @@ func TestPropertiesDescribeFields(t *testing.T) {
 		{"client.secrets.hint", TypeString, false, "", true},
 	} {
 		p, there := all[c.path]
-		if !there || p.Type != c.kind || p.List != c.list || string(p.Default) != c.standard || p.ServerSet != c.server {
-			t.Errorf("%s: %+v", c.path, p)
+		if assert.True(t, there, "the property %s must exist", c.path) {
+			assert.Equal(t, c.kind, p.Type, "Type of %s", c.path)
+			assert.Equal(t, c.list, p.List, "List of %s", c.path)
+			assert.Equal(t, c.standard, string(p.Default), "Default of %s", c.path)
+			assert.Equal(t, c.server, p.ServerSet, "ServerSet of %s", c.path)
 		}
 	}
 }
 
 func TestPropertiesOfAnUnknownKindAreNil(t *testing.T) {
-	if p := Properties("user"); p != nil {
-		t.Errorf("%v", p)
-	}
+	assert.Nil(t, Properties("user"))
 }
 
 // A limit on a nonexistent path would silently have no effect.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestProviderFieldsNeedLevelFourAndSurviveARoundTrip(t *testing.T) {
@@ -68,9 +70,9 @@ func TestServerMetadataIsManagedPerField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := next.ServerMetadata; len(m) != 2 || string(m["manual"]) != "2" || string(m["object"]) != `{"b":2}` {
-		t.Errorf("got %s", m)
-	}
+	assert.Len(t, next.ServerMetadata, 2)
+	assert.Equal(t, "2", string(next.ServerMetadata["manual"]))
+	assert.Equal(t, `{"b":2}`, string(next.ServerMetadata["object"]))
 }
 
 func TestRedirectURIWithoutASlashNeedsLevelFour(t *testing.T) {

@@ -3,11 +3,13 @@ package store
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // remembered returns the IDs in the request table, in order.
@@ -48,9 +50,10 @@ func TestRequestRecordsExpireAfterTwentyMinutes(t *testing.T) {
 				t.Errorf("%s: Request(%q) found = %v", c.fact, id, got)
 			}
 		}
-		if got := tx.Counters(); got.Horizon != c.horizon || got.Sequence != 3 || got.Time != max(1500, 1000+c.later) {
-			t.Errorf("%s: counters %+v, want horizon %d, sequence 3", c.fact, got, c.horizon)
-		}
+		counters := tx.Counters()
+		assert.Equal(t, c.horizon, counters.Horizon, "%s: horizon", c.fact)
+		assert.Equal(t, uint64(3), counters.Sequence, "%s: sequence", c.fact)
+		assert.Equal(t, max(1500, 1000+c.later), counters.Time, "%s: time", c.fact)
 		var sum Digest
 		for r := range tx.Requests() {
 			sum.add(r.sum)
@@ -84,8 +87,9 @@ func TestRequestTableEvictsTheOldestWhenFull(t *testing.T) {
 	if n := tx.requests.Len(); n != MaxRequests {
 		t.Errorf("%d requests are remembered, want %d", n, MaxRequests)
 	}
-	if tx.Request("r0") != nil || tx.Request("r1") == nil || tx.Request("new") == nil || tx.Request(fmt.Sprintf("r%d", MaxRequests-1)) == nil {
-		t.Error("not the oldest one was forgotten, and it alone")
+	assert.Nil(t, tx.Request("r0"), "the oldest request must be forgotten")
+	for _, id := range []string{"r1", "new", fmt.Sprintf("r%d", MaxRequests-1)} {
+		assert.NotNil(t, tx.Request(id), "request %s must be remembered", id)
 	}
 	if got := tx.Counters(); got.Horizon <= at || got.Sequence != MaxRequests+1 {
 		t.Errorf("counters %+v, want the horizon above %d: the table no longer reaches back to that", got, at)
@@ -131,9 +135,12 @@ func TestLargeRequestRecordsAreTruncated(t *testing.T) {
 	tx := NewImage().Begin()
 	tx.Remember(Record{ID: "r", Time: 5, Names: names, Refusal: refusal})
 	r := tx.Request("r")
-	if len(r.Names) != maxRecordNames || r.Total != len(names) || r.Names[0] != names[0] || r.Refusal.Fields != nil || r.Refusal.Message != refusal.Message || r.Refusal.Hint != "see" {
-		t.Errorf("the record is %s", r.Line())
-	}
+	require.Len(t, r.Names, maxRecordNames)
+	assert.Equal(t, len(names), r.Total, "total of names")
+	assert.Equal(t, names[0], r.Names[0])
+	assert.Nil(t, r.Refusal.Fields)
+	assert.Equal(t, refusal.Message, r.Refusal.Message)
+	assert.Equal(t, "see", r.Refusal.Hint)
 	if len(refusal.Fields) != 1 || len(names) != 10_001 {
 		t.Error("the caller's refusal was changed")
 	}
@@ -174,8 +181,10 @@ func TestRecordLinesRoundTrip(t *testing.T) {
 	tx.Remember(Record{ID: "refused", Time: 7, Refusal: Errorf(CodeExists, "tenant %q\nexists", "ä").WithHint("see")})
 	again := NewImage().Begin()
 	for r := range tx.Requests() {
-		if read, ok := readPlainLine(r.Line()); ok != (r.Refusal == nil) || ok && read.Time != r.Time {
-			t.Errorf("%s: read at once = %v", r.Line(), ok)
+		plain, ok := readPlainLine(r.Line())
+		assert.Equal(t, r.Refusal == nil, ok, "whether readPlainLine accepts %s", r.Line())
+		if ok {
+			assert.Equal(t, r.Time, plain.Time, "time of %s", r.Line())
 		}
 		read, err := ReadRecord(r.Line())
 		if err != nil {
@@ -215,9 +224,10 @@ func TestRequestDigestsAreHex(t *testing.T) {
 		d[i] = byte(i * 7)
 	}
 	b, err := json.Marshal(d)
-	if err := errors.Join(err, json.Unmarshal(b, &again)); err != nil || again != d || len(b) != 66 {
-		t.Errorf("%s reads back as %x, %v", b, again, err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(b, &again), "read back %s", b)
+	assert.Equal(t, d, again)
+	assert.Len(t, string(b), 66)
 }
 
 func TestRequestLinesMatchesTheRecords(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
@@ -29,8 +31,10 @@ func TestRevokedAndExpiredSecretsAreRecognized(t *testing.T) {
 		{func(s Secret) bool { return s.Hash == "h3" }, ""},
 	} {
 		err := c.CheckEnded(100, tt.is)
-		if tt.says == "" && err != nil || tt.says != "" && (!errors.Is(err, ErrInvalid) || !strings.Contains(err.(*Error).Fields[0].Message, tt.says)) {
-			t.Errorf("%+v, want %q", err, tt.says)
+		if tt.says == "" {
+			assert.NoError(t, err, "an unknown secret")
+		} else if assert.ErrorIs(t, err, ErrInvalid, tt.says) {
+			assert.Contains(t, err.(*Error).Fields[0].Message, tt.says)
 		}
 	}
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestStagedDocumentsHaveNoEffectUntilCommitted(t *testing.T) {
@@ -33,9 +35,10 @@ func TestStagedDocumentsHaveNoEffectUntilCommitted(t *testing.T) {
 		t.Errorf("OpenStage = %+v", got)
 	}
 	_, changed := tx.Freeze(2, 1)
-	if len(changed) != 0 || tx.DataDigest() != data || tx.Get(ScopePath("acme", "orders:read")) != nil || tx.Get(ClientPath("acme", "web")) == nil {
-		t.Errorf("staging changed %v", changed)
-	}
+	assert.Empty(t, changed, "paths changed by staging")
+	assert.Equal(t, data, tx.DataDigest(), "data digest after staging")
+	assert.Nil(t, tx.Get(ScopePath("acme", "orders:read")), "a staged document must not be visible")
+	assert.NotNil(t, tx.Get(ClientPath("acme", "web")), "a staged deletion must not take effect")
 	if tx.StateDigest() == all {
 		t.Error("what is staged is not in the state digest")
 	}

@@ -7,6 +7,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestTenantDefaults(t *testing.T) {
@@ -224,16 +227,16 @@ func TestPatchKeepsServerManagedFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Meta != cur.Meta || got.UID != cur.UID || got.DisplayName != "New" {
-		t.Errorf("got %+v, %s, %q", got.Meta, got.UID, got.DisplayName)
-	}
+	assert.Equal(t, cur.Meta, got.Meta)
+	assert.Equal(t, cur.UID, got.UID)
+	assert.Equal(t, "New", got.DisplayName)
 	if !bytes.Equal(Encode(cur), before) {
 		t.Error("the current document was changed")
 	}
 	fresh, err := CompleteTenant(nil, []byte(`{"slug": "acme", "uid": "`+sampleUID+`", "revision": 3, "updated_by": "x"}`))
-	if err != nil || fresh.UID != "" || fresh.Meta != (Meta{}) {
-		t.Errorf("a new tenant has %+v, %q, %v, want zero", fresh.Meta, fresh.UID, err)
-	}
+	require.NoError(t, err)
+	assert.Empty(t, fresh.UID, "UID of a new tenant")
+	assert.Zero(t, fresh.Meta, "Meta of a new tenant")
 }
 
 func TestPatchingADocumentWithItsOwnViewIsANoOp(t *testing.T) {
@@ -280,19 +283,17 @@ func TestSuccessNeverReturnsATypedNilError(t *testing.T) {
 
 func TestOpenRegistrationSetsADefaultQuota(t *testing.T) {
 	open, err := CompleteTenant(sampleTenant(), []byte(`{"registration": "open"}`))
-	if err != nil || open.Registration != "open" || open.Quotas.MaxRegisteredClients != registeredQuota {
-		t.Fatalf("%+v, %v", open, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, "open", open.Registration)
+	require.Equal(t, registeredQuota, open.Quotas.MaxRegisteredClients, "default quota")
 
 	// Setting the quota to null restores the default.
 	reset, err := CompleteTenant(open, []byte(`{"quotas": {"max_registered_clients": null}}`))
-	if err != nil || reset.Quotas.MaxRegisteredClients != registeredQuota {
-		t.Errorf("%+v, %v", reset, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, registeredQuota, reset.Quotas.MaxRegisteredClients, "quota after the reset")
 	off, err := CompleteTenant(open, []byte(`{"registration": "off"}`))
-	if err != nil || off.Registration != "" {
-		t.Errorf("%+v, %v", off, err)
-	}
+	require.NoError(t, err)
+	assert.Empty(t, off.Registration, "registration after it is turned off")
 }
 
 func TestTenantPolicyKeepsTokensVerifiable(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 )
@@ -38,14 +40,16 @@ func TestViewHidesOnlySecrets(t *testing.T) {
 	}
 	both := sampleClient() // this client also has secrets in its settings
 	both.Settings = map[string]json.RawMessage{"password": json.RawMessage(sealedA)}
-	if got := string(mustView(t, Encode(both))); strings.Contains(got, "hash") || strings.Contains(got, "ciphertext") || !strings.Contains(got, `"hint": "...9fQ2"`) {
-		t.Errorf("View of a client with sealed settings:\n%s", got)
-	}
+	withSettings := string(mustView(t, Encode(both)))
+	assert.NotContains(t, withSettings, "hash")
+	assert.NotContains(t, withSettings, "ciphertext")
+	assert.Contains(t, withSettings, `"hint": "...9fQ2"`)
 	registered := sampleClient()
 	registered.Registered, registered.RegistrationTokenHash = true, strings.Repeat("0a", 32)
-	if got := string(mustView(t, Encode(registered))); strings.Contains(got, "0a0a") || strings.Contains(got, "sha256$") || !strings.Contains(got, `"registered": true`) {
-		t.Errorf("View of a registered client:\n%s", got)
-	}
+	withToken := string(mustView(t, Encode(registered)))
+	assert.NotContains(t, withToken, "0a0a")
+	assert.NotContains(t, withToken, "sha256$")
+	assert.Contains(t, withToken, `"registered": true`)
 	if b := Encode(sampleScope()); string(mustView(t, b)) != string(b) {
 		t.Errorf("View of a scope is\n%s\nwant\n%s", mustView(t, b), b)
 	}

@@ -13,6 +13,16 @@ func TestTableFitsTheTerminalWidth(t *testing.T) {
 		{"0192f2c8-7b1e-7c55", "1", "", "2026-02-10T21:00:00Z", "2026-02-11T21:00:00Z"}, {"web", "2", "a=b", "2026-02-10T21:00:00Z", ""}}}
 	settings := Table{Titles: []string{"SETTING", "FROM"}, Rows: [][]string{{"data-dir", "environment CPCTL_DATA_DIR"}}}
 	contexts := Table{Titles: []string{"", "NAME", "SERVERS"}, Rows: [][]string{{"*", "production", "10.0.0.1:7700"}}}
+	tenants := Table{
+		Titles: []string{"SLUG", "STATE", "ISSUER", "AGE>"},
+		Minor:  []string{"AGE", "ISSUER"},
+		Rows:   [][]string{{"acme", "active", "https://id.acme.example", "3h"}},
+	}
+	trusts := Table{
+		Titles: []string{"NAME", "CLAIMS"},
+		Minor:  []string{"CLAIMS"},
+		Rows:   [][]string{{"ci", "project_id=456789, ref=main, ref_type=branch"}},
+	}
 	wide := func(t Table) Table {
 		t.Blocks = true
 		return t
@@ -49,6 +59,14 @@ data-dir   environment
 		{"a minor column is left out", keys, 32, `
 KID                      STATE
 vTVHq0bTzXq0Zc0tq6zqkR   active
+`},
+		{"a narrow column returns if a wide one has made room", tenants, 30, `
+SLUG   STATE    AGE
+acme   active    3h
+`},
+		{"a minor column is dropped rather than wrapped", trusts, 40, `
+NAME
+ci
 `},
 		{"a long row continues on the next line", contexts, 24, `
     NAME         SERVERS

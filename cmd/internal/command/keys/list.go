@@ -23,7 +23,8 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"The active key signs tokens, and the next key replaces it at the next rotation. A retiring key\n" +
 			"only verifies the tokens that it has signed, until it expires.\n\n" +
 			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, they show only when a\n" +
-			"scheduled key starts signing and when a retiring key expires.\n\n" +
+			"scheduled key starts signing and when a retiring key expires. In --sort and --columns, the\n" +
+			"time in SIGNS is called signs_from.\n\n" +
 			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
 			"can no longer be verified; an active key does not expire.",
 		Example: "  cpctl key list -t acme",
@@ -106,12 +107,14 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 	switch {
 	case isDefaultTable && cli.ForReading(l.env):
 		others := slices.DeleteFunc(l.arrange.Shown, func(c listing.Column) bool { return c.Title == "VERIFIES" })
-		for i := range others {
-			if others[i].Title == "STATE" { // SIGNS and VERIFIES imply it
-				others[i].Minor = 3
-			}
+		usage := usageColumns(keys, l.env.CurrentTime())
+		if l.arrange.All { // next to TENANT and KID, there is often room for only one column
+			usage[0].Minor, usage[1].Minor = 4, 3
+		} else {
+			state := slices.IndexFunc(others, func(c listing.Column) bool { return c.Title == "STATE" })
+			others[state].Minor = 3 // SIGNS and VERIFIES imply it
 		}
-		l.arrange.Shown = append(others, usageColumns(keys, l.env.CurrentTime())...)
+		l.arrange.Shown = append(others, usage...)
 	case isDefaultTable && scheduled:
 		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
 	}

@@ -41,6 +41,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=g
 cpctl tenant update acme --display-name Acme --wait-all | grep '1 of 1 mirror and 1 of 1 gate'
 cpctl client create probe -t acme --grant-type client_credentials --add audience=https://ledger.acme.example/mcp --secret-out probe.secret
 cpctl token create --role gate --name ledger -t acme --quiet | ssh root@10.0.0.20 install -m 600 -o cpctl-gate /dev/stdin /etc/cpctl/gate.token
+cpctl token create --role operator --name kim --quiet | cpctl login 10.0.0.1:7700 --token-file - --name prod --config kim.yaml
 ssh root@10.0.0.20 'cat >>/etc/cpctl/gate.env && systemctl enable --now cpctl-gate' <<END
 CPCTL_SERVER=10.0.0.1:7700,10.0.0.2:7700,10.0.0.3:7700
 CPCTL_LISTEN=10.0.0.20:8081
@@ -56,6 +57,8 @@ ssh root@10.0.0.3 'echo CPCTL_BACKUP_DIR=/var/lib/cpctl/backup >>/etc/cpctl/node
 await 'ssh root@10.0.0.1 "ls /var/lib/cpctl-backup/*-r*.tgz" && ssh root@10.0.0.3 "ls /var/lib/cpctl/backup/*-r*.tgz"'
 await 'ssh root@10.0.0.2 grep ReadWritePaths /run/cpctl.log'
 ssh root@10.0.0.3 cpctl snapshot copy /var/lib/cpctl/backup - >backup.tgz
+cpctl cert revoke kim --yes
+cpctl audit -o json >audit.jsonl
 
 # 3. Lose all nodes. A restore keeps the backups in a data directory.
 for n in 1 2; do new_machine 10.0.0.$n; done
@@ -66,8 +69,12 @@ ssh root@10.0.0.3 mv /var/lib/cpctl /var/lib/cpctl.old
 
 # 4. Rebuild the cluster on a new machine.
 {restore}
-{start the nodes}
-{log in} --replace
+{configure the node}
+{start the rebuilt node}
+{list lost changes} >lost
+grep cert.revoke lost
+{grow}
+{log in again}
 {move mirrors and gates}
 check_token_and_revocation
 
@@ -116,7 +123,13 @@ func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
 	}
 	replace := strings.Join(guideCommands(t, "7-troubleshooting.md", "Replace a node"), "")
 	firstNode := prepareHost + onHost(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"))
+	settings, _, _ := strings.Cut(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"), "systemctl")
 	runOnChroots(t, strings.NewReplacer(
+		"{configure the node}", prepareHost+onHost(settings),
+		"{start the rebuilt node}", rebuild("systemctl enable"),
+		"{list lost changes}", manualBlock(t, "reference/recovery.md", "Keep a copy of the audit log", "jq"),
+		"{grow}", productionCommands(t, "Grow to three nodes"),
+		"{log in again}", rebuild("--replace"),
 		"{start the nodes}", firstNode+productionCommands(t, "Grow to three nodes"),
 		"{log in}", productionCommands(t, "Log in from your machine"),
 		"{create the tenant}", onHost(manualBlock(t, productionGuide, "One host", "tenant create")),

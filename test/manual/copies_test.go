@@ -39,16 +39,33 @@ func TestTornCopyIsRescued(t *testing.T) {
 	t.Parallel()
 	w := openWithProcedures(t, nil)
 	w.saveScript("rescue", shellBlock(t, "docs/reference/backup.md", "raft/tail"))
-	w.script("the backup", startExampleNode+`
-		pid=$(cat $CPCTL_DATA_DIR/lock)
-		kill -STOP $pid; cp -a $CPCTL_DATA_DIR torn; kill -CONT $pid
-		cpctl tenant create late
-		kill $pid; wait $pid
+	w.script("the backup", `
+		mkdir -p var/lib
+		export CPCTL_DATA_DIR=var/lib/cpctl
+		start() { packaged_node $CPCTL_DATA_DIR --name n1 --listen 127.0.0.1:0 >>node.log 2>&1 & }
+		stop() { local pid=$(cat $1/lock); kill $pid; wait $pid; }
+		start
+		cpctl cluster health --wait
+		cpctl tenant create acme
+		token=$(cpctl token create --role mirror --name old --all-tenants --out old.token -o name)
+		kill -STOP $!; cp -a $CPCTL_DATA_DIR torn; kill -CONT $!
+		cpctl token revoke $token --yes
+		cpctl tenant disable acme
+		cpctl audit -o json >audit.jsonl
+		stop $CPCTL_DATA_DIR
 		cp $CPCTL_DATA_DIR/raft/{tail,committed} torn/raft/
-		exits 11 'log ends at entry' timeout 60 cpctl node --data-dir torn --listen localhost:0`)
-	w.script("the rescue", `
-		bash rescue
-		cpctl node --data-dir torn --listen localhost:0 >torn.log 2>&1 &
-		cpctl cluster health --wait --data-dir torn
-		cpctl client disable acme/web --data-dir torn`)
+		rm -r $CPCTL_DATA_DIR
+		as_service() (packaged_node "$@")
+		exits 11 'log ends at entry' as_service torn --listen localhost:0
+		exits 11 'backup.md#file-level-backups' cpctl recover plan --dir torn`)
+	w.script("the rescue", "bash rescue >recovered")
+	w.startPrivately("torn")
+	w.wantLost(listAfterRecovery(t), "token.revoke tenant.update")
+	w.script("the usual start", `
+		cpctl token revoke $token --yes --data-dir torn
+		stop torn
+		mv torn $CPCTL_DATA_DIR
+		start
+		cpctl cluster health --wait
+		cpctl token list | grep 'old .* revoked'`)
 }

@@ -3,8 +3,14 @@
 package manual_test
 
 import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -18,8 +24,48 @@ func openWithProcedures(t *testing.T, procedures map[string]string) *terminal {
 	for name, text := range procedures {
 		w.saveScript(name, read(t, "test/manual/testdata/standins")+"ROOT=.; unset -f cpctl\n"+shellBlock(t, recoveryPage, text))
 	}
-	w.script("the helpers", jobHelpers)
+	w.script("the helpers", jobHelpers+packagedNode(t))
 	return w
+}
+
+// packagedNode returns the shell function "packaged_node DIR FLAGS...", which replaces its shell with a node.
+// The node gets the modes, directories and environment of the package's unit, with a group that the test may use.
+func packagedNode(t *testing.T) string {
+	t.Helper()
+	unit := read(t, "packaging/systemd/cpctl.service")
+	setting := func(name string) string {
+		m := regexp.MustCompile("(?m)^" + name + "=(.*)$").FindStringSubmatch(unit)
+		if m == nil {
+			t.Fatalf("cpctl.service has no %s", name)
+		}
+		return m[1]
+	}
+	const nogroup = 65534 // for root
+	environment := strings.Replace(setting("Environment"), "=cpctl", fmt.Sprint("=", cmp.Or(os.Getgid(), nogroup)), 1)
+	directories := "$1"
+	for _, dir := range strings.Fields(setting("StateDirectory")) {
+		if below, ok := strings.CutPrefix(dir, "cpctl/"); ok {
+			directories += " $1/" + below
+		}
+	}
+	return fmt.Sprintf(`
+		packaged_node() { umask %s; install -d -m %s %s; exec env %s cpctl node --data-dir "$@"; }`,
+		setting("UMask"), setting("StateDirectoryMode"), directories, environment)
+}
+
+// listAfterRecovery returns the query for lost changes in the form that the page gives for a recovery.
+// It expects the output of "recover run" in the file recovered.
+func listAfterRecovery(t *testing.T) string {
+	t.Helper()
+	_, query, _ := strings.Cut(shellBlock(t, recoveryPage, "fromjson"), "\n")
+	return `index=$(sed -n 's/^kept .* up to index \([0-9]*\).*/\1/p' recovered)` + "\n" + query
+}
+
+// startPrivately runs step 4 of the recovery for the node in dir.
+func (w *terminal) startPrivately(dir string) {
+	w.t.Helper()
+	private := strings.NewReplacer("127.0.0.1:7799", live.ReserveAddress(w.t)+" >private.log 2>&1", "n3", dir)
+	w.script("the private start", private.Replace(shellBlock(w.t, recoveryPage, "7799")))
 }
 
 // The directory data/backup stands for the bucket. Package test/daemon downloads with the real rclone.

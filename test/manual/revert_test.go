@@ -12,10 +12,11 @@ import (
 
 // machines defines the commands with which a test operates its machines. Each is a directory, which stands
 // for the root of its file system. Since the snapshots, a secret, a mirror token and a login were revoked,
-// and a client was locked out. A reverted node that merely starts would undo all of that.
+// a trust was deleted, and a client was locked out. A reverted node that merely starts would undo all of that.
+// The nodes run as the package's do, and audit.jsonl is a copy of their audit log.
 const machines = `
 	start() {
-		(cd $1; exec cpctl node --data-dir var/lib/cpctl --name $1 --listen $(cat ../$1.address) "${@:2}" >>../$1.log 2>&1) &
+		(cd $1; packaged_node var/lib/cpctl --name $1 --listen $(cat ../$1.address) "${@:2}" >>../$1.log 2>&1) &
 	}
 	stop() {
 		local pid=$(cat $1/var/lib/cpctl/lock)
@@ -44,6 +45,7 @@ const machines = `
 	revoke_access() {
 		cpctl token revoke $stolen --yes
 		cpctl cert revoke thief --yes
+		cpctl trust delete ci --yes
 	}
 	revoke_documents() {
 		cpctl client secret rotate acme/batch --overlap 0s
@@ -68,9 +70,12 @@ const machines = `
 	stolen=$(cpctl token create --role mirror --name stolen --all-tenants --signing-keys --out stolen.token -o name)
 	cpctl token create --role admin --name thief --quiet | as_thief login $(cat n1.address) --token-file - --name prod
 	as_thief tenant list
+	cpctl trust create ci --issuer github --claim repository_id=1 --claim ref=refs/heads/main --role operator
 	cpctl token create --role mirror --name m --all-tenants --out m.token
 	start_mirror
 	await 'grep -s ^ready: m.log'
+
+	cpctl scope create last -t acme --wait-all # so that every snapshot has all of the above
 
 	for n in $nodes; do
 		kill -STOP $(cat $n/var/lib/cpctl/lock)
@@ -80,7 +85,25 @@ const machines = `
 	cpctl snapshot save upload.tgz
 	revoke_access
 	revoke_documents --wait-all
+	cpctl audit -o json >audit.jsonl
 	test $(enabled_states) = 1`
+
+// lostTypes has the types of the changes that the [machines] make after their snapshots, in order.
+const lostTypes = "token.revoke cert.revoke trust.delete client.secret.rotate client.update"
+
+// wantLost runs the page's query for lost changes, and checks the types of the changes that it lists.
+func (w *terminal) wantLost(query, want string) {
+	w.t.Helper()
+	w.saveScript("list-lost", query)
+	w.script("the query", "bash list-lost >lost")
+	types, err := w.run("cut -f 3 lost")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	if got := strings.TrimSpace(strings.Join(types, " ")); got != want {
+		w.t.Errorf("the query lists %q, want %q", got, want)
+	}
+}
 
 // revocationsHold checks that the mirror works, and that nothing which the [machines] have revoked does.
 const revocationsHold = `
@@ -90,6 +113,7 @@ const revocationsHold = `
 	exits 8 leaked apply
 	fails cpctl client verify-secret acme/batch <batch.secret
 	exits 7 cpctl: as_thief tenant list
+	exits 3 'not found' cpctl trust get ci
 	thief_is_kept_out
 `
 
@@ -137,9 +161,9 @@ func TestRevertWithKeptDirectoriesKeepsRevocations(t *testing.T) {
 
 func TestRevertWithARebuildKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	for name, tt := range map[string]struct{ fetch, repeat string }{
+	for name, tt := range map[string]struct{ fetch, lost, repeat string }{
 		"a new archive":   {},
-		"an older upload": {fetch: "cp upload.tgz n1/backup.tgz", repeat: "revoke_documents"},
+		"an older upload": {fetch: "cp upload.tgz n1/backup.tgz", lost: lostTypes, repeat: "revoke_documents"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -149,6 +173,7 @@ func TestRevertWithARebuildKeepsRevocations(t *testing.T) {
 			w.saveScript("restore", standIns+shellBlock(t, recoveryPage, "runuser"))
 			w.saveScript("move", standIns+shellBlock(t, recoveryPage, "move()"))
 			w.script("the archive", "(cd n1; bash ../save)\n"+tt.fetch)
+			w.wantLost("cp n1/backup.tgz .\n"+shellBlock(t, recoveryPage, "fromjson"), tt.lost)
 			w.script("the rebuild", `
 				stop n1
 				kill_mirror
@@ -172,13 +197,13 @@ func TestRevertWithARebuildKeepsRevocations(t *testing.T) {
 func TestRecoveryRepeatsRevocationsBeforeThePortOpens(t *testing.T) {
 	t.Parallel()
 	w := openWithMachines(t, "n1", "n2", "n3")
-	private := strings.NewReplacer("127.0.0.1:7799", live.ReserveAddress(t)+" >private.log 2>&1", "n3", "n1/var/lib/cpctl")
 	w.script("the recovery", `
 		for n in $nodes; do stop $n; done
 		revert
 		rm -r n2/var/lib/cpctl n3/var/lib/cpctl
-		cpctl recover run --dir n1/var/lib/cpctl --yes`)
-	w.script("the private start", private.Replace(shellBlock(t, recoveryPage, "7799")))
+		cpctl recover run --dir n1/var/lib/cpctl --yes >recovered`)
+	w.startPrivately("n1/var/lib/cpctl")
+	w.wantLost(listAfterRecovery(t), lostTypes)
 	w.script("the revocations", `
 		cpctl client verify-secret acme/batch <batch.secret
 		kill_mirror
@@ -190,6 +215,7 @@ func TestRecoveryRepeatsRevocationsBeforeThePortOpens(t *testing.T) {
 		stop n1
 		start n1
 		cpctl cluster health --wait
+		test $(stat -c %a n1/var/lib/cpctl) = 710
 		join`)
 	w.script("the result", revocationsHold+"test $(enabled_states) = 1")
 }

@@ -87,7 +87,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
 	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", c.Manifest.CreatedAt)
 	if hasLogin(c.Image) {
-		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all --wait-all",
+		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all",
 			store.ShellWord(cmp.Or(e.Flags.DataDir, dir))) // a context would select the old cluster
 	}
 

@@ -39,7 +39,20 @@ does not know what was revoked after the archive was saved.
 If others could have changed the file, pass --require-authentic. Without it, an archive whose
 origin cannot be verified causes only a warning. A damaged or forged archive always exits with 11.
 
-The manual's page "Backups and restores" describes the limits and the JSON output.`,
+In JSON output, a restore of everything has these fields:
+
+  tenants             the numbers of added, changed and removed objects in each tenant
+  gone, gone_total    up to ten objects that are lost, and the number of all of them
+  still_revoked       the credentials that stay revoked
+  reinstated          the credentials that become valid again
+  revoked_access      the certificates and tokens that are revoked with their tenant
+  inherited           the tenants that get another tenant's signing keys
+  saved               the node and path of the archive of the previous state
+
+A restore of selected objects lists them in "objects", instead of "tenants" and "gone". With
+--offline, "authenticity" is authentic, forged or unauthenticated, as in "cpctl snapshot verify".
+
+The manual's page "Backups and restores" describes the limits.`,
 		Example: `  cpctl restore backup.tgz
   cpctl restore backup.tgz --dry-run
   cpctl restore friday.tgz client/acme/web --require-authentic

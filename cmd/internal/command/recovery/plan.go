@@ -91,7 +91,9 @@ func showPlan(e *cli.Env, o *node.Outlook) error {
 	sealed := missingKey(o.All)
 	if o.Best == nil {
 		refusal := store.Errorf(store.CodeIntegrity, "cannot recover from any of these directories")
-		hint := "look for data directories on other machines or in disk backups; if there are none, create a new cluster\nfrom your newest archive: cpctl restore FILE --offline --help"
+		hint := "look for data directories on other machines or in disk backups; if there are none, create a new cluster\n" +
+			"from your newest archive: cpctl restore FILE --offline --help\n" +
+			"to rescue a file backup of a running node, see docs/reference/backup.md#file-level-backups"
 		if sealed != nil {
 			hint = keyHint(sealed)
 		}

@@ -65,7 +65,7 @@ member's last known address. Stop that node first, or start the stopped nodes wi
 same applies if the directory belongs to a node that left or was removed, or if two directories
 have unfinished recoveries.`,
 		Example: `  cpctl recover run --dir /srv/n1 --dir /mnt/from-n2/cpctl
-  cpctl recover run --dir /var/lib/cpctl --yes && cpctl node`,
+  cpctl recover run --dir /var/lib/cpctl --yes`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o, release, err := surveyDirs(env, dirs)
@@ -164,7 +164,8 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 		out.Best, out.BestRevision = o.Best.Dir, o.Best.Image.Revision()
 	}
 
-	defer e.Note("before the node listens on its usual port, repeat recent revocations; see docs/reference/recovery.md#recover-from-a-lost-majority")
+	e.Note("repeat recent revocations before you run the command in \"next\", which opens the node's usual port; " +
+		"see docs/reference/recovery.md#recover-from-a-lost-majority")
 	return e.Show(out, "node/"+r.Name, func() error { return showRecovered(e, &out, lost) })
 }
 

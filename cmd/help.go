@@ -38,24 +38,33 @@ func helpText(cmd *cobra.Command, width int) string {
 	if len(cmd.Aliases) > 0 {
 		b.WriteString("\nAliases:\n  " + cmd.NameAndAliases() + "\n")
 	}
-	if cmd.HasExample() {
-		b.WriteString("\nExamples:\n")
-		for line := range strings.Lines(strings.Trim(cmd.Example, "\n")) {
-			b.WriteString(output.FoldCommand(strings.TrimSuffix(line, "\n"), width) + "\n")
-		}
-	}
-	writeCommands(&b, cmd, proseWidth)
-	writeFlagGroups(&b, cmd, width)
-
 	if !cmd.HasParent() {
+		// The main commands fit on the first screen, and the examples remain on the last.
+		writeCommands(&b, cmd, proseWidth)
+		writeFlagGroups(&b, cmd, width)
+		writeExamples(&b, cmd, width)
 		writeLearnMore(&b, proseWidth)
 		return b.String()
 	}
+
+	writeExamples(&b, cmd, width)
+	writeCommands(&b, cmd, proseWidth)
+	writeFlagGroups(&b, cmd, width)
 	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "For command help: %s [command] --help\n", cmd.CommandPath())
 	}
 	return b.String()
+}
+
+func writeExamples(b *strings.Builder, cmd *cobra.Command, width int) {
+	if !cmd.HasExample() {
+		return
+	}
+	b.WriteString("\nExamples:\n")
+	for line := range strings.Lines(strings.Trim(cmd.Example, "\n")) {
+		b.WriteString(output.FoldCommand(strings.TrimSuffix(line, "\n"), width) + "\n")
+	}
 }
 
 // writeLearnMore ends the top-level help with the help topics and the location of the guide.

@@ -92,7 +92,7 @@ func TestEveryCommandHasAValidExample(t *testing.T) {
 		}
 
 		shown := false
-		for _, args := range cpctlInvocations(command.Example) {
+		for _, args := range cpctlInvocations(strings.ReplaceAll(command.Example, "\\\n", " ")) {
 			if err := parseCommandLine(args, true); err != nil {
 				t.Errorf("example of %q: cpctl %s: %v", command.CommandPath(), strings.Join(args, " "), err)
 			}

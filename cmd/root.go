@@ -29,15 +29,20 @@ func newRoot(env *cli.Env) *cobra.Command {
 	root := cli.Group(&cobra.Command{
 		Use:   "cpctl",
 		Short: "Manage the configuration of a multi-tenant identity platform",
-		Long: `Manage OAuth clients, scopes and signing keys for a platform with many
-tenants. The token server, cpctl-provider, issues tokens for them.
-
-Commands connect to the cluster that you logged in to, or else to the node on this machine.`,
-		Example: `  cpctl node >node.log 2>&1 &
-  cpctl cluster health --wait
+		Long: `Replicate the tenants, OAuth clients, scopes and signing keys of an identity
+platform with Raft. Commands connect to the cluster that you logged in to, or
+else to the node on this machine.`,
+		Example: `  export CPCTL_SERVER=unix:n1/cpctl.sock
+  cpctl node --name n1 --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &
+  cpctl node --name n2 --data-dir n2 --listen 127.0.0.1:0 \
+    --join unix:n1/cpctl.sock >n2.log 2>&1 &
+  cpctl cluster health --wait --server unix:n2/cpctl.sock
   cpctl tenant create acme
-  cpctl client create web -t acme --public --redirect-uri https://app.example/cb
-  cpctl client list -t acme -o json | jq -r '.items[].client_id'`,
+  cpctl key rotate -t acme
+  cpctl snapshot save backup.tgz
+  cpctl snapshot inspect backup.tgz
+  cpctl restore backup.tgz --yes
+  kill $(cat n1/lock) $(cat n2/lock); unset CPCTL_SERVER`,
 		Version:       versionText(),
 		SilenceUsage:  true, // Env.End prints errors, without the usage text
 		SilenceErrors: true,
@@ -108,13 +113,12 @@ Commands connect to the cluster that you logged in to, or else to the node on th
 
 // These are the headings under which the help lists the top-level commands.
 const (
-	groupRun       = "Run a cluster"
-	groupConfigure = "Configure tenants"
-	groupGit       = "Keep tenants in Git"
-	groupAccess    = "Log in and grant access"
-	groupChanges   = "Review and undo changes"
-	groupBackup    = "Back up and recover"
-	groupOther     = "Other commands"
+	groupMain   = "Main commands"
+	groupTokens = "Issue and check tokens (with cpctl-provider)"
+	groupGit    = "Keep tenants in Git"
+	groupAccess = "Log in and grant access"
+	groupRepair = "Review and repair"
+	groupOther  = "Other commands"
 )
 
 // topCommand is a direct subcommand of cpctl.
@@ -127,18 +131,19 @@ type topCommand struct {
 // avoids building every command, which would take an eighth of the run time of a short command.
 func commandsFor(args []string) []topCommand {
 	all := []topCommand{
-		{"dev", groupRun, newDev},
-		{"demo", groupRun, newDemo},
-		{"node", groupRun, newNode},
-		{"mirror", groupRun, newMirror},
-		{"gate", groupRun, newGate},
-		{"cluster", groupRun, members.NewCluster},
-		{"tenant", groupConfigure, documents.NewTenant},
-		{"client", groupConfigure, documents.NewClient},
-		{"scope", groupConfigure, documents.NewScope},
-		{"key", groupConfigure, keys.NewKey},
-		{"session", groupConfigure, session.NewSession},
-		{"explain", groupConfigure, documents.NewExplain},
+		{"node", groupMain, newNode},
+		{"cluster", groupMain, members.NewCluster},
+		{"tenant", groupMain, documents.NewTenant},
+		{"client", groupMain, documents.NewClient},
+		{"scope", groupMain, documents.NewScope},
+		{"key", groupMain, keys.NewKey},
+		{"snapshot", groupMain, archive.NewSnapshot},
+		{"restore", groupMain, archive.NewRestore},
+		{"dev", groupTokens, newDev},
+		{"demo", groupTokens, newDemo},
+		{"mirror", groupTokens, newMirror},
+		{"gate", groupTokens, newGate},
+		{"session", groupTokens, session.NewSession},
 		{"export", groupGit, apply.NewExport},
 		{"diff", groupGit, apply.NewDiff},
 		{"apply", groupGit, apply.NewApply},
@@ -152,14 +157,13 @@ func commandsFor(args []string) []topCommand {
 		{"token", groupAccess, members.NewToken},
 		{"trust", groupAccess, members.NewTrust},
 		{"cert", groupAccess, members.NewCert},
-		{"history", groupChanges, changes.NewHistory},
-		{"undo", groupChanges, changes.NewUndo},
-		{"audit", groupChanges, audit.NewAudit},
-		{"watch", groupChanges, changes.NewWatch},
-		{"request", groupChanges, changes.NewRequest},
-		{"snapshot", groupBackup, archive.NewSnapshot},
-		{"restore", groupBackup, archive.NewRestore},
-		{"recover", groupBackup, newRecover},
+		{"history", groupRepair, changes.NewHistory},
+		{"undo", groupRepair, changes.NewUndo},
+		{"audit", groupRepair, audit.NewAudit},
+		{"watch", groupRepair, changes.NewWatch},
+		{"request", groupRepair, changes.NewRequest},
+		{"recover", groupRepair, newRecover},
+		{"explain", groupOther, documents.NewExplain},
 		{"version", groupOther, newVersion},
 		{"bench", groupOther, demo.NewBench},
 	}

@@ -47,13 +47,19 @@ func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
 	help := clitest.NewWorld().Run("--help").Out
 	rest := help
 	for _, want := range []string{
-		"\nRun a cluster:\n  dev ", "\n  demo ", "\n  node ", "\nConfigure tenants:\n  tenant ", "\n  audit ", "\n  bench ", "\n  help ",
+		"Replicate ", "\nMain commands:\n  node ", "\n  tenant ", "\n  snapshot ", "\n  restore ",
+		"\n  dev ", "\n  demo ", "\n  audit ", "\n  bench ", "\n  help ", "\nExamples:\n",
 		"\nLearn more:\n", "cpctl help exit-codes", "cpctl help flags", "cpctl help roles", "/usr/share/doc/cpctl/docs/guide/",
 	} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
 			t.Fatalf("%q is missing or out of order:\n%s", want, help)
 		}
+	}
+
+	before, _, _ := strings.Cut(help, "\n  restore ")
+	if line := strings.Count(before, "\n") + 2; line > 24 {
+		t.Errorf("restore is on line %d, want it on the first screen of 24 lines", line)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestReadmeRunsACluster(t *testing.T) {
 		t.Skip(err)
 	}
 	w := open(t)
-	w.likeATerminal = true
+	w.likeATerminal, w.outputOptional = true, true
 	w.must("export CPCTL_HEARTBEAT_TIMEOUT=2s")
 	shellState := func() string {
 		out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
@@ -35,6 +35,27 @@ func TestReadmeRunsACluster(t *testing.T) {
 	if after := shellState(); after != before {
 		t.Errorf("before the commands:\n%s\nafter them:\n%s", before, after)
 	}
+}
+
+func TestHelpExamplesRunAsPrinted(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	help, err := w.run("cpctl --help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, examples, found := strings.Cut(strings.Join(help, "\n"), "\nExamples:\n")
+	if !found {
+		t.Fatalf("got the help %q, want examples in it", help)
+	}
+	examples, _, _ = strings.Cut(examples, "\n\n")
+
+	w.must(slowElections)
+	w.script("the examples", examples)
+	w.script("the result", `
+		timeout 60 sh -c 'until flock -n n1/lock flock -n n2/lock true; do sleep 0.05; done'
+		test -z "$CPCTL_SERVER"
+		cpctl key list -t acme --from n2 | grep -w active`)
 }
 
 // docs/architecture.md names every kind of mutation that does not start with "sys.".

@@ -239,7 +239,7 @@ func adjacentAddresses() (first, second string) {
 	}
 }
 
-func TestDevRunsTheChainOfTheManual(t *testing.T) {
+func TestDevRunsTheChainOfTheExample(t *testing.T) {
 	long.Test(t) // it installs npm packages
 	t.Parallel()
 	if _, err := exec.LookPath("jq"); err != nil {
@@ -251,10 +251,15 @@ func TestDevRunsTheChainOfTheManual(t *testing.T) {
 	listen, serverGate := adjacentAddresses()
 	addresses := strings.NewReplacer("127.0.0.1:8080", listen, "127.0.0.1:8081", serverGate,
 		"127.0.0.1:8083", live.ReserveAddress(t), "127.0.0.1:3002", live.ReserveAddress(t), "127.0.0.1:3003", live.ReserveAddress(t))
-	const manual, heading = "reference/dev.md", "Test a token exchange"
-	writeFile(t, dir, "mcp/ledger.yaml", addresses.Replace(readFile(t, dir+"/mcp/ledger.yaml")))
-	blocks := providertest.ManualBlocks(t, manual, heading, "sh")
-	d := startDev(t, devCommand(dir, append(strings.Fields(addresses.Replace(blocks[0]))[2:], "--listen", listen)...))
+	manifest := addresses.Replace(readFile(t, dir+"/mcp/ledger.yaml"))
+	writeFile(t, dir, "mcp/ledger.yaml", manifest)
+	var commands []string // the indented lines of the manifest's comment
+	for line := range strings.Lines(strings.ReplaceAll(manifest, "\\\n#", "")) {
+		if command, ok := strings.CutPrefix(line, "#   "); ok {
+			commands = append(commands, command)
+		}
+	}
+	d := startDev(t, devCommand(dir, append(strings.Fields(commands[0])[2:], "--listen", listen)...))
 
 	shell := exec.Command("bash")
 	shell.Dir, shell.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"), "CPCTL_TIMEOUT=2m")
@@ -262,7 +267,7 @@ func TestDevRunsTheChainOfTheManual(t *testing.T) {
 	s := &terminal{Process: providertest.Start(t, shell), t: t}
 	t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // this also ends the shell's jobs
 	export := regexp.MustCompile(`export CPCTL_SERVER=.*\n`).FindString(readFile(t, d.logFile))
-	for line := range strings.Lines(export + addresses.Replace(blocks[1])) {
+	for line := range strings.Lines(export + strings.Join(commands[1:], "")) {
 		s.follow(providertest.Step{Command: strings.TrimSpace(line)})
 	}
 

@@ -32,7 +32,8 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 }
 
 // sendManifests makes one attempt to apply the manifests.
-func (s *stream) sendManifests(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+func (s *stream) sendManifests(ctx context.Context, wanted []plan.Wanted,
+	args cluster.ApplyRequest) (*cluster.Applied, error) {
 	var objects []plan.Object
 	reply, err := s.attempt(ctx, wire.ApplyStream(&args), func(conn net.Conn) (err error) {
 		sent, err := wire.SendManifests(wire.DeadlineConn{Conn: conn}, &args, wanted)

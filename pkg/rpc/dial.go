@@ -55,7 +55,9 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string, timeout
 	}
 	lookup := c.opts.Lookup
 	if to.fallback {
-		lookup = func(ctx context.Context, host string) ([]string, error) { return c.lookupFallback(ctx, host, timeout) }
+		lookup = func(ctx context.Context, host string) ([]string, error) {
+			return c.lookupFallback(ctx, host, timeout)
+		}
 	}
 	conn, err := to.dialTLS(ctx, lookup, cfg, timeout)
 	if err != nil {
@@ -69,7 +71,8 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string, timeout
 }
 
 // dialTLS connects to a server and authenticates it with cfg. Only a fallback still needs the lookup.
-func (s endpoint) dialTLS(ctx context.Context, lookup hosts.Lookup, cfg *tls.Config, timeout time.Duration) (*tls.Conn, error) {
+func (s endpoint) dialTLS(ctx context.Context, lookup hosts.Lookup, cfg *tls.Config,
+	timeout time.Duration) (*tls.Conn, error) {
 	if s.err != nil {
 		return nil, s.err
 	}

@@ -34,7 +34,8 @@ func wasReached(err error) bool {
 	if !ok {
 		return !wire.IsSilence(err) && !errors.Is(err, errSelf)
 	}
-	cutOff := errors.Is(op, os.ErrDeadlineExceeded) || errors.Is(op, syscall.EHOSTUNREACH) || errors.Is(op, syscall.ENETUNREACH)
+	unreachable := errors.Is(op, syscall.EHOSTUNREACH) || errors.Is(op, syscall.ENETUNREACH)
+	cutOff := errors.Is(op, os.ErrDeadlineExceeded) || unreachable
 	return op.Op != "dial" && !cutOff
 }
 

@@ -25,7 +25,8 @@ type stream struct {
 }
 
 // attempt runs the stream on the first server that responds, and returns the server's final reply.
-func (s *stream) attempt(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error) (*wire.StreamReply, error) {
+func (s *stream) attempt(ctx context.Context, req wire.StreamRequest,
+	transfer func(net.Conn) error) (*wire.StreamReply, error) {
 	c := s.client
 	s.lastBegan = time.Now()
 	conn, server, err := s.dial(ctx)
@@ -134,7 +135,8 @@ func (s *stream) afterRefusal(refusal *store.Error) error {
 }
 
 // runStream sends the request, runs the transfer, and waits for the reply.
-func runStream(ctx context.Context, conn net.Conn, req wire.StreamRequest, transfer func(net.Conn) error) (*wire.StreamReply, error) {
+func runStream(ctx context.Context, conn net.Conn, req wire.StreamRequest,
+	transfer func(net.Conn) error) (*wire.StreamReply, error) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	req.TimeoutMS = wire.ServerTime(ctx, wire.StreamAnswerTime)

@@ -94,7 +94,8 @@ func (l TrustLogin) Exchange(ctx context.Context, jwt string, csr []byte) (*clus
 }
 
 // send returns the first successful reply, and the fingerprint that authenticated its server.
-func (l TrustLogin) send(ctx context.Context, req cluster.LoginRequest) (reply wire.LoginReply, ca [32]byte, err error) {
+func (l TrustLogin) send(ctx context.Context,
+	req cluster.LoginRequest) (reply wire.LoginReply, ca [32]byte, err error) {
 	if len(l.Fingerprints) == 0 {
 		return reply, ca, store.Errorf(store.CodeInvalid, "a login with a trust requires a CA fingerprint")
 	}

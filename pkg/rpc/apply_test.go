@@ -2,12 +2,13 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -17,7 +18,8 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
-func (f *fake) Apply(ctx context.Context, req *cluster.ApplyRequest, _ []plan.Wanted, _ access.Actor) (*cluster.Applied, error) {
+func (f *fake) Apply(ctx context.Context, req *cluster.ApplyRequest, _ []plan.Wanted,
+	_ access.Actor) (*cluster.Applied, error) {
 	return f.apply(ctx, req)
 }
 
@@ -27,7 +29,8 @@ func TestApplyReturnsTheActualChanges(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		some := func(count int, why string) (objects []plan.Object) {
 			for i := range count {
-				objects = append(objects, plan.Object{Action: plan.Update, Name: fmt.Sprintf("client/acme/%s-%d", why, i), Revision: 7})
+				name := fmt.Sprintf("client/acme/%s-%d", why, i)
+				objects = append(objects, plan.Object{Action: plan.Update, Name: name, Revision: 7})
 			}
 			return objects
 		}
@@ -44,27 +47,28 @@ func TestApplyReturnsTheActualChanges(t *testing.T) {
 			"nothing was planned":            {nil, nil, nil},
 			"refused in the end":             {planned, nil, refused},
 		} {
-			f := &fake{leads: true, apply: func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
+			f := &fake{leads: true}
+			f.apply = func(_ context.Context, req *cluster.ApplyRequest) (*cluster.Applied, error) {
 				if c.seen != nil {
 					req.Planned(c.seen)
 					req.Planned(some(3, "in between"))
 				}
 				return &cluster.Applied{Updated: len(c.changed), Objects: c.changed}, c.err
-			}}
+			}
 			client, _ := serveFake(t, f)
 			var told []plan.Object
-			got, err := client.Apply(t.Context(), nil, cluster.ApplyRequest{Planned: func(objects []plan.Object) { told = objects }})
+			planned := func(objects []plan.Object) { told = objects }
+			got, err := client.Apply(t.Context(), nil, cluster.ApplyRequest{Planned: planned})
 			if c.err != nil {
-				if !errors.Is(err, store.ErrRefused) {
-					t.Errorf("%s: %v", caseName, err)
-				}
+				assert.ErrorIs(t, err, store.ErrRefused, caseName)
 				continue
 			}
-			if err != nil || len(got.Objects) != len(c.changed) || len(told) != len(c.changed) {
-				t.Fatalf("%s: %v; %d objects, %d reported", caseName, err, len(got.Objects), len(told))
-			}
-			if len(c.changed) > 0 && (!reflect.DeepEqual(got.Objects, c.changed) || !reflect.DeepEqual(told, c.changed)) {
-				t.Errorf("%s: other objects arrive", caseName)
+			require.NoError(t, err, caseName)
+			require.Equal(t, len(c.changed), len(got.Objects), "%s: the number of returned objects", caseName)
+			require.Equal(t, len(c.changed), len(told), "%s: the number of reported objects", caseName)
+			for i, want := range c.changed {
+				require.Equal(t, want, got.Objects[i], "%s: returned object %d", caseName, i)
+				require.Equal(t, want, told[i], "%s: reported object %d", caseName, i)
 			}
 		}
 	})
@@ -84,11 +88,13 @@ func TestForwardedApplyHasAShorterDeadline(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		var left time.Duration
-		c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
+		leader := &fake{leads: true}
+		leader.apply = func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
 			at, _ := ctx.Deadline()
 			left = time.Until(at)
 			return &cluster.Applied{}, nil
-		}})
+		}
+		c := throughFollower(t, leader)
 		if _, err := c.Apply(within(t, patience), nil, cluster.ApplyRequest{}); err != nil {
 			t.Fatal(err)
 		}
@@ -102,12 +108,14 @@ func TestApplyIsCanceledWithItsCaller(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		begun, ended := make(chan struct{}), make(chan struct{})
-		c := throughFollower(t, &fake{leads: true, apply: func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
+		leader := &fake{leads: true}
+		leader.apply = func(ctx context.Context, _ *cluster.ApplyRequest) (*cluster.Applied, error) {
 			close(begun)
 			<-ctx.Done()
 			close(ended)
 			return nil, ctx.Err()
-		}})
+		}
+		c := throughFollower(t, leader)
 		ctx, leave := context.WithCancel(context.Background())
 		defer leave()
 		go c.Apply(ctx, nil, cluster.ApplyRequest{})

@@ -75,12 +75,14 @@ func TestUnknownOutcomeIsOnlyForCallsThatChangeSomething(t *testing.T) {
 			args, isChange := changes[name]
 			checkOutcome(t, name, callByName(within(t, time.Second), c, name, args), isChange)
 			for _, args := range harmless[name] {
-				checkOutcome(t, fmt.Sprintf("%s(%+v)", name, args), callByName(within(t, time.Second), c, name, args), false)
+				err := callByName(within(t, time.Second), c, name, args)
+				checkOutcome(t, fmt.Sprintf("%s(%+v)", name, args), err, false)
 			}
 
 			message, _ := call.Messages()
 			request := reflect.ValueOf(message).Elem().FieldByName("Args")
-			if request.Kind() == reflect.Struct && request.FieldByName("DryRun").IsValid() && harmless[name] == nil {
+			hasDryRun := request.Kind() == reflect.Struct && request.FieldByName("DryRun").IsValid()
+			if hasDryRun && harmless[name] == nil {
 				t.Errorf("%s has a dry run, which this test lacks", name)
 			}
 		}
@@ -98,7 +100,8 @@ func TestUnknownOutcomeFromANodeIsNotPassedOnForADryRun(t *testing.T) {
 			apply:   func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) { return nil, lost },
 		})
 		for _, dryRun := range []bool{false, true} {
-			_, err := c.Restore(within(t, 2*time.Second), strings.NewReader("archive"), cluster.RestoreRequest{DryRun: dryRun})
+			archive := strings.NewReader("archive")
+			_, err := c.Restore(within(t, 2*time.Second), archive, cluster.RestoreRequest{DryRun: dryRun})
 			checkOutcome(t, "Restore", err, !dryRun)
 			_, err = c.Apply(within(t, 2*time.Second), nil, cluster.ApplyRequest{DryRun: dryRun})
 			checkOutcome(t, "Apply", err, !dryRun)
@@ -108,7 +111,8 @@ func TestUnknownOutcomeFromANodeIsNotPassedOnForADryRun(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = server.ClusterWrite.Send(soon(t), conn, mutation.Request{ID: "r", Op: mutation.OpTenantDelete, Name: "acme", DryRun: dryRun})
+			req := mutation.Request{ID: "r", Op: mutation.OpTenantDelete, Name: "acme", DryRun: dryRun}
+			_, err = server.ClusterWrite.Send(soon(t), conn, req)
 			checkOutcome(t, "the server's Write", err, !dryRun)
 		}
 	})

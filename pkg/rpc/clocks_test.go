@@ -27,9 +27,23 @@ func TestClockSkewErrorsAreRecognized(t *testing.T) {
 			of       pki.Credentials // the server's credentials
 			want     bool
 		}{
-			{"our clock is behind", node(ca, "n2", now.Add(30*time.Minute)), node(ca, "n1", now), true},
-			{"the server's certificate is of the future", node(ca, "n2", now), node(ca, "n1", now.Add(30*time.Minute)), true},
-			{"another cluster", node(ca, "n2", now), node(other, "n1", now), false},
+			{
+				caseName: "our clock is behind",
+				own:      node(ca, "n2", now.Add(30*time.Minute)),
+				of:       node(ca, "n1", now),
+				want:     true,
+			},
+			{
+				caseName: "the server's certificate is of the future",
+				own:      node(ca, "n2", now),
+				of:       node(ca, "n1", now.Add(30*time.Minute)),
+				want:     true,
+			},
+			{
+				caseName: "another cluster",
+				own:      node(ca, "n2", now),
+				of:       node(other, "n1", now),
+			},
 		} {
 			p := openPort(t, &fake{leads: true}, c.of, nil, nil)
 			err := clientOf(t, &c.own, p.address).Join(soon(t), cluster.AdmitRequest{NodeID: "n2-id"})

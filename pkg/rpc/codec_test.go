@@ -2,11 +2,12 @@ package rpc
 
 import (
 	"encoding/json"
-	"errors"
 	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -51,12 +52,10 @@ func TestUndecodableArgumentsReturnAnError(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := wire.Do[string, any](soon(t), conn, "Cluster.Get", nil, "not an object"); !errors.Is(err, store.ErrInternal) {
-			t.Errorf("arguments of another shape: %v", err)
-		}
-		if _, err := wire.Do[struct{}, any](soon(t), conn, "Peer.Write", nil, struct{}{}); !errors.Is(err, store.ErrInternal) {
-			t.Errorf("the calls between nodes on the socket: %v, want none such", err)
-		}
+		_, err = wire.Do[string, any](soon(t), conn, "Cluster.Get", nil, "not an object")
+		assert.ErrorIs(t, err, store.ErrInternal, "arguments of another shape")
+		_, err = wire.Do[struct{}, any](soon(t), conn, "Peer.Write", nil, struct{}{})
+		assert.ErrorIs(t, err, store.ErrInternal, "the socket must not serve the calls between nodes")
 		if _, err := c.Health(soon(t), false); err != nil {
 			t.Errorf("afterwards: %v", err)
 		}
@@ -68,8 +67,7 @@ func TestClientRejectsARequestLargerThanAFrame(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c, _ := serveFake(t, &fake{})
 		big := json.RawMessage(`"` + strings.Repeat("x", wire.MaxFrame) + `"`)
-		if _, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate, Patch: big}); !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("got %v, want invalid", err)
-		}
+		_, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate, Patch: big})
+		assert.ErrorIs(t, err, store.ErrInvalid)
 	})
 }

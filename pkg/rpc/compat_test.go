@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"flag"
 	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -52,8 +54,7 @@ func TestMessagesOfEarlierVersionsRoundTrip(t *testing.T) {
 			continue
 		}
 		read := reflect.New(kind).Interface()
-		if err := unpackMessage(m.name, m.bytes, read); err != nil {
-			t.Errorf("%s: %v", m.name, err)
+		if !assert.NoError(t, unpackMessage(m.name, m.bytes, read), m.name) {
 			continue
 		}
 		now := packMessage(t, m.name, read)
@@ -76,9 +77,7 @@ func bodyOf(t *testing.T, name string, b []byte) (head string, body any, documen
 	text, rest, _ := bytes.Cut(b[at:], []byte{0})
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	if err := d.Decode(&body); err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
+	require.NoError(t, d.Decode(&body), name)
 	return string(b[4:at]), body, string(rest)
 }
 
@@ -141,8 +140,7 @@ func TestUnknownMethodReportsAnEarlierVersion(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c, _ := serveFake(t, &fake{leads: true})
 		_, err := callRetrying(soon(t), c, &server.Method[struct{}, struct{}]{Name: "Cluster.Unheard"}, struct{}{})
-		if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "earlier version") {
-			t.Errorf("%v", err)
-		}
+		assert.ErrorIs(t, err, store.ErrUnavailable)
+		assert.ErrorContains(t, err, "earlier version")
 	})
 }

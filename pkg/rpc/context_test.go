@@ -3,10 +3,14 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -60,9 +64,13 @@ func TestContextErrorIsMatchedByEveryCall(t *testing.T) {
 			for name, call := range everyLoop {
 				for _, cause := range []error{context.Canceled, context.DeadlineExceeded} {
 					err := call(endingWith(t, cause), c)
-					if _, typed := err.(*store.Error); !typed || !isTransient(err) || !errors.Is(err, cause) {
-						t.Errorf("%s at a node that is %s = %#v, want a *store.Error that matches %v", name, state, err, cause)
-					} else if strings.Contains(err.Error(), "interrupted") != (cause == context.Canceled) {
+					what := fmt.Sprintf("%s at a node that is %s", name, state)
+					if !assert.IsType(t, &store.Error{}, err, what) {
+						continue
+					}
+					assert.True(t, isTransient(err), "%s = %#v, want a transient error", what, err)
+					assert.ErrorIs(t, err, cause, what)
+					if strings.Contains(err.Error(), "interrupted") != (cause == context.Canceled) {
 						t.Errorf("%s at a node that is %s = %q after %v", name, state, err, cause)
 					}
 				}
@@ -78,16 +86,15 @@ func TestContextErrorIsMatchedByEnrolHealthAndRekey(t *testing.T) {
 		c, _ := serveFake(t, f)
 		ctx, cancel := context.WithCancel(soon(t))
 		defer cancel()
-		if _, err := c.Rekey(ctx, func(*cluster.Rekeyed) { cancel() }); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has not finished") {
-			t.Errorf("Rekey = %v, want an unfinished rotation that matches context.Canceled", err)
-		}
+		_, err := c.Rekey(ctx, func(*cluster.Rekeyed) { cancel() })
+		assert.ErrorIs(t, err, context.Canceled, "Rekey")
+		assert.ErrorContains(t, err, "has not finished", "Rekey")
 		c.Close()
 		if _, err := c.Health(ctx, false); !errors.Is(err, context.Canceled) {
 			t.Errorf("Health = %v, want context.Canceled", err)
 		}
-		if _, err := Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{}); !errors.Is(err, context.Canceled) {
-			t.Errorf("Enrol = %v, want context.Canceled", err)
-		}
+		_, err = Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{})
+		assert.ErrorIs(t, err, context.Canceled, "Enrol")
 	})
 }
 
@@ -103,14 +110,15 @@ func TestContextErrorIsNotMatchedAfterTheTimeoutOfWatch(t *testing.T) {
 
 func TestCanceledWriteDoesNotBlameTheNode(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
-		c, _ := serveFake(t, &fake{leads: true, write: func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+		write := func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
-		}})
-		err := everyLoop["Write"](endingWith(t, context.Canceled), c)
-		if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || errors.Is(err, store.ErrUnavailable) {
-			t.Fatalf("Write = %#v, want only ErrUnknown and context.Canceled", err)
 		}
+		c, _ := serveFake(t, &fake{leads: true, write: write})
+		err := everyLoop["Write"](endingWith(t, context.Canceled), c)
+		require.ErrorIs(t, err, store.ErrUnknown)
+		require.ErrorIs(t, err, context.Canceled)
+		require.NotErrorIs(t, err, store.ErrUnavailable)
 		if e := err.(*store.Error); !strings.HasPrefix(e.Message, "interrupted: it is not known") || e.Hint != "" {
 			t.Errorf("Write = %q with the hint %q, want an interruption and no diagnosis", e.Message, e.Hint)
 		}
@@ -131,7 +139,8 @@ func TestTimeoutDiagnosisIgnoresNamesAndPaths(t *testing.T) {
 	} {
 		for _, name := range []string{"n1", "leader", "selected"} {
 			address, why := "unix:/"+name+"/cpctl.sock", strings.ReplaceAll(reason, "NAME", name)
-			err := NewClient(Options{Servers: []string{address}}).timedOut(serverFailures{address: errors.New(why)}, time.Second)
+			c := NewClient(Options{Servers: []string{address}})
+			err := c.timedOut(serverFailures{address: errors.New(why)}, time.Second)
 			if errors.Is(err, errNoLeader) != want {
 				t.Errorf("the diagnosis of %q is %q, want a missing leader: %t", why, err, want)
 			}

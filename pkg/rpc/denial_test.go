@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -34,7 +36,7 @@ func TestUsersCanConnectOverTLS(t *testing.T) {
 		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
 		c := clientOf(t, &ana, p.address)
 		if a, err := c.Write(soon(t), someWrite()); err != nil || a.Note != "admin/ana" {
-			t.Errorf("answer %+v, %v", a, err)
+			t.Errorf("Write = %+v, %v; want the note admin/ana", a, err)
 		}
 		var archive bytes.Buffer
 		if _, err := c.Snapshot(soon(t), &archive); err != nil || archive.Len() == 0 {
@@ -67,31 +69,107 @@ func TestTLSErrorsFailImmediately(t *testing.T) {
 			own      *pki.Credentials
 			wantText []string
 		}{
-			{"nobody", n1, nil, nil, []string{"requires a client certificate", "cpctl login"}},
-			{"a certificate that has expired", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(-2*time.Hour))),
-				[]string{"the certificate of operator/ana expired on ", "log in again", "cpctl token create --role operator --name ana", "time on this machine"}},
-			{"a certificate of the future", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
-				[]string{"is not valid before ", "check this machine's clock"}},
-			{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
-				[]string{"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock", "compare the clocks", "cpctl login"}},
-			{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
-			{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "check the server in use", "with a new token"}},
-			{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
-				[]string{"server 127.0.0.1:", "node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2", "connect to another server"}},
-			{"a server whose certificate has expired", member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)), nil, &ana,
-				[]string{"the certificate of server ", "time on this machine", "check this machine's clock"}},
-			{"a server that is no node", n1, func(cfg *tls.Config) {
-				pair, err := tls.X509KeyPair(ana.CertPEM, ana.KeyPEM)
-				if err != nil {
-					t.Fatal(err)
-				}
-				cfg.Certificates = []tls.Certificate{pair}
-			}, &ana, []string{"did not present a valid node certificate"}},
-			{"a server with another protocol", n1, func(cfg *tls.Config) { cfg.NextProtos = []string{"cpctl-raft/1"} }, &ana,
-				[]string{"does not support the protocol of this cpctl"}},
-			{"a server with an older TLS", n1, func(cfg *tls.Config) { cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, &ana,
-				[]string{"TLS 1.3"}},
-			{"a key that is not the certificate's", n1, nil, &torn, []string{"invalid credentials"}},
+			{
+				caseName: "nobody",
+				server:   n1,
+				wantText: []string{"requires a client certificate", "cpctl login"},
+			},
+			{
+				caseName: "a certificate that has expired",
+				server:   n1,
+				own:      ptr(member(t, ca, access.Operator, "ana", 1, now.Add(-2*time.Hour))),
+				wantText: []string{
+					"the certificate of operator/ana expired on ",
+					"log in again",
+					"cpctl token create --role operator --name ana",
+					"time on this machine",
+				},
+			},
+			{
+				caseName: "a certificate of the future",
+				server:   n1,
+				own:      ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
+				wantText: []string{"is not valid before ", "check this machine's clock"},
+			},
+			{
+				caseName: "a certificate that has expired by the server's clock",
+				server:   n1,
+				change:   at(2 * time.Hour),
+				own:      &ana,
+				wantText: []string{
+					"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock",
+					"compare the clocks",
+					"cpctl login",
+				},
+			},
+			{
+				caseName: "a certificate of another authority",
+				server:   n1,
+				own:      &disguised,
+				wantText: []string{
+					"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated",
+					"with a new token",
+				},
+			},
+			{
+				caseName: "a server of another authority",
+				server:   n1,
+				own:      &foreign,
+				wantText: []string{
+					"belongs to another cluster, or the cluster's CA was rotated",
+					"check the server in use",
+					"with a new token",
+				},
+			},
+			{
+				caseName: "a server of an earlier generation",
+				server:   n1,
+				own:      ptr(member(t, ca, access.Operator, "ana", 2, now)),
+				wantText: []string{
+					"server 127.0.0.1:",
+					"node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2",
+					"connect to another server",
+				},
+			},
+			{
+				caseName: "a server whose certificate has expired",
+				server:   member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)),
+				own:      &ana,
+				wantText: []string{"the certificate of server ", "time on this machine", "check this machine's clock"},
+			},
+			{
+				caseName: "a server that is no node",
+				server:   n1,
+				change: func(cfg *tls.Config) {
+					pair, err := tls.X509KeyPair(ana.CertPEM, ana.KeyPEM)
+					if err != nil {
+						t.Fatal(err)
+					}
+					cfg.Certificates = []tls.Certificate{pair}
+				},
+				own:      &ana,
+				wantText: []string{"did not present a valid node certificate"},
+			},
+			{
+				caseName: "a server with another protocol",
+				server:   n1,
+				change:   func(cfg *tls.Config) { cfg.NextProtos = []string{"cpctl-raft/1"} },
+				own:      &ana,
+				wantText: []string{"does not support the protocol of this cpctl"},
+			},
+			{
+				caseName: "a server with an older TLS",
+				server:   n1,
+				change:   func(cfg *tls.Config) { cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 },
+				own:      &ana,
+				wantText: []string{"TLS 1.3"},
+			},
+			{
+				caseName: "a key that is not the certificate's",
+				server:   n1,
+				own:      &torn,
+				wantText: []string{"invalid credentials"},
+			},
 		} {
 			p := openPort(t, &fake{leads: true}, c.server, c.change, nil)
 			for what, do := range everyCallKind(clientOf(t, c.own, p.address)) {
@@ -101,7 +179,8 @@ func TestTLSErrorsFailImmediately(t *testing.T) {
 
 		p := openPort(t, &fake{leads: true}, n1, nil, func(string) bool { return true })
 		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
-			wantDenied(t, what, do(soon(t)), "rejected the certificate of operator/ana: it was revoked", "log in again with a new token")
+			wantDenied(t, what, do(soon(t)),
+				"rejected the certificate of operator/ana: it was revoked", "log in again with a new token")
 		}
 		if took := time.Since(now); took >= patience {
 			t.Errorf("the calls took %s, so one has waited for its timeout", took)
@@ -115,7 +194,8 @@ func TestServerDisconnectNoticeFailsACallAtOnce(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		ca := newAuthority(t)
 		ana := member(t, ca, access.Operator, "ana", 1, time.Now())
-		bye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 00ff was revoked: lost with a laptop").WithHint("log in again")}
+		revoked := store.Errorf(store.CodeDenied, "certificate 00ff was revoked: lost with a laptop")
+		bye := &wire.Goodbye{Err: revoked.WithHint("log in again")}
 		p := openPort(t, &fake{leads: true, farewell: bye}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
 		good := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, nil)
 		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
@@ -184,18 +264,25 @@ func TestClientTriesOtherServersAfterADenial(t *testing.T) {
 		ca, other := newAuthority(t), newAuthority(t)
 		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
 		foreign := openPort(t, &fake{leads: true}, member(t, other, access.Node, "x", 1, time.Now()), nil, nil)
-		strict := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, func(string) bool { return true })
+		allRevoked := func(string) bool { return true }
+		strict := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n2", 1, time.Now()), nil, allRevoked)
 		var asked atomic.Int32
-		good := openPort(t, &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		electing := &fake{leads: true}
+		electing.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 			if asked.Add(1)%3 != 0 { // no leader yet; another server's denial must not stop the retries
 				return nil, store.Errorf(store.CodeUnavailable, "no leader")
 			}
 			return &mutation.Answer{}, nil
-		}}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+		}
+		good := openPort(t, electing, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
 		_, socket := serveFake(t, &fake{leads: true})
 		for _, servers := range [][]string{
-			{foreign.address, good.address}, {good.address, foreign.address}, {strict.address, good.address}, {good.address, strict.address},
-			{unusedAddress(t), foreign.address, strict.address, good.address}, {foreign.address, "unix:" + socket},
+			{foreign.address, good.address},
+			{good.address, foreign.address},
+			{strict.address, good.address},
+			{good.address, strict.address},
+			{unusedAddress(t), foreign.address, strict.address, good.address},
+			{foreign.address, "unix:" + socket},
 		} {
 			for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
 				if what == "restore" {
@@ -206,7 +293,11 @@ func TestClientTriesOtherServersAfterADenial(t *testing.T) {
 				}
 			}
 		}
-		for _, servers := range [][]string{{foreign.address, unusedAddress(t)}, {unusedAddress(t), strict.address}, {strict.address, foreign.address}} {
+		for _, servers := range [][]string{
+			{foreign.address, unusedAddress(t)},
+			{unusedAddress(t), strict.address},
+			{strict.address, foreign.address},
+		} {
 			for what, do := range everyCallKind(clientOf(t, &ana, servers...)) {
 				wantDenied(t, what, do(soon(t)))
 			}
@@ -221,9 +312,8 @@ func TestSocketInAServerListNeedsNoCertificate(t *testing.T) {
 		p := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
 		_, socket := serveFake(t, &fake{leads: true})
 		for _, servers := range [][]string{{"unix:" + socket, p.address}, {p.address, "unix:" + socket}} {
-			if _, err := clientOf(t, nil, servers...).Write(soon(t), someWrite()); err != nil {
-				t.Errorf("%v: %v", servers, err)
-			}
+			_, err := clientOf(t, nil, servers...).Write(soon(t), someWrite())
+			assert.NoError(t, err, "Write through %v", servers)
 		}
 	})
 }
@@ -240,13 +330,13 @@ func TestWriteSentBeforeADenialHasAnUnknownOutcome(t *testing.T) {
 			p.cut()
 			return &mutation.Answer{}, nil
 		}}
-		p = openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, func(string) bool { return revoked.Load() })
+		isRevoked := func(string) bool { return revoked.Load() }
+		p = openPort(t, f, member(t, ca, access.Node, "n1", 1, time.Now()), nil, isRevoked)
 		req := someWrite()
 		_, err := clientOf(t, &ana, p.address).Write(soon(t), req)
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || !strings.Contains(e.Hint, "it was revoked") {
-			t.Errorf("err = %v (%+v), want an unknown outcome with the denial as its hint", err, e)
-		}
+		e := requireCode(t, err, store.CodeUnknown)
+		assert.Contains(t, e.Message, "request ID "+req.ID)
+		assert.Contains(t, e.Hint, "it was revoked", "the hint must show the denial")
 	})
 }
 
@@ -256,12 +346,16 @@ func TestUnreachableServersAreRetried(t *testing.T) {
 		ca := newAuthority(t)
 		ana := member(t, ca, access.Admin, "ana", 1, time.Now())
 		servers := []string{unusedAddress(t), unusedAddress(t)}
-		parts := []string{servers[0] + " connection refused", servers[1] + " connection refused", "listening on these addresses"}
+		parts := []string{
+			servers[0] + " connection refused",
+			servers[1] + " connection refused",
+			"listening on these addresses",
+		}
 		err := err2(clientOf(t, &ana, servers...).Write(within(t, time.Second), someWrite()))
 
 		var e *store.Error
 		if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
-			t.Fatalf("err = %v", err)
+			t.Fatalf("err = %v, want unavailable", err)
 		}
 		for _, part := range parts {
 			if !strings.Contains(e.Hint, part) {

@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -32,20 +33,19 @@ func TestDivergedServerRejectsRequests(t *testing.T) {
 		ana := member(t, ca, access.Admin, "ana", 1, now)
 		odd := &fake{leads: true, soundErr: wrongState}
 		p := openPort(t, odd, member(t, ca, access.Node, "n1", 1, now), nil, nil)
-		sound := &fake{leads: true, img: stateWith(t, nil), restore: func(archive io.Reader) (*cluster.Restored, error) {
+		sound := &fake{leads: true, img: stateWith(t, nil)}
+		sound.restore = func(archive io.Reader) (*cluster.Restored, error) {
 			_, err := io.Copy(io.Discard, archive)
 			return &cluster.Restored{}, err
-		}}
+		}
 		good := openPort(t, sound, member(t, ca, access.Node, "n2", 1, now), nil, nil)
 		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {
 			if what == "once" { // this call is Health, which reports the problem instead of failing
 				continue
 			}
-			var e *store.Error
-			if err := do(soon(t)); !errors.As(err, &e) || e.Code != store.CodeIntegrity || e.Hint != "ask another node" ||
-				!strings.Contains(e.Message, "server "+p.address+": its state is not the majority's") {
-				t.Errorf("%s where there is no other server: %v", what, err)
-			}
+			e := requireCode(t, do(soon(t)), store.CodeIntegrity, "%s without another server", what)
+			assert.Contains(t, e.Message, "server "+p.address+": its state is not the majority's", what)
+			assert.Equal(t, "ask another node", e.Hint, what)
 		}
 		if odd.mu.Lock(); len(odd.writes) > 0 {
 			t.Error("the write reached the diverged node")
@@ -72,10 +72,8 @@ func TestClientRetriesOtherServersIfOneHasDiverged(t *testing.T) {
 		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
 		c := clientOf(t, &ana, "unix:"+path, unusedAddress(t))
 		_, err := c.Write(within(t, time.Second), someWrite())
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Hint, "its state is not the majority's") {
-			t.Errorf("err = %v", err)
-		}
+		e := requireCode(t, err, store.CodeUnavailable)
+		assert.Contains(t, e.Hint, "its state is not the majority's")
 	})
 }
 
@@ -83,12 +81,17 @@ func TestClientRetriesOtherServersIfOneHasDiverged(t *testing.T) {
 func TestDivergedServerServesStatusAndRepair(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		f := &fake{soundErr: wrongState, leads: true, self: &cluster.SelfCheck{Faults: []cluster.Fault{}}, at: []cluster.Progress{{Drifted: true}, {}}}
+		f := &fake{
+			soundErr: wrongState,
+			leads:    true,
+			self:     &cluster.SelfCheck{Faults: []cluster.Fault{}},
+			at:       []cluster.Progress{{Drifted: true}, {}},
+		}
 		c, _ := serveFake(t, f)
 		st, err := c.Status(soon(t))
-		if err != nil || st.Nodes[0].State != "degraded" || st.Nodes[0].Reason != "drift" {
-			t.Errorf("status: %+v, %v", st, err)
-		}
+		require.NoError(t, err, "Status")
+		assert.Equal(t, "degraded", st.Nodes[0].State)
+		assert.Equal(t, "drift", st.Nodes[0].Reason)
 		if _, err := c.Health(soon(t), false); err != nil {
 			t.Errorf("health: %v", err)
 		}
@@ -105,9 +108,7 @@ func TestDivergedServerServesStatusAndRepair(t *testing.T) {
 				return err
 			},
 		} {
-			if err := call(soon(t)); !errors.Is(err, store.ErrIntegrity) {
-				t.Errorf("%s: %v", what, err)
-			}
+			assert.ErrorIs(t, call(soon(t)), store.ErrIntegrity, what)
 		}
 	})
 }
@@ -136,9 +137,11 @@ func TestFetchStateFromAnotherNode(t *testing.T) {
 			got, err = snapshot.Read(archive, snapshot.Limits{})
 			return err
 		})
-		if err != nil || head.StateDigest != f.img.StateDigest() || head.Index != 5 || got.Image.StateDigest() != head.StateDigest || f.waited != 4 {
-			t.Errorf("%+v, %v, waited for %d", head, err, f.waited)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, f.img.StateDigest(), head.StateDigest, "the manifest's digest")
+		assert.Equal(t, uint64(5), head.Index, "the manifest's index")
+		assert.Equal(t, head.StateDigest, got.Image.StateDigest(), "the archive's digest")
+		assert.Equal(t, uint64(4), f.waited, "the index that the node waited for")
 		if d, err := s.DigestAt(soon(t), m, 5, "x"); d != "d" || err != nil {
 			t.Errorf("digest %q, %v", d, err)
 		}
@@ -156,7 +159,8 @@ func TestFetchStateIsDeniedToUsers(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		s, _ := fetching(t, &fake{img: stateWith(t, nil)}, access.Admin)
-		err := s.FetchState(soon(t), cluster.Member{ID: "id-1"}, 0, func(snapshot.Manifest, io.Reader) error { return errors.New("given") })
+		receive := func(snapshot.Manifest, io.Reader) error { return errors.New("given") }
+		err := s.FetchState(soon(t), cluster.Member{ID: "id-1"}, 0, receive)
 		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("err = %v, want denied", err)
 		}
@@ -187,8 +191,8 @@ func TestFetchStateRejectsATruncatedArchive(t *testing.T) {
 			return err
 		})
 		closed := errors.Is(err, io.ErrClosedPipe) // net.Pipe rejects deadlines once its other end is closed
-		if err == nil || !closed && !strings.Contains(fmt.Sprint(err), "unexpected EOF") {
-			t.Errorf("err = %v", err)
+		if !closed {
+			assert.ErrorContains(t, err, "unexpected EOF")
 		}
 	})
 }

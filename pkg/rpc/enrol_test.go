@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -47,7 +49,8 @@ func newEnrolCluster(t *testing.T) *enrolCluster {
 	}
 	h.enrol = h.certify
 	own := h.member(t, access.Node, "n1", "id-1")
-	members, err := pki.ServerTLS(own, "cluster-1", 1, func(string) bool { return false }, []string{wire.ProtocolRPC, wire.ProtocolStream})
+	noneRevoked := func(string) bool { return false }
+	members, err := pki.ServerTLS(own, "cluster-1", 1, noneRevoked, []string{wire.ProtocolRPC, wire.ProtocolStream})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +117,8 @@ func (h *enrolCluster) member(t *testing.T, role access.Role, name, nodeID strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, _, err := h.ca.Sign(csr, pki.Identity{Role: role, Name: name, NodeID: nodeID, ClusterID: "cluster-1", Generation: 1}, time.Hour, time.Now())
+	id := pki.Identity{Role: role, Name: name, NodeID: nodeID, ClusterID: "cluster-1", Generation: 1}
+	cert, _, err := h.ca.Sign(csr, id, time.Hour, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +127,8 @@ func (h *enrolCluster) member(t *testing.T, role access.Role, name, nodeID strin
 
 // certify issues a certificate, as a leader does for a valid token.
 func (h *enrolCluster) certify(args cluster.EnrolRequest, _ access.Actor) (*cluster.Enrolment, error) {
-	cert, _, err := h.ca.Sign(args.CSR, pki.Identity{Role: access.Operator, Name: "ana", ClusterID: "cluster-1", Generation: 1}, time.Hour, time.Now())
+	id := pki.Identity{Role: access.Operator, Name: "ana", ClusterID: "cluster-1", Generation: 1}
+	cert, _, err := h.ca.Sign(args.CSR, id, time.Hour, time.Now())
 	return &cluster.Enrolment{ClusterID: "cluster-1", Generation: 1, CertPEM: cert, CAPEM: h.ca.CertPEM()}, err
 }
 
@@ -150,12 +155,16 @@ func TestEnrolReturnsACertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.ClusterID != "cluster-1" || e.Generation != 1 || len(e.CertPEM) == 0 || string(e.CAPEM) != string(h.ca.CertPEM()) || e.ClusterKey != nil {
-			t.Errorf("got %+v", e)
-		}
-		if asked.Token != h.token.ID || string(asked.Secret) != string(h.token.Secret[:]) || by.String() != "token/"+h.token.ID || !strings.HasPrefix(by.Source, "127.0.0.1:") {
-			t.Errorf("%s from %s showed %+v", by, by.Source, asked)
-		}
+		assert.Equal(t, "cluster-1", e.ClusterID)
+		assert.Equal(t, uint64(1), e.Generation, "Generation")
+		assert.NotEmpty(t, e.CertPEM, "CertPEM")
+		assert.Equal(t, string(h.ca.CertPEM()), string(e.CAPEM))
+		assert.Nil(t, e.ClusterKey, "ClusterKey")
+
+		assert.Equal(t, h.token.ID, asked.Token)
+		assert.Equal(t, string(h.token.Secret[:]), string(asked.Secret), "the token's secret")
+		assert.Equal(t, "token/"+h.token.ID, by.String())
+		assert.Regexp(t, `^127\.0\.0\.1:`, by.Source)
 	})
 }
 
@@ -173,10 +182,9 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 					return nil, store.Errorf(code, "no").WithHint("do this")
 				}
 				_, err := Enrol(soon(t), []string{h.address, h.address}, h.token, request(t))
-				var refusal *store.Error
-				if !errors.As(err, &refusal) || refusal.Code != code || refusal.Hint != "do this" || asked.Load() != 1 {
-					t.Errorf("asked %d times, %v", asked.Load(), err)
-				}
+				refusal := requireCode(t, err, code)
+				assert.Equal(t, "do this", refusal.Hint, "the hint of %s", code)
+				assert.Equal(t, int32(1), asked.Load(), "the number of attempts after %s", code)
 			})
 		})
 	}
@@ -196,10 +204,8 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 				}
 				asked.Store(-1 << 20)
 				_, err := Enrol(within(t, time.Second), []string{h.address}, h.token, request(t))
-				e, ok := errors.AsType[*store.Error](err)
-				if !ok || e.Code != store.CodeUnavailable || !strings.Contains(e.Message+e.Hint, h.address) {
-					t.Errorf("when the time is over: %v", err)
-				}
+				e := requireCode(t, err, store.CodeUnavailable, "after the timeout")
+				assert.Contains(t, e.Message+e.Hint, h.address)
 			})
 		})
 	}
@@ -225,9 +231,12 @@ func TestEnrolSendsTheTokenOnlyToItsCluster(t *testing.T) {
 				conn.Close()
 			}
 		}()
-		another := tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), &tls.Config{NextProtos: []string{"h2"}, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return nil, errors.New("never asked for: the protocols differ")
-		}})
+		another := tls.NewListener(listen(t, "tcp", "127.0.0.1:0"), &tls.Config{
+			NextProtos: []string{"h2"},
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+				return nil, errors.New("never asked for: the protocols differ")
+			},
+		})
 		go func() {
 			for {
 				conn, err := another.Accept()
@@ -246,9 +255,8 @@ func TestEnrolSendsTheTokenOnlyToItsCluster(t *testing.T) {
 			"unix:/tmp/cpctl.sock":  "must be HOST:PORT",
 		} {
 			_, err := Enrol(soon(t), []string{server}, other.token, request(t))
-			if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, store.ErrUnavailable) {
-				t.Errorf("%s: %v, want %q", server, err, wantText)
-			}
+			assert.ErrorContains(t, err, wantText, server)
+			assert.NotErrorIs(t, err, store.ErrUnavailable, server)
 		}
 	})
 }
@@ -259,7 +267,9 @@ func TestEnrolValidatesTheResponse(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		h := newEnrolCluster(t)
 		other := request(t)
-		h.enrol = func(_ cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) { return h.certify(other, by) }
+		h.enrol = func(_ cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
+			return h.certify(other, by)
+		}
 		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrIntegrity) {
 			t.Errorf("a certificate for another key: %v", err)
 		}
@@ -305,9 +315,10 @@ func TestEnrolRejectsMalformedRequests(t *testing.T) {
 		frame := func(size uint32, body string) []byte {
 			return append(binary.BigEndian.AppendUint32(nil, size), body...)
 		}
+		tooLarge := "{}" + strings.Repeat(" ", wire.MaxEnrolRequest-1)
 		for caseName, wantText := range map[string][]byte{
 			"a frame that claims 4 GiB":      frame(1<<32-1, "{}"),
-			"a frame that claims too much":   frame(wire.MaxEnrolRequest+1, "{}"+strings.Repeat(" ", wire.MaxEnrolRequest-1)),
+			"a frame that claims too much":   frame(wire.MaxEnrolRequest+1, tooLarge),
 			"no JSON":                        frame(4, "\x00\x01\x02\x03"),
 			"JSON of another form":           frame(2, "[]"),
 			"a frame that is never complete": frame(100, "{"),
@@ -423,9 +434,9 @@ func TestJoinAdmitsOnlyTheCallingNode(t *testing.T) {
 		if err := join(h.member(t, access.Node, "n3", "id-3"), "id-3"); err != nil {
 			t.Fatal(err)
 		}
-		if got := leader.admits; len(got) != 1 || got[0] != (cluster.AdmitRequest{NodeID: "id-3", Address: "10.0.0.3:7700"}) || len(h.admits) != 0 {
-			t.Errorf("the leader was asked to admit %v, the other %v", got, h.admits)
-		}
+		want := []cluster.AdmitRequest{{NodeID: "id-3", Address: "10.0.0.3:7700"}}
+		assert.Equal(t, want, leader.admits, "the leader's admissions")
+		assert.Empty(t, h.admits, "the follower's admissions")
 		if err := join(h.member(t, access.Node, "n3", "id-3"), "id-4"); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("for another node: %v", err)
 		}

@@ -19,8 +19,9 @@ func TestHistoryPagesCountEscapedBytes(t *testing.T) {
 		w.write(mutation.OpTenantCreate, "", "acme", "")
 		w.write(mutation.OpClientCreate, "acme", "web", `{"grant_types": ["client_credentials"]}`)
 		for _, char := range []string{"&", "<", ">"} {
-			w.write(mutation.OpClientUpdate, "acme", "web", fmt.Sprintf(`{"settings": {"note": %q}}`, strings.Repeat(char, 20<<10)))
-			w.write(mutation.OpClientUpdate, "acme", "web", fmt.Sprintf(`{"settings": {"more": %q}}`, strings.Repeat(char, 20<<10)))
+			text := strings.Repeat(char, 20<<10)
+			w.write(mutation.OpClientUpdate, "acme", "web", fmt.Sprintf(`{"settings": {"note": %q}}`, text))
+			w.write(mutation.OpClientUpdate, "acme", "web", fmt.Sprintf(`{"settings": {"more": %q}}`, text))
 		}
 
 		updates := 0

@@ -34,7 +34,8 @@ func ExampleClient_Write() {
 	defer cancel()
 
 	for _, patch := range []string{`{"enabled": false}`, `{"enabled": true}`} {
-		answer, err := client.Write(ctx, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: []byte(patch)})
+		req := &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: []byte(patch)}
+		answer, err := client.Write(ctx, req)
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -64,14 +65,16 @@ func ExampleSavedOptions() {
 func printChanges(ctx context.Context, client *rpc.Client, cursor string, out io.Writer) error {
 	for {
 		if cursor == "" {
-			state, err := client.State(ctx, cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}})
+			kinds := []string{"tenant", "scope", "client", "keyset"}
+			state, err := client.State(ctx, cluster.StateRequest{Kinds: kinds})
 			if err != nil {
 				return err
 			}
 			fmt.Fprintln(out, "loaded", len(state.Items), "objects")
 			cursor = state.Cursor
 		}
-		err := client.Watch(ctx, cluster.WatchRequest{Cursor: cursor}, func(changes []cluster.HistoryChange, next string) error {
+		req := cluster.WatchRequest{Cursor: cursor}
+		err := client.Watch(ctx, req, func(changes []cluster.HistoryChange, next string) error {
 			for _, change := range changes {
 				fmt.Fprintln(out, change.Object, "changed by", change.Operation)
 			}

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -23,9 +25,10 @@ func TestExportIsRecordedBeforeTheResponse(t *testing.T) {
 		f := &fake{leads: true, private: []byte(`{"d":"PRIVATE"}`)}
 		c, _ := serveFake(t, f)
 		r, err := c.Export(soon(t), cluster.ExportRequest{Tenant: "acme"})
-		if err != nil || r.KID != "k1" || r.Index != 7 || string(r.Key) != `{"d":"PRIVATE"}` {
-			t.Fatalf("%+v, %v", r, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, "k1", r.KID)
+		require.Equal(t, uint64(7), r.Index, "Index")
+		require.Equal(t, `{"d":"PRIVATE"}`, string(r.Key))
 		if want := fmt.Sprintf("[acme  n1 unix/%d]", os.Geteuid()); fmt.Sprint(f.exports) != want {
 			t.Errorf("recorded %v, want %s", f.exports, want)
 		}
@@ -47,9 +50,10 @@ func TestExportedKeyIsWipedFromBuffers(t *testing.T) {
 	if err := errors.Join(err, wire.ClientCodec{Codec: c}.ReadResponseBody(&got), <-failed); err != nil {
 		t.Fatal(err)
 	}
-	if string(got.Value.Key) != "PRIVATE" || !blank(c.Body) || !blank(sent.Value.Key) || sent.Value.KID != "k1" {
-		t.Errorf("received %q, left in the frame %q, left with the sender %q", got.Value.Key, c.Body, sent.Value.Key)
-	}
+	assert.Equal(t, "PRIVATE", string(got.Value.Key))
+	assert.True(t, blank(c.Body), "left in the frame: %q", c.Body)
+	assert.True(t, blank(sent.Value.Key), "left with the sender: %q", sent.Value.Key)
+	assert.Equal(t, "k1", sent.Value.KID)
 	got.Value.Wipe()
 	if !blank(got.Value.Key) {
 		t.Errorf("left with the receiver %q", got.Value.Key)
@@ -68,9 +72,9 @@ func TestNoPrivateKeyTravelsBetweenNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := wire.Do[cluster.ExportRequest, cluster.ExportRecord](soon(t), conn, "Peer.Export", nil, cluster.ExportRequest{Tenant: "acme"}); err == nil || !strings.Contains(err.Error(), "can't find service") {
-			t.Errorf("the socket serves what nodes ask of each other: %v", err)
-		}
+		req := cluster.ExportRequest{Tenant: "acme"}
+		_, err = wire.Do[cluster.ExportRequest, cluster.ExportRecord](soon(t), conn, "Peer.Export", nil, req)
+		assert.ErrorContains(t, err, "can't find service", "the socket must not serve the calls between nodes")
 		b, err := json.Marshal(wire.Reply[cluster.ExportRecord]{Value: cluster.ExportRecord{KID: "k1", Index: 7}})
 		if err != nil || string(b) != `{"value":{"kid":"k1","index":7}}` {
 			t.Errorf("a leader answers %s, %v", b, err)

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -23,20 +26,32 @@ func TestHealthIsReadyWhenAWriteWouldSucceed(t *testing.T) {
 		ready bool
 		why   string
 	}{
-		{"it leads", &fake{leads: true}, true, ""},
-		{"it leads and may change nothing", &fake{leads: true, leader: &cluster.Member{ID: "id-1"}, readyErr: full}, false, "too little disk space"},
-		{"it has to put on record what it does, and cannot", &fake{leads: true, record: &fakeAuditLog{fail: cannot}}, false, "it cannot write its audit log"},
-		{"it has to put on record what it does, and can", &fake{leads: true, record: &fakeAuditLog{}}, true, ""},
-		{"nobody leads", &fake{}, false, "knows of no leader"},
+		{name: "it leads", fake: &fake{leads: true}, ready: true},
+		{
+			name: "it leads and may change nothing",
+			fake: &fake{leads: true, leader: &cluster.Member{ID: "id-1"}, readyErr: full},
+			why:  "too little disk space",
+		},
+		{
+			name: "it has to put on record what it does, and cannot",
+			fake: &fake{leads: true, record: &fakeAuditLog{fail: cannot}},
+			why:  "it cannot write its audit log",
+		},
+		{
+			name:  "it has to put on record what it does, and can",
+			fake:  &fake{leads: true, record: &fakeAuditLog{}},
+			ready: true,
+		},
+		{name: "nobody leads", fake: &fake{}, why: "knows of no leader"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			simnet.Run(t, func(t *testing.T) {
 				c, _ := serveFake(t, tt.fake)
 				h, err := c.Health(soon(t), false)
-				if err != nil || h.Ready != tt.ready || !strings.Contains(h.Reason, tt.why) {
-					t.Errorf("got %+v, %v, want ready %v, %q", h, err, tt.ready, tt.why)
-				}
+				require.NoError(t, err)
+				assert.Equal(t, tt.ready, h.Ready, "Ready, with the reason %q", h.Reason)
+				assert.Contains(t, h.Reason, tt.why)
 			})
 		})
 	}
@@ -50,12 +65,13 @@ func TestHealthOfAFollowerChecksTheLeader(t *testing.T) {
 		h, leader := newEnrolCluster(t), newEnrolCluster(t)
 		h.follow(t, leader)
 		if got, err := h.local.Health(soon(t), false); err != nil || !got.Ready {
-			t.Errorf("got %+v, %v", got, err)
+			t.Errorf("Health = %+v, %v; want ready", got, err)
 		}
 		leader.fake.readyErr = store.Errorf(store.CodeUnavailable, "too little disk space")
-		if got, err := h.local.Health(soon(t), false); err != nil || got.Ready || !strings.Contains(got.Reason, "too little disk space") {
-			t.Errorf("got %+v, %v", got, err)
-		}
+		got, err := h.local.Health(soon(t), false)
+		require.NoError(t, err)
+		assert.False(t, got.Ready, "Ready")
+		assert.Contains(t, got.Reason, "too little disk space")
 	})
 }
 
@@ -76,17 +92,21 @@ func TestTransferRetryIsIdempotent(t *testing.T) {
 		f.record = n
 		c, _ := serveFake(t, f)
 		got, err := c.Transfer(soon(t), cluster.TransferRequest{})
-		if err != nil || !got.Changed || got.Leader != "n2" || len(asked) != 2 || asked[0] != (cluster.TransferRequest{From: "n1"}) || asked[1] != asked[0] {
-			t.Errorf("got %+v, %v after %+v", got, err, asked)
-		}
-		if e := n.last(); e.Type != "leadership.transfer" || e.Target != "node/n2" || e.Result != "ok" || e.Message != "from node/n1" {
-			t.Errorf("audited: %+v", e)
-		}
+		require.NoError(t, err)
+		assert.True(t, got.Changed, "Changed")
+		assert.Equal(t, "n2", got.Leader)
+		assert.Equal(t, []cluster.TransferRequest{{From: "n1"}, {From: "n1"}}, asked)
+
+		audited := n.last()
+		assert.Equal(t, "leadership.transfer", audited.Type)
+		assert.Equal(t, "node/n2", audited.Target)
+		assert.Equal(t, "ok", audited.Result)
+		assert.Equal(t, "from node/n1", audited.Message)
 		f.transfer = func(a cluster.TransferRequest) (*cluster.Transferred, error) {
 			return nil, store.Errorf(store.CodeRefused, "it cannot lead")
 		}
 		if _, err := c.Transfer(soon(t), cluster.TransferRequest{Name: "n3"}); !errors.Is(err, store.ErrRefused) {
-			t.Errorf("got %v", err)
+			t.Errorf("Transfer = %v, want ErrRefused", err)
 		}
 		if e := n.last(); e.Target != "node/n3" || e.Result != "refused" {
 			t.Errorf("audited: %+v", e)
@@ -101,13 +121,14 @@ func TestTransferRetryIsIdempotent(t *testing.T) {
 func TestHealthReportsPublishingErrors(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
+		const reason = "files cannot be written: remove tenants/acme: invalid cross-device link"
 		f := &fake{leads: true, img: store.NewImage(), at: []cluster.Progress{{Degraded: true}},
-			files: store.Errorf(store.CodeUnavailable, "files cannot be written: remove tenants/acme: invalid cross-device link")}
+			files: store.Errorf(store.CodeUnavailable, reason)}
 		c, _ := serveFake(t, f)
 		h, err := c.Health(soon(t), false)
-		if err != nil || !h.Ready || h.Files != "files cannot be written: remove tenants/acme: invalid cross-device link" {
-			t.Errorf("%+v, %v", h, err)
-		}
+		require.NoError(t, err)
+		assert.True(t, h.Ready, "Ready, with the reason %q", h.Reason)
+		assert.Equal(t, reason, h.Files)
 	})
 }
 
@@ -115,12 +136,18 @@ func TestHealthNamesAFileOnlyToCallersWhoMaySeeTheStatus(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		for role, wantPath := range map[access.Role]bool{access.Reader: true, access.Backup: false} {
-			connect := servePort(t, &fake{leads: true, img: store.NewImage(), record: &fakeAuditLog{}, at: []cluster.Progress{{Degraded: true}},
-				files: errors.New("write tenants/globex/clients/merger.json: permission denied")})
+			connect := servePort(t, &fake{
+				leads:  true,
+				img:    store.NewImage(),
+				record: &fakeAuditLog{},
+				at:     []cluster.Progress{{Degraded: true}},
+				files:  errors.New("write tenants/globex/clients/merger.json: permission denied"),
+			})
 			h, err := connect(role, "kim").Health(soon(t), false)
-			if err != nil || h.Files == "" || strings.Contains(h.Files, "globex") != wantPath {
-				t.Errorf("%s: Health = %+v, %v; want a reason, with the path: %t", role, h, err, wantPath)
-			}
+			require.NoError(t, err, "Health as %s", role)
+			assert.NotEmpty(t, h.Files, "Files as %s", role)
+			seesPath := strings.Contains(h.Files, "globex")
+			assert.Equal(t, wantPath, seesPath, "whether %s sees the path in %q", role, h.Files)
 		}
 	})
 }
@@ -131,8 +158,10 @@ func TestHealthReportsMissingFirstFiles(t *testing.T) {
 		for _, unpublished := range []error{nil, errors.New("timeout")} {
 			c, _ := serveFake(t, &fake{leads: true, img: store.NewImage(), files: unpublished})
 			h, err := c.Health(soon(t), false)
-			if err != nil || !h.Ready || (h.Files == "") != (unpublished == nil) {
-				t.Errorf("WaitPublished = %v, but Health = %+v, %v", unpublished, h, err)
+			require.NoError(t, err, "WaitPublished = %v", unpublished)
+			assert.True(t, h.Ready, "Ready when WaitPublished = %v", unpublished)
+			if (h.Files == "") != (unpublished == nil) {
+				t.Errorf("Files = %q when WaitPublished = %v, want a reason only after an error", h.Files, unpublished)
 			}
 		}
 	})

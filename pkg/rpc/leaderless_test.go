@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -18,7 +21,8 @@ import (
 func TestNoLeaderErrorSuggestsAStaleRead(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		c, path := serveFake(t, &fake{img: stateWith(t, map[string]string{"tenants/acme/tenant.json": `{"slug":"acme"}`})})
+		img := stateWith(t, map[string]string{"tenants/acme/tenant.json": `{"slug":"acme"}`})
+		c, path := serveFake(t, &fake{img: img})
 		get := cluster.GetRequest{Kind: "tenant", Name: "acme"}
 		for name, tt := range map[string]struct {
 			call func() error
@@ -34,23 +38,18 @@ func TestNoLeaderErrorSuggestsAStaleRead(t *testing.T) {
 				return err
 			}, false},
 		} {
-			var e *store.Error
-			err := tt.call()
-			if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
-				t.Fatalf("%s: %v", name, err)
-			}
-			if !strings.HasPrefix(e.Hint, `unix:`+path+` node "n1" knows of no leader; its last contact with a leader was 1.5s ago`) {
-				t.Errorf("%s: hint %q", name, e.Hint)
+			e := requireCode(t, tt.call(), store.CodeUnavailable, name)
+			diagnosis := `unix:` + path + ` node "n1" knows of no leader; its last contact with a leader was 1.5s ago`
+			if !strings.HasPrefix(e.Hint, diagnosis) {
+				t.Errorf("%s: hint = %q, want the prefix %q", name, e.Hint, diagnosis)
 			}
 			if text := e.Message + "\n" + e.Hint; strings.Count(text, path) != 1 {
 				t.Errorf("%s: got %q, want the server named once", name, text)
 			}
-			if !strings.Contains(e.Hint, "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help") {
-				t.Errorf("%s: hint %q", name, e.Hint)
-			}
-			if strings.HasSuffix(e.Hint, "\nto read a node's last known state, run the same command with --stale") != tt.way {
-				t.Errorf("%s: hint %q", name, e.Hint)
-			}
+			const recovery = "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help"
+			assert.Contains(t, e.Hint, recovery, name)
+			const stale = "\nto read a node's last known state, run the same command with --stale"
+			assert.Equal(t, tt.way, strings.HasSuffix(e.Hint, stale), "%s: whether %q suggests --stale", name, e.Hint)
 		}
 		get.Read.Stale = true
 		if _, err := c.Get(soon(t), get); err != nil {
@@ -69,10 +68,16 @@ func TestNoLeaderErrorNamesFullDisks(t *testing.T) {
 			voters []cluster.Progress // the zero value is an unreachable voter
 			named  string
 		}{
-			{[]cluster.Progress{full, full, {}}, "there is too little disk space on n1 (1.5 MiB free at /srv/raft) and n2 (1.5 MiB free at /srv/raft)"},
-			{[]cluster.Progress{well, full, {}}, "there is too little disk space on n2 (1.5 MiB free at /srv/raft)"},
-			{[]cluster.Progress{well, well, full}, ""},
-			{[]cluster.Progress{full, {}, {}}, ""},
+			{
+				voters: []cluster.Progress{full, full, {}},
+				named:  "there is too little disk space on n1 (1.5 MiB free at /srv/raft) and n2 (1.5 MiB free at /srv/raft)",
+			},
+			{
+				voters: []cluster.Progress{well, full, {}},
+				named:  "there is too little disk space on n2 (1.5 MiB free at /srv/raft)",
+			},
+			{voters: []cluster.Progress{well, well, full}},
+			{voters: []cluster.Progress{full, {}, {}}},
 		} {
 			f := &fake{heard: map[string]cluster.Progress{}}
 			for i, p := range tt.voters {
@@ -88,9 +93,12 @@ func TestNoLeaderErrorNamesFullDisks(t *testing.T) {
 				t.Errorf("%+v: %v, want %q", tt.voters, err, tt.named)
 				continue
 			}
-			if named, recovers := strings.Contains(e.Hint, "disk space"), strings.Contains(e.Hint, "cpctl recover plan"); named != (tt.named != "") || recovers == named {
-				t.Errorf("%+v: hint %q", tt.voters, e.Hint)
+			wanted, unwanted := "disk space", "cpctl recover plan"
+			if tt.named == "" {
+				wanted, unwanted = unwanted, wanted
 			}
+			assert.Contains(t, e.Hint, wanted, "with the voters %+v", tt.voters)
+			assert.NotContains(t, e.Hint, unwanted, "with the voters %+v", tt.voters)
 		}
 	})
 }
@@ -103,10 +111,8 @@ func TestNoLeaderErrorSuggestsNoRecoveryBeforeTheJoin(t *testing.T) {
 			c, _ := serveFake(t, &fake{members: members, contact: -1})
 			began := time.Now()
 			_, err := c.Get(within(t, time.Second), cluster.GetRequest{Kind: "tenant", Name: "acme"})
-			e, ok := errors.AsType[*store.Error](err)
-			if !ok || e.Code != store.CodeUnavailable || time.Since(began) < time.Second {
-				t.Fatalf("%d members: got %v after %s, want a timeout", len(members), err, time.Since(began))
-			}
+			e := requireCode(t, err, store.CodeUnavailable, "%d members", len(members))
+			require.GreaterOrEqual(t, time.Since(began), time.Second, "%d members: want a timeout", len(members))
 			joined := len(members) > 0
 			if strings.Contains(e.Hint, "cpctl recover") != joined || strings.Contains(e.Hint, "--listen") == joined {
 				t.Errorf("%d members: hint %q", len(members), e.Hint)
@@ -119,7 +125,8 @@ func TestCheckFailsBeforeTheJoin(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c, _ := serveFake(t, &fake{members: []cluster.Member{}, contact: -1})
-		if report, err := c.Check(within(t, time.Second), cluster.CheckRequest{}); !errors.Is(err, store.ErrUnavailable) {
+		report, err := c.Check(within(t, time.Second), cluster.CheckRequest{})
+		if !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("got %+v and %v, although no node was checked", report, err)
 		}
 	})

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -24,28 +27,46 @@ func TestLeaveRespondsBeforeTheNodeExits(t *testing.T) {
 		results []error // successive results of Remove
 		want    error
 	}{
-		{"at once", []error{nil}, nil},
-		{"after another leads", []error{handover, store.Errorf(store.CodeUnknown, "nobody knows"), nil}, nil},
-		{"it heard of it before the answer came", []error{handover, &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked"), Removed: true}}, nil},
-		{"it is needed", []error{store.Errorf(store.CodeRefused, "there are 2 voters")}, store.ErrRefused},
-		{"only its certificate was revoked", []error{&wire.Goodbye{Err: store.Errorf(store.CodeDenied, "no")}}, store.ErrDenied},
+		{name: "at once", results: []error{nil}},
+		{
+			name:    "after another leads",
+			results: []error{handover, store.Errorf(store.CodeUnknown, "nobody knows"), nil},
+		},
+		{
+			name: "it heard of it before the answer came",
+			results: []error{handover, &wire.Goodbye{
+				Err:     store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked"),
+				Removed: true,
+			}},
+		},
+		{
+			name:    "it is needed",
+			results: []error{store.Errorf(store.CodeRefused, "there are 2 voters")},
+			want:    store.ErrRefused,
+		},
+		{
+			name:    "only its certificate was revoked",
+			results: []error{&wire.Goodbye{Err: store.Errorf(store.CodeDenied, "no")}},
+			want:    store.ErrDenied,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			simnet.Run(t, func(t *testing.T) {
 				var ids []string
 				f := &fake{leads: true, departed: make(chan string, 1)}
 				f.remove = func(args cluster.RemoveRequest) (*cluster.Removal, error) {
-					if args.Name != "id-1" || !args.Left || f.departing.Load() != 1 {
-						t.Errorf("removes %+v, while %d wait", args, f.departing.Load())
-					}
+					assert.Equal(t, "id-1", args.Name)
+					assert.True(t, args.Left, "Left")
+					assert.Equal(t, int32(1), f.departing.Load(), "the number of waiting departures")
 					ids = append(ids, args.RequestID)
 					err := tt.results[len(ids)-1]
 					return &cluster.Removal{Gone: cluster.Member{ID: "id-1", Name: "n1"}, Voters: 2, CanLose: 1}, err
 				}
 				c, _ := serveFake(t, f)
 				r, err := c.Leave(soon(t), cluster.LeaveRequest{})
-				if !errors.Is(err, tt.want) || err == nil && r.Removed.Name != "n1" {
-					t.Fatalf("%+v, %v", r, err)
+				require.ErrorIs(t, err, tt.want)
+				if err == nil {
+					require.Equal(t, "n1", r.Removed.Name)
 				}
 				for _, id := range ids {
 					if id == "" || id != ids[0] {
@@ -84,9 +105,9 @@ func TestCallerCannotMarkARemovalAsVoluntary(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		f := &fake{leads: true, remove: func(args cluster.RemoveRequest) (*cluster.Removal, error) {
-			if args.Left || args.RequestID == "" || args.Members != 7 {
-				t.Errorf("removes %+v", args)
-			}
+			assert.False(t, args.Left, "Left")
+			assert.NotEmpty(t, args.RequestID, "RequestID")
+			assert.Equal(t, uint64(7), args.Members, "Members")
 			return &cluster.Removal{Gone: cluster.Member{Name: "n2"}}, nil
 		}}
 		c, _ := serveFake(t, f)
@@ -106,9 +127,20 @@ func TestRemoveRetryStillReportsAnUnknownOutcome(t *testing.T) {
 			results []error // successive results of Remove
 			want    error
 		}{
-			{"denied at once", []error{denied}, store.ErrDenied},
-			{"denied behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), denied}, store.ErrUnknown},
-			{"refused behind one that may have been made", []error{store.Errorf(store.CodeUnknown, "nobody knows"), store.Errorf(store.CodeRefused, "there are 2 voters")}, store.ErrRefused},
+			{name: "denied at once", results: []error{denied}, want: store.ErrDenied},
+			{
+				name:    "denied behind one that may have been made",
+				results: []error{store.Errorf(store.CodeUnknown, "nobody knows"), denied},
+				want:    store.ErrUnknown,
+			},
+			{
+				name: "refused behind one that may have been made",
+				results: []error{
+					store.Errorf(store.CodeUnknown, "nobody knows"),
+					store.Errorf(store.CodeRefused, "there are 2 voters"),
+				},
+				want: store.ErrRefused,
+			},
 		} {
 			asked := 0
 			c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
@@ -137,9 +169,8 @@ func TestLeaveRetryStillReportsAnUnknownOutcome(t *testing.T) {
 			return nil, store.Errorf(store.CodeUnavailable, "no leader")
 		}
 		c, _ := serveFake(t, f)
-		if _, err := c.Leave(within(t, 500*time.Millisecond), cluster.LeaveRequest{}); !errors.Is(err, store.ErrUnknown) {
-			t.Errorf("err = %v", err)
-		}
+		_, err := c.Leave(within(t, 500*time.Millisecond), cluster.LeaveRequest{})
+		assert.ErrorIs(t, err, store.ErrUnknown)
 	})
 }
 
@@ -149,7 +180,8 @@ func TestRemoveReportsAPendingRemoval(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		attempts := 0
-		decided := store.Errorf(store.CodeUnknown, "it was decided that node \"n2\" is removed, and it is not done yet").WithHint("bring the others back")
+		decided := store.Errorf(store.CodeUnknown, "it was decided that node \"n2\" is removed, and it is not done yet").
+			WithHint("bring the others back")
 		c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
 			if attempts++; attempts == 1 {
 				return nil, decided
@@ -157,22 +189,22 @@ func TestRemoveReportsAPendingRemoval(t *testing.T) {
 			return nil, store.Errorf(store.CodeUnavailable, "leadership is being handed over")
 		}})
 		_, err := c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnknown || e.Message != decided.Message || !strings.Contains(e.Hint, "knows of no leader") {
-			t.Errorf("err = %v, hint %q", err, e.Hint)
-		}
+		e := requireCode(t, err, store.CodeUnknown)
+		assert.Equal(t, decided.Message, e.Message)
+		assert.Contains(t, e.Hint, "knows of no leader")
 		c, _ = serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
 			return nil, store.Errorf(store.CodeUnknown, "node \"n2\" was asked")
 		}})
 		_, err = c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
-		if !errors.As(err, &e) || e.Message != "it is not known whether the request took effect: node \"n2\" was asked" {
-			t.Errorf("err = %v", err)
-		}
+		require.ErrorAs(t, err, &e)
+		assert.Equal(t, `it is not known whether the request took effect: node "n2" was asked`, e.Message)
 		f := &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) { return nil, decided }}
 		c, _ = serveFake(t, f)
 		_, err = c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
-		if !errors.As(err, &e) || e.Code != store.CodeUnknown || e.Message != decided.Message || !strings.HasPrefix(e.Hint, decided.Hint+"\n") {
-			t.Errorf("err = %v, hint %q", err, e.Hint)
+		e = requireCode(t, err, store.CodeUnknown)
+		assert.Equal(t, decided.Message, e.Message)
+		if want := decided.Hint + "\n"; !strings.HasPrefix(e.Hint, want) {
+			t.Errorf("hint = %q, want the prefix %q", e.Hint, want)
 		}
 	})
 }
@@ -182,18 +214,22 @@ func TestStatusShowsAPendingRemoval(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		tx := store.NewImage().Begin()
-		gone := mutation.Leaving{Leave: mutation.Leave{NodeID: "id-1", Name: "n1", Why: mutation.Removal("unix/0")}, At: 7}
-		if err := tx.PutSystem(applier.LeavingPath, mutation.LeavingNodes{Nodes: []mutation.Leaving{gone}}); err != nil {
+		leave := mutation.Leave{NodeID: "id-1", Name: "n1", Why: mutation.Removal("unix/0")}
+		leaving := mutation.LeavingNodes{Nodes: []mutation.Leaving{{Leave: leave, At: 7}}}
+		if err := tx.PutSystem(applier.LeavingPath, leaving); err != nil {
 			t.Fatal(err)
 		}
 		img, _ := tx.Freeze(5, 1)
-		for reason, p := range map[string]cluster.Progress{"leaving": {}, "disk_full": {Degraded: true, Reason: "disk_full"}} {
+		for reason, p := range map[string]cluster.Progress{
+			"leaving":   {},
+			"disk_full": {Degraded: true, Reason: "disk_full"},
+		} {
 			p.Name, p.ID = "n1", "id-1"
 			c, _ := serveFake(t, &fake{leads: true, img: img, at: []cluster.Progress{p}})
 			st, err := c.Status(soon(t))
-			if err != nil || st.Nodes[0].Reason != reason || st.Nodes[0].Leaving == nil || *st.Nodes[0].Leaving != (cluster.Leaving{Why: "removed by unix/0", Since: 7}) {
-				t.Errorf("%s: %+v, %v", reason, st, err)
-			}
+			require.NoError(t, err, reason)
+			assert.Equal(t, reason, st.Nodes[0].Reason)
+			assert.Equal(t, &cluster.Leaving{Why: "removed by unix/0", Since: 7}, st.Nodes[0].Leaving, reason)
 		}
 	})
 }
@@ -211,9 +247,9 @@ func TestSetAutoremoveSendsThePreviousValue(t *testing.T) {
 		img, _ := tx.Freeze(5, 1)
 		f := &fake{leads: true, img: img}
 		c, _ := serveFake(t, f)
-		if _, err := c.SetAutoremove(soon(t), cluster.AutoremoveRequest{Set: &cluster.Autoremove{}}); err != nil || f.seenSet == nil || *f.seenSet != is {
-			t.Errorf("it has seen %+v, %v; want %+v", f.seenSet, err, is)
-		}
+		_, err := c.SetAutoremove(soon(t), cluster.AutoremoveRequest{Set: &cluster.Autoremove{}})
+		require.NoError(t, err)
+		assert.Equal(t, &is, f.seenSet, "the previous value that the node was given")
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -55,9 +57,7 @@ func packMessage(t *testing.T, name string, value any) []byte {
 	default:
 		err = wire.NewCodec(conn, nil).WriteFrame(earlierSeq, method, value)
 	}
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
+	require.NoError(t, err, name)
 	return conn.sent.Bytes()
 }
 

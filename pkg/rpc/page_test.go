@@ -40,7 +40,8 @@ func testTokenList(t *testing.T, mirrorTokens int) {
 		want = append(want, id)
 		if i < mirrorTokens {
 			id = fmt.Sprintf("%015x1", i)
-			docs[applier.MirrorPath(id)] = document(t, mutation.MirrorRecord{MirrorToken: mutation.MirrorToken{ID: id, Hash: "00", Tenants: slugs}})
+			token := mutation.MirrorToken{ID: id, Hash: "00", Tenants: slugs}
+			docs[applier.MirrorPath(id)] = document(t, mutation.MirrorRecord{MirrorToken: token})
 			want = append(want, id)
 		}
 	}
@@ -116,7 +117,8 @@ func TestListIsNotPagedForEarlierVersions(t *testing.T) {
 func TestStatusCountsForgottenRevocations(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, map[string]string{"system/revoked.json": `{"evicted":7}`})})
+		img := stateWith(t, map[string]string{"system/revoked.json": `{"evicted":7}`})
+		c, _ := serveFake(t, &fake{leads: true, img: img})
 		if st, err := c.Status(soon(t)); err != nil || st.RevocationsEvicted != 7 {
 			t.Errorf("got %+v, %v; want 7 evicted revocations", st, err)
 		}

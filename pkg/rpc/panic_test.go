@@ -32,7 +32,9 @@ func TestPanicFailsOnlyItsCall(t *testing.T) {
 			log:     slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}),
 			write:   func(context.Context, *mutation.Request) (*mutation.Answer, error) { panic("no such document") },
 			restore: func(io.Reader) (*cluster.Restored, error) { panic("no such document") },
-			apply:   func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) { panic("no such document") },
+			apply: func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) {
+				panic("no such document")
+			},
 		}
 		c, _ := serveFake(t, f)
 
@@ -44,7 +46,9 @@ func TestPanicFailsOnlyItsCall(t *testing.T) {
 			},
 			"apply": func() error { _, err := c.Apply(soon(t), nil, cluster.ApplyRequest{}); return err },
 		} {
-			if err := call(); !errors.Is(err, store.ErrInternal) || !strings.Contains(err.Error(), `node "n1" could not finish the request`) {
+			err := call()
+			const want = `node "n1" could not finish the request`
+			if !errors.Is(err, store.ErrInternal) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want an internal error that names the node", name, err)
 				continue
 			}

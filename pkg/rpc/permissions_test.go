@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
@@ -36,27 +38,32 @@ func TestReadsRequirePermission(t *testing.T) {
 		},
 		"the list of all tenants, in the name of one": func(by access.Actor) *store.Error {
 			var r wire.Reply[*cluster.ListAnswer]
-			server.Calls["Cluster.List"].Serve(s, callFrom(by, nil, cluster.ListRequest{Kind: "tenant", Tenant: "acme"}), &r)
+			call := callFrom(by, nil, cluster.ListRequest{Kind: "tenant", Tenant: "acme"})
+			server.Calls["Cluster.List"].Serve(s, call, &r)
 			return r.Err
 		},
 		"another tenant's clients": func(by access.Actor) *store.Error {
 			var r wire.Reply[*cluster.ListAnswer]
-			server.Calls["Cluster.List"].Serve(s, callFrom(by, nil, cluster.ListRequest{Kind: "client", Tenant: "globex"}), &r)
+			call := callFrom(by, nil, cluster.ListRequest{Kind: "client", Tenant: "globex"})
+			server.Calls["Cluster.List"].Serve(s, call, &r)
 			return r.Err
 		},
 		"another tenant": func(by access.Actor) *store.Error {
 			var r wire.Reply[*cluster.GetAnswer]
-			server.Calls["Cluster.Get"].Serve(s, callFrom(by, nil, cluster.GetRequest{Kind: "tenant", Tenant: "acme", Name: "globex"}), &r)
+			call := callFrom(by, nil, cluster.GetRequest{Kind: "tenant", Tenant: "acme", Name: "globex"})
+			server.Calls["Cluster.Get"].Serve(s, call, &r)
 			return r.Err
 		},
 		"the platform's keys, in somebody else's name": func(by access.Actor) *store.Error {
 			var r wire.Reply[*cluster.GetAnswer]
-			server.Calls["Cluster.Get"].Serve(s, callFrom(by, &forged, cluster.GetRequest{Kind: "keyset", Tenant: store.GlobalOwner}), &r)
+			call := callFrom(by, &forged, cluster.GetRequest{Kind: "keyset", Tenant: store.GlobalOwner})
+			server.Calls["Cluster.Get"].Serve(s, call, &r)
 			return r.Err
 		},
 		"to move a member": func(by access.Actor) *store.Error {
 			var r wire.Reply[struct{}]
-			server.Calls["Cluster.Admit"].Serve(s, callFrom(by, &forged, cluster.AdmitRequest{NodeID: "id-1", Address: "10.0.0.9:7700"}), &r)
+			call := callFrom(by, &forged, cluster.AdmitRequest{NodeID: "id-1", Address: "10.0.0.9:7700"})
+			server.Calls["Cluster.Admit"].Serve(s, call, &r)
 			return r.Err
 		},
 	} {
@@ -76,14 +83,27 @@ func TestDenialOfATenantBoundCallerHasAHint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct{ by, wantText, hint string }{
-		{"reader", `reader/ci@acme may not list all tenants: it is bound to tenant "acme"`, "see: cpctl tenant get acme"},
-		{"nobody", "nobody/ci@acme may not read", "see the permissions of the nobody role: cpctl help roles"},
+		{
+			by:       "reader",
+			wantText: `reader/ci@acme may not list all tenants: it is bound to tenant "acme"`,
+			hint:     "see: cpctl tenant get acme",
+		},
+		{
+			by:       "nobody",
+			wantText: "nobody/ci@acme may not read",
+			hint:     "see the permissions of the nobody role: cpctl help roles",
+		},
 	} {
 		var r wire.Reply[*cluster.ListAnswer]
 		by := access.Actor{Role: access.Role(tt.by), Name: "ci", Tenant: "acme", Source: "10.0.0.9:1"}
 		server.Calls["Cluster.List"].Serve(s, callFrom(by, nil, cluster.ListRequest{Kind: "tenant"}), &r)
-		if r.Err == nil || r.Err.Code != store.CodeDenied || !strings.HasPrefix(r.Err.Message, tt.wantText) || r.Err.Hint != tt.hint {
-			t.Errorf("%s: %+v, want %s, %s", tt.by, r.Err, tt.wantText, tt.hint)
+		if !assert.NotNil(t, r.Err, tt.by) {
+			continue
+		}
+		assert.Equal(t, store.CodeDenied, r.Err.Code, tt.by)
+		assert.Equal(t, tt.hint, r.Err.Hint, tt.by)
+		if !strings.HasPrefix(r.Err.Message, tt.wantText) {
+			t.Errorf("%s: message = %q, want the prefix %q", tt.by, r.Err.Message, tt.wantText)
 		}
 	}
 }
@@ -92,7 +112,10 @@ func TestDenialOfATenantBoundCallerHasAHint(t *testing.T) {
 // the cluster key, with no token in the audit log.
 func TestRemoteNodeEnrollmentRequiresAToken(t *testing.T) {
 	t.Parallel()
-	f := &fake{leads: true, img: stateWith(t, nil), enrol: func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return &cluster.Enrolment{}, nil }}
+	f := &fake{leads: true, img: stateWith(t, nil)}
+	f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
+		return &cluster.Enrolment{}, nil
+	}
 	s, err := server.New(f, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -100,10 +123,12 @@ func TestRemoteNodeEnrollmentRequiresAToken(t *testing.T) {
 	enrol := func(by access.Actor) *store.Error {
 		var r wire.Reply[*cluster.Enrolment]
 		forged := access.Local("0")
-		server.Calls["Cluster.Enrol"].Serve(s, callFrom(by, &forged, cluster.EnrolRequest{NodeID: "id-4", Name: "n4"}), &r)
+		call := callFrom(by, &forged, cluster.EnrolRequest{NodeID: "id-4", Name: "n4"})
+		server.Calls["Cluster.Enrol"].Serve(s, call, &r)
 		return r.Err
 	}
-	if err := enrol(access.Actor{Role: access.Admin, Name: "ada", Source: "10.0.0.9:1"}); err == nil || err.Code != store.CodeDenied {
+	remoteAdmin := access.Actor{Role: access.Admin, Name: "ada", Source: "10.0.0.9:1"}
+	if err := enrol(remoteAdmin); err == nil || err.Code != store.CodeDenied {
 		t.Errorf("over the network: %v, want denied", err)
 	}
 	if err := enrol(access.Local("0")); err != nil {

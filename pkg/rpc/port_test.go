@@ -26,7 +26,8 @@ func newAuthority(t *testing.T) *pki.Authority {
 }
 
 // member returns credentials that are valid for an hour, starting at from.
-func member(t *testing.T, ca *pki.Authority, role access.Role, name string, generation uint64, from time.Time) pki.Credentials {
+func member(t *testing.T, ca *pki.Authority, role access.Role, name string, generation uint64,
+	from time.Time) pki.Credentials {
 	t.Helper()
 	id := pki.Identity{Role: role, Name: name, ClusterID: testCluster, Generation: generation}
 	if role == access.Node {
@@ -79,7 +80,10 @@ func openPort(t *testing.T, f *fake, own pki.Credentials, change func(*tls.Confi
 		t.Fatal(err)
 	}
 
-	accepted := map[string]*handover{wire.ProtocolRPC: newHandover(l.Addr()), wire.ProtocolStream: newHandover(l.Addr())}
+	accepted := map[string]*handover{
+		wire.ProtocolRPC:    newHandover(l.Addr()),
+		wire.ProtocolStream: newHandover(l.Addr()),
+	}
 	f.port, f.streams = accepted[wire.ProtocolRPC], accepted[wire.ProtocolStream]
 	serveFake(t, f)
 

@@ -69,7 +69,12 @@ func TestProgressOfADownloadIsNotLimitedByTheServer(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		ctx, _ := restartable(t)
-		for op, limited := range map[string]bool{"snapshot": false, wire.StreamDocuments: false, wire.StreamRestore: true, wire.StreamApply: true} {
+		for op, limited := range map[string]bool{
+			"snapshot":           false,
+			wire.StreamDocuments: false,
+			wire.StreamRestore:   true,
+			wire.StreamApply:     true,
+		} {
 			client, server := net.Pipe()
 			go runStream(ctx, client, wire.StreamRequest{Op: op}, func(conn net.Conn) error { return conn.Close() })
 			var req wire.StreamRequest

@@ -3,10 +3,11 @@ package rpc
 import (
 	"errors"
 	"net"
-	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -41,15 +42,14 @@ func TestRekeyContinuesUntilDone(t *testing.T) {
 		c, _ := serveFake(t, f)
 		var phases []string
 		r, err := c.Rekey(soon(t), func(r *cluster.Rekeyed) { phases = append(phases, r.Phase) })
-		if err != nil || r.Values != 9 || !r.Done {
-			t.Fatalf("%+v, %v", r, err)
-		}
-		if !slices.Equal(phases, []string{"begun", "switched"}) {
-			t.Errorf("reported %v", phases)
-		}
-		if len(f.rolls) != 4 || f.rolls[0] == "" || f.rolls[0] == "another's" || !slices.Equal(f.rolls[1:], []string{"another's", "another's", "another's"}) {
-			t.Errorf("asked for %v", f.rolls)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, 9, r.Values, "Values")
+		assert.True(t, r.Done, "Done")
+		assert.Equal(t, []string{"begun", "switched"}, phases, "the reported phases")
+		require.Len(t, f.rolls, 4)
+		assert.NotEmpty(t, f.rolls[0], "the first request names its own rotation")
+		assert.NotEqual(t, "another's", f.rolls[0], "the first request names its own rotation")
+		assert.Equal(t, []string{"another's", "another's", "another's"}, f.rolls[1:])
 	})
 }
 
@@ -58,14 +58,14 @@ func TestRekeyTimeoutNamesWhatItWaitsFor(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		f := &fake{leads: true, rekey: func(roll string) (*cluster.Rekeyed, error) {
 			time.Sleep(20 * time.Millisecond) // a real leader also waits before it responds
-			return &cluster.Rekeyed{Roll: roll, Phase: "begun", KeyID: "4ew", Waiting: []string{"n3 does not answer"}}, nil
+			waiting := []string{"n3 does not answer"}
+			return &cluster.Rekeyed{Roll: roll, Phase: "begun", KeyID: "4ew", Waiting: waiting}, nil
 		}}
 		c, _ := serveFake(t, f)
 		_, err := c.Rekey(within(t, 200*time.Millisecond), nil)
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Message, "n3 does not answer") || !strings.Contains(e.Hint, "cpctl cluster rekey") {
-			t.Errorf("err = %v", err)
-		}
+		e := requireCode(t, err, store.CodeUnavailable)
+		assert.Contains(t, e.Message, "n3 does not answer")
+		assert.Contains(t, e.Hint, "cpctl cluster rekey")
 	})
 }
 
@@ -79,19 +79,29 @@ func TestOnlyNodesGetTheClusterKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := wire.Do[cluster.ClusterKeyRequest, *cluster.ClusterKeyAnswer](soon(t), conn, "Peer.ClusterKey", nil, cluster.ClusterKeyRequest{KeyID: "1"}); err == nil || !strings.Contains(err.Error(), "can't find service") {
-			t.Errorf("the socket gives the cluster key away: %v", err)
+		requestKey := func(method string) error {
+			req := cluster.ClusterKeyRequest{KeyID: "1"}
+			return err2(wire.Do[cluster.ClusterKeyRequest, *cluster.ClusterKeyAnswer](soon(t), conn, method, nil, req))
 		}
-		if _, err := wire.Do[cluster.ClusterKeyRequest, *cluster.ClusterKeyAnswer](soon(t), conn, "Cluster.ClusterKey", nil, cluster.ClusterKeyRequest{KeyID: "1"}); err == nil {
-			t.Error("operators may ask for the cluster key")
-		}
+		assert.ErrorContains(t, requestKey("Peer.ClusterKey"), "can't find service", "the socket must not serve it")
+		assert.Error(t, requestKey("Cluster.ClusterKey"), "operators must not get the cluster key")
 		s := serverOf(f)
-		for role, may := range map[access.Role]bool{access.Node: true, access.Admin: false, access.Operator: false, access.Reader: false, "": false} {
+		for role, may := range map[access.Role]bool{
+			access.Node:     true,
+			access.Admin:    false,
+			access.Operator: false,
+			access.Reader:   false,
+			"":              false,
+		} {
 			call := callFrom(access.Actor{Role: role}, nil, cluster.ClusterKeyRequest{KeyID: "1"})
 			var reply wire.Reply[*cluster.ClusterKeyAnswer]
 			server.Calls["Peer.ClusterKey"].Serve(s, call, &reply)
-			if got := reply.Err == nil && len(reply.Value.Key) > 0; got != may || !got && !errors.Is(reply.Err, store.ErrDenied) {
-				t.Errorf("role %q gets it: %v (%v), want %v", role, got, reply.Err, may)
+			if !may {
+				if assert.NotNil(t, reply.Err, "role %q", role) {
+					assert.Equal(t, store.CodeDenied, reply.Err.Code, "role %q", role)
+				}
+			} else if assert.Nil(t, reply.Err, "role %q", role) {
+				assert.NotEmpty(t, reply.Value.Key, "the key for role %q", role)
 			}
 		}
 	})
@@ -111,9 +121,9 @@ func TestClusterKeyIsWipedFromBuffers(t *testing.T) {
 	if err := errors.Join(err, wire.ClientCodec{Codec: c}.ReadResponseBody(&got), <-failed); err != nil {
 		t.Fatal(err)
 	}
-	if string(got.Value.Key) != "SECRET" || !blank(c.Body) || !blank(sent.Value.Key) {
-		t.Errorf("received %q, left in the frame %q, left with the sender %q", got.Value.Key, c.Body, sent.Value.Key)
-	}
+	assert.Equal(t, "SECRET", string(got.Value.Key))
+	assert.True(t, blank(c.Body), "left in the frame: %q", c.Body)
+	assert.True(t, blank(sent.Value.Key), "left with the sender: %q", sent.Value.Key)
 }
 
 func TestStatusFlagsAMemberWithoutTheClusterKey(t *testing.T) {
@@ -122,9 +132,9 @@ func TestStatusFlagsAMemberWithoutTheClusterKey(t *testing.T) {
 		f := &fake{leads: true, at: []cluster.Progress{{Name: "n1", ID: "id-1", KeyLess: true}}}
 		c, _ := serveFake(t, f)
 		st, err := c.Status(soon(t))
-		if err != nil || st.Nodes[0].State != "degraded" || st.Nodes[0].Reason != "cluster_key" {
-			t.Errorf("%+v, %v", st, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, "degraded", st.Nodes[0].State)
+		assert.Equal(t, "cluster_key", st.Nodes[0].Reason)
 	})
 }
 
@@ -137,8 +147,8 @@ func TestStatusShowsAnUnfinishedRekey(t *testing.T) {
 		}
 		img, _ := tx.Freeze(5, 1)
 		c, _ := serveFake(t, &fake{leads: true, img: img})
-		if st, err := c.Status(soon(t)); err != nil || st.Rekey != "switched" {
-			t.Errorf("%+v, %v", st, err)
-		}
+		st, err := c.Status(soon(t))
+		require.NoError(t, err)
+		assert.Equal(t, "switched", st.Rekey)
 	})
 }

@@ -18,7 +18,11 @@ import (
 func TestReadsCheckRevocationAfterCatchingUp(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		f := &fake{img: stateWith(t, map[string]string{}), leads: true, goodErr: store.Errorf(store.CodeDenied, "was revoked")}
+		f := &fake{
+			img:     stateWith(t, map[string]string{}),
+			leads:   true,
+			goodErr: store.Errorf(store.CodeDenied, "was revoked"),
+		}
 		serveFake(t, f)
 		gone, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -32,7 +36,8 @@ func TestReadsCheckRevocationAfterCatchingUp(t *testing.T) {
 		}
 		list := func(read cluster.ReadOptions) error {
 			var r wire.Reply[*cluster.ListAnswer]
-			server.Calls["Cluster.List"].Serve(f.server, callFrom(by, nil, cluster.ListRequest{Kind: "tenant", Read: read}), &r)
+			call := callFrom(by, nil, cluster.ListRequest{Kind: "tenant", Read: read})
+			server.Calls["Cluster.List"].Serve(f.server, call, &r)
 			return errorOf(r.Err)
 		}
 

@@ -10,6 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -30,7 +33,8 @@ func TestInterruptedSnapshotRestarts(t *testing.T) {
 			noise := make([]byte, 40<<10)
 			rand.Read(noise)
 			slug := fmt.Sprintf("t%d", i)
-			docs[store.TenantPath(slug)] = fmt.Sprintf(`{"format_version":"1.0","kind":"tenant","slug":%q,"annotations":{"noise":%q}}`, slug, base64.StdEncoding.EncodeToString(noise))
+			const tenant = `{"format_version":"1.0","kind":"tenant","slug":%q,"annotations":{"noise":%q}}`
+			docs[store.TenantPath(slug)] = fmt.Sprintf(tenant, slug, base64.StdEncoding.EncodeToString(noise))
 		}
 		img := stateWith(t, docs)
 		var want bytes.Buffer
@@ -45,9 +49,12 @@ func TestInterruptedSnapshotRestarts(t *testing.T) {
 
 		var kept rewindable
 		m, err := c.Snapshot(soon(t), &kept)
-		if err != nil || m.Index != 5 || !bytes.Equal(kept.Bytes(), want.Bytes()) || cut.Load() != 2 {
-			t.Errorf("%d bytes of %d after %d connections: %v", kept.Len(), want.Len(), cut.Load(), err)
+		require.NoError(t, err)
+		assert.Equal(t, uint64(5), m.Index, "Index")
+		if !bytes.Equal(kept.Bytes(), want.Bytes()) {
+			t.Errorf("got %d bytes that differ from the %d sent", kept.Len(), want.Len())
 		}
+		assert.Equal(t, int64(2), cut.Load(), "the number of connections")
 		cut.Store(0)
 		var passed bytes.Buffer // cannot be rewound, like a pipe
 		if _, err := c.Snapshot(soon(t), &passed); err == nil || passed.Len() == 0 {

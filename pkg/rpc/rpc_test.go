@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -70,22 +73,24 @@ func TestCallOfADisconnectedCallerDoesNotStart(t *testing.T) {
 		var reply wire.Reply[*mutation.Answer]
 		f := &fake{img: store.NewImage()}
 		server.Calls["Cluster.Write"].Serve(serverOf(f), &call, &reply)
-		if reply.Err == nil || !errors.Is(reply.Err, store.ErrUnavailable) || len(f.seen()) > 0 {
-			t.Errorf("reply %v after %d writes, want unavailable after none", reply.Err, len(f.seen()))
-		}
+		require.NotNil(t, reply.Err)
+		assert.Equal(t, store.CodeUnavailable, reply.Err.Code)
+		assert.Empty(t, f.seen(), "the writes that reached the node")
 	})
 }
 
 func TestErrorsKeepTheirCodeAcrossTheWire(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		want := store.Invalid(`client "web"`, []store.Field{{Path: "redirect_uris[1]", Message: "has a fragment"}}).WithHint("look")
-		c, _ := serveFake(t, &fake{write: func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, want }})
+		invalid := []store.Field{{Path: "redirect_uris[1]", Message: "has a fragment"}}
+		want := store.Invalid(`client "web"`, invalid).WithHint("look")
+		write := func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, want }
+		c, _ := serveFake(t, &fake{write: write})
 		_, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpClientCreate})
-		var got *store.Error
-		if !errors.Is(err, store.ErrInvalid) || !errors.As(err, &got) || got.Error() != want.Error() || got.Hint != "look" {
-			t.Errorf("got %v, want %v", err, want)
-		}
+		assert.ErrorIs(t, err, store.ErrInvalid)
+		got := requireCode(t, err, store.CodeInvalid)
+		assert.Equal(t, want.Error(), got.Error())
+		assert.Equal(t, "look", got.Hint)
 	})
 }
 
@@ -94,9 +99,9 @@ func TestSocketIdentifiesTheCaller(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c, _ := serveFake(t, &fake{})
 		a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
-		if err != nil || !strings.HasPrefix(a.Note, "unix/") || !a.Published {
-			t.Errorf("answer %+v, %v", a, err)
-		}
+		require.NoError(t, err)
+		assert.Regexp(t, "^unix/", a.Note)
+		assert.True(t, a.Published, "Published")
 	})
 }
 
@@ -104,9 +109,9 @@ func TestWriteReportsUnpublishedFiles(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c, _ := serveFake(t, &fake{files: store.ErrUnavailable})
-		if a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"}); err != nil || a.Published {
-			t.Errorf("answer %+v, %v", a, err)
-		}
+		a, err := c.Write(soon(t), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+		require.NoError(t, err)
+		assert.False(t, a.Published, "Published")
 	})
 }
 
@@ -127,8 +132,11 @@ func TestWriteRetriesWithTheSameRequest(t *testing.T) {
 		}
 		all := f.seen()
 		for i, r := range all {
-			if r.ID != all[0].ID || !bytes.Equal(r.Seed, all[0].Seed) || len(r.Seed) != 32 || i > 0 && r.AgeUS <= all[i-1].AgeUS {
-				t.Errorf("attempt %d: id %s, seed %x, age %d us; the first had id %s", i, r.ID, r.Seed, r.AgeUS, all[0].ID)
+			assert.Equal(t, all[0].ID, r.ID, "the ID of attempt %d", i)
+			assert.Equal(t, all[0].Seed, r.Seed, "the seed of attempt %d", i)
+			assert.Len(t, r.Seed, 32, "the seed of attempt %d", i)
+			if i > 0 {
+				assert.Greater(t, r.AgeUS, all[i-1].AgeUS, "the age of attempt %d", i)
 			}
 		}
 		if len(all) != 4 {
@@ -148,10 +156,10 @@ func TestUnknownOutcomeSurvivesLaterFailures(t *testing.T) {
 			return nil, store.ErrUnavailable // later attempts were not proposed; the first may have been
 		}}
 		c, _ := serveFake(t, f)
-		_, err := c.Write(within(t, 400*time.Millisecond), &mutation.Request{ID: "my-id", Op: mutation.OpTenantCreate, Name: "acme"})
-		if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "request ID my-id") {
-			t.Errorf("got %v", err)
-		}
+		req := &mutation.Request{ID: "my-id", Op: mutation.OpTenantCreate, Name: "acme"}
+		_, err := c.Write(within(t, 400*time.Millisecond), req)
+		assert.ErrorIs(t, err, store.ErrUnknown)
+		assert.ErrorContains(t, err, "request ID my-id")
 	})
 }
 
@@ -175,10 +183,10 @@ func TestRejectedRetryLeavesTheOutcomeUnknown(t *testing.T) {
 			c, path := serveFake(t, f)
 			req := someWrite()
 			_, err := c.Write(soon(t), req)
-			var e *store.Error
-			if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || e.Hint != refusal.Message || len(f.seen()) != 2 {
-				t.Errorf("after %d attempts: %v (%+v), want an unknown outcome, because %s", len(f.seen()), err, e, refusal)
-			}
+			e := requireCode(t, err, store.CodeUnknown, "after %v", refusal)
+			assert.Contains(t, e.Message, "request ID "+req.ID, "after %v", refusal)
+			assert.Equal(t, refusal.Message, e.Hint)
+			assert.Len(t, f.seen(), 2, "the attempts with %v", refusal)
 
 			// The client then tries another node, which may know the outcome.
 			g := &fake{}
@@ -191,9 +199,10 @@ func TestRejectedRetryLeavesTheOutcomeUnknown(t *testing.T) {
 			_, knows := serveFake(t, g)
 			both := NewClient(Options{Servers: []string{"unix:" + knows, "unix:" + path}})
 			defer both.Close()
-			if _, err := both.Write(soon(t), someWrite()); err != nil || len(f.seen()) != 3 || len(g.seen()) != 2 {
-				t.Errorf("with another node: %v, asked %d and %d times", err, len(f.seen()), len(g.seen()))
-			}
+			_, err = both.Write(soon(t), someWrite())
+			assert.NoError(t, err, "with another node, after %v", refusal)
+			assert.Len(t, f.seen(), 3, "the attempts at the node that returns %v", refusal)
+			assert.Len(t, g.seen(), 2, "the attempts at the other node, after %v", refusal)
 		}
 	})
 }
@@ -204,7 +213,8 @@ func TestRequestAgeIsDerivedFromItsUUID(t *testing.T) {
 		f := &fake{}
 		c, _ := serveFake(t, f)
 		for _, id := range []string{"", "build-17", oldRequestID} {
-			if _, err := c.Write(soon(t), &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}); err != nil {
+			req := &mutation.Request{ID: id, Op: mutation.OpTenantCreate, Name: "acme"}
+			if _, err := c.Write(soon(t), req); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -226,10 +236,8 @@ func TestUnreachableSocketsAreListedInTheHint(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := NewClient(Options{Servers: []string{"unix:/nonexistent/a/cpctl.sock", "unix:/nonexistent/b/cpctl.sock"}})
 		_, err := c.Status(within(t, time.Second))
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Hint, "/nonexistent/b/cpctl.sock no such file or directory") {
-			t.Errorf("got %v, hint %q", err, e.Hint)
-		}
+		e := requireCode(t, err, store.CodeUnavailable)
+		assert.Contains(t, e.Hint, "/nonexistent/b/cpctl.sock no such file or directory")
 		if !strings.HasSuffix(e.Hint, "\nis the node running? start it with: cpctl node --data-dir /nonexistent/a") {
 			t.Errorf("the hint does not name the directory of the node: %q", e.Hint)
 		}
@@ -241,9 +249,9 @@ func TestHealthWithoutWaitDoesNotRetry(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := NewClient(Options{Servers: []string{"unix:/nonexistent/a"}})
 		began := time.Now()
-		if _, err := c.Health(soon(t), false); !errors.Is(err, store.ErrUnavailable) || strings.Contains(err.Error(), "after") {
-			t.Errorf("got %v, want unavailable", err)
-		}
+		_, err := c.Health(soon(t), false)
+		require.ErrorIs(t, err, store.ErrUnavailable)
+		assert.NotContains(t, err.Error(), "after")
 		if took := time.Since(began); took > patience/3 {
 			t.Errorf("it took %s", took)
 		}
@@ -258,25 +266,27 @@ func TestHealthNamesTheLeaderAfterCatchingUp(t *testing.T) {
 		img, _ := store.NewImage().Begin().Freeze(3, 2)
 		c, _ := serveFake(t, &fake{img: img, leads: true, leader: &cluster.Member{ID: "id-1"}})
 		h, err := c.Health(soon(t), false)
-		if err != nil || !h.Ready || h.Leader != "n1" || h.Index != 3 {
-			t.Errorf("got %+v, %v, want leader n1 and index 3", h, err)
-		}
+		require.NoError(t, err)
+		assert.True(t, h.Ready, "Ready, with the reason %q", h.Reason)
+		assert.Equal(t, "n1", h.Leader)
+		assert.Equal(t, uint64(3), h.Index, "Index")
 	})
 }
 
 func TestTimeoutErrorNamesWhatItWaitedFor(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		f := &fake{leads: true, leader: &cluster.Member{ID: "id-1"}, write: func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+		f := &fake{leads: true, leader: &cluster.Member{ID: "id-1"}}
+		f.write = func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
 			<-ctx.Done()
 			return nil, store.Errorf(store.CodeUnavailable, "index 9 is not applied yet")
-		}}
+		}
 		c, _ := serveFake(t, f)
 		_, err := c.Write(within(t, time.Second), &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
 		var e *store.Error
-		if !errors.As(err, &e) || !strings.Contains(e.Hint, "index 9 is not applied yet") || strings.Contains(e.Message, "no leader") {
-			t.Errorf("got %v, hint %q", err, e.Hint)
-		}
+		require.ErrorAs(t, err, &e)
+		assert.Contains(t, e.Hint, "index 9 is not applied yet")
+		assert.NotContains(t, e.Message, "no leader")
 	})
 }
 
@@ -340,9 +350,9 @@ func TestWriteIsRetriedAfterALostResponse(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := f.seen()
-		if len(all) != 3 || all[0].ID != all[2].ID || !bytes.Equal(all[0].Seed, all[2].Seed) {
-			t.Errorf("%d attempts, ids %q and %q", len(all), all[0].ID, all[len(all)-1].ID)
-		}
+		require.Len(t, all, 3, "the attempts")
+		assert.Equal(t, all[0].ID, all[2].ID, "the ID of the last attempt")
+		assert.Equal(t, all[0].Seed, all[2].Seed, "the seed of the last attempt")
 	})
 }
 
@@ -351,11 +361,14 @@ func TestReads(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		docs := map[string]string{}
 		for _, slug := range []string{"acme", "acme-x", "acme0", "b"} {
-			docs[store.TenantPath(slug)] = fmt.Sprintf(`{"kind":"tenant","slug":%q,"labels":{"first":%q}}`, slug, slug[:1])
+			const tenant = `{"kind":"tenant","slug":%q,"labels":{"first":%q}}`
+			docs[store.TenantPath(slug)] = fmt.Sprintf(tenant, slug, slug[:1])
 			docs[store.ScopePath(slug, "openid")] = fmt.Sprintf(`{"kind":"scope","tenant":%q,"name":"openid"}`, slug)
 		}
 		for i := range 700 {
-			docs[store.ClientPath("acme", fmt.Sprintf("C%03d", i))] = fmt.Sprintf(`{"kind":"client","tenant":"acme","client_id":"C%03d","description":%q,"secrets":[{"id":"s1","hash":"sha256$x$y"}]}`, i, strings.Repeat("d", 2000))
+			const client = `{"kind":"client","tenant":"acme","client_id":%q,"description":%q,"secrets":[{"id":"s1","hash":"sha256$x$y"}]}`
+			id := fmt.Sprintf("C%03d", i)
+			docs[store.ClientPath("acme", id)] = fmt.Sprintf(client, id, strings.Repeat("d", 2000))
 		}
 		f := &fake{leads: true, img: stateWith(t, docs)}
 		c, _ := serveFake(t, f)
@@ -368,10 +381,12 @@ func TestReads(t *testing.T) {
 		if err != nil || len(labelled.Items) != 1 {
 			t.Errorf("tenants with a label: %v, %d", err, len(labelled.Items))
 		}
-		all, err := c.List(soon(t), cluster.ListRequest{Kind: "client", Tenant: "acme"}) // the response needs more than one frame
-		if err != nil || len(all.Items) != 700 || all.Continue != "" || all.Index != 5 {
-			t.Fatalf("clients: %v, %d, continue %q", err, len(all.Items), all.Continue)
-		}
+		// This response needs more than one frame.
+		all, err := c.List(soon(t), cluster.ListRequest{Kind: "client", Tenant: "acme"})
+		require.NoError(t, err)
+		require.Equal(t, 700, len(all.Items), "the number of clients")
+		require.Empty(t, all.Continue, "Continue")
+		require.Equal(t, uint64(5), all.Index, "Index")
 		var paged []json.RawMessage
 		args := cluster.ListRequest{Kind: "client", Tenant: "acme", Limit: 300}
 		for {
@@ -390,21 +405,25 @@ func TestReads(t *testing.T) {
 		if bytes.Contains(all.Items[0], []byte("hash")) {
 			t.Errorf("a hash in a list: %s", all.Items[0])
 		}
-		got, err := c.Get(soon(t), cluster.GetRequest{Kind: "client", Tenant: "acme", Name: "C007", Read: cluster.ReadOptions{Stale: true}})
-		if err != nil || got.AgeMS != 1500 || got.Node != "n1" {
-			t.Errorf("get: %v, %+v", err, got)
-		}
-		for _, bad := range []cluster.GetRequest{{Kind: "client", Tenant: "acme", Name: "../../x"}, {Kind: "client", Tenant: "..", Name: "x"}, {Kind: "system", Name: "cluster"}} {
+		stale := cluster.ReadOptions{Stale: true}
+		got, err := c.Get(soon(t), cluster.GetRequest{Kind: "client", Tenant: "acme", Name: "C007", Read: stale})
+		require.NoError(t, err)
+		assert.Equal(t, int64(1500), got.AgeMS, "AgeMS")
+		assert.Equal(t, "n1", got.Node)
+		for _, bad := range []cluster.GetRequest{
+			{Kind: "client", Tenant: "acme", Name: "../../x"},
+			{Kind: "client", Tenant: "..", Name: "x"},
+			{Kind: "system", Name: "cluster"},
+		} {
 			if _, err := c.Get(soon(t), bad); !errors.Is(err, store.ErrInvalid) {
 				t.Errorf("get %+v: %v, want invalid", bad, err)
 			}
 		}
-		if _, err := c.Get(soon(t), cluster.GetRequest{Kind: "client", Tenant: "nope", Name: "x"}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), `tenant "nope"`) {
-			t.Errorf("a client of no tenant: %v", err)
-		}
+		_, err = c.Get(soon(t), cluster.GetRequest{Kind: "client", Tenant: "nope", Name: "x"})
+		assert.ErrorIs(t, err, store.ErrNotFound, "a client of an unknown tenant")
+		assert.ErrorContains(t, err, `tenant "nope"`)
 		f.readableErr = store.Errorf(store.CodeUnavailable, "not yet")
-		if _, err := c.Get(within(t, 50*time.Millisecond), cluster.GetRequest{Kind: "tenant", Name: "b", Read: cluster.ReadOptions{Stale: true}}); !errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("a stale read before the node knows where it was: %v", err)
-		}
+		_, err = c.Get(within(t, 50*time.Millisecond), cluster.GetRequest{Kind: "tenant", Name: "b", Read: stale})
+		assert.ErrorIs(t, err, store.ErrUnavailable, "a stale read before the node knows where it was")
 	})
 }

@@ -66,7 +66,13 @@ func logIn(t *testing.T, m *embedded.Member, name string) config.Context {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return config.Context{Name: "prod", Servers: servers, CA: string(issued.CAPEM), Certificate: string(issued.CertPEM), Key: config.PrivateKey(keyPEM)}
+	return config.Context{
+		Name:        "prod",
+		Servers:     servers,
+		CA:          string(issued.CAPEM),
+		Certificate: string(issued.CertPEM),
+		Key:         config.PrivateKey(keyPEM),
+	}
 }
 
 func savedClient(t *testing.T, path string) (status func() error) {
@@ -124,7 +130,8 @@ func TestSavedOptionsReachesASocketAndALearnedMember(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		m, dir := startMember(t)
 		path := filepath.Join(t.TempDir(), "config.yaml")
-		saveContexts(t, path, config.Context{Name: "prod", Servers: []string{"unix:" + filepath.Join(dir, "cpctl.sock")}})
+		socket := "unix:" + filepath.Join(dir, "cpctl.sock")
+		saveContexts(t, path, config.Context{Name: "prod", Servers: []string{socket}})
 		if err := savedClient(t, path)(); err != nil {
 			t.Errorf("through the socket: %v", err)
 		}
@@ -137,7 +144,9 @@ func TestSavedOptionsReachesASocketAndALearnedMember(t *testing.T) {
 		saved := logIn(t, m, "sync")
 		saved.Servers = []string{hung.Addr().String()}
 		saveContexts(t, path, saved)
-		err = config.UpdateCached(t.Context(), path, "prod", func(c *config.Cached) { c.Members = []string{"damaged", m.Address()} })
+		err = config.UpdateCached(t.Context(), path, "prod", func(c *config.Cached) {
+			c.Members = []string{"damaged", m.Address()}
+		})
 		if err := errors.Join(err, savedClient(t, path)()); err != nil {
 			t.Errorf("through the learned member: %v", err)
 		}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -114,7 +116,7 @@ func TestErrorsIncludeHostNameAndAddress(t *testing.T) {
 		err := err2(c.Status(within(t, time.Second)))
 		var e *store.Error
 		if !errors.As(err, &e) || !strings.HasPrefix(e.Message, "cannot connect to nodes.example:"+port) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("got %v, want a failure to connect to nodes.example:%s", err, port)
 		}
 		for _, want := range refusals {
 			if !strings.Contains(e.Hint, want) {
@@ -174,10 +176,8 @@ func TestJoinSkipsTheNodesOwnAddress(t *testing.T) {
 		alone := NewClient(Options{Servers: []string{name}, Credentials: &own, Lookup: (&dns{hosts: hosts[:1]}).lookup})
 		defer alone.Close()
 		err := alone.Join(within(t, time.Second), cluster.AdmitRequest{NodeID: "n2-id"})
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.Contains(e.Hint, "is this node itself") {
-			t.Errorf("alone it gets %v", err)
-		}
+		e := requireCode(t, err, store.CodeUnavailable, "without another server")
+		assert.Contains(t, e.Hint, "is this node itself")
 	})
 }
 
@@ -189,7 +189,7 @@ func TestEnrolTriesEveryAddressOfAName(t *testing.T) {
 		name, hosts := oneService(t, other.address, enrolCluster.address)
 		e, err := EnrolWith(soon(t), (&dns{hosts: hosts}).lookup, []string{name}, enrolCluster.token, request(t))
 		if err != nil || e.CertPEM == nil {
-			t.Errorf("got %v", err)
+			t.Errorf("got %+v, %v; want a certificate", e, err)
 		}
 
 		_, err = EnrolWith(soon(t), (&dns{hosts: hosts[:1]}).lookup, []string{name}, enrolCluster.token, request(t))
@@ -236,9 +236,15 @@ func TestFallbackAddressesAreTriedLast(t *testing.T) {
 		ca := newAuthority(t)
 		ana := member(t, ca, access.Operator, "ana", 1, time.Now())
 		node := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
-		foreign := openPort(t, &fake{leads: true}, member(t, newAuthority(t), access.Node, "n1", 1, time.Now()), nil, nil)
+		foreignNode := member(t, newAuthority(t), access.Node, "n1", 1, time.Now())
+		foreign := openPort(t, &fake{leads: true}, foreignNode, nil, nil)
 		write := func(ctx context.Context, server string, fallbacks ...string) error {
-			c := NewClient(Options{Servers: []string{server}, Fallbacks: fallbacks, Credentials: &ana, Lookup: new(dns).lookup})
+			c := NewClient(Options{
+				Servers:     []string{server},
+				Fallbacks:   fallbacks,
+				Credentials: &ana,
+				Lookup:      new(dns).lookup,
+			})
 			defer c.Close()
 			_, err := c.Write(ctx, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
 			return err

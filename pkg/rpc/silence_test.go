@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -83,14 +85,14 @@ func TestClientSkipsASilentServer(t *testing.T) {
 func TestSilentServerReportsNoResponse(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		for _, wait := range []time.Duration{wire.Beat, (wire.SilentBeats + 2) * wire.Beat} { // shorter and longer than the client's silence timeout
+		// One wait is shorter than the client's silence timeout, and one is longer.
+		for _, wait := range []time.Duration{wire.Beat, (wire.SilentBeats + 2) * wire.Beat} {
 			c := NewClient(Options{Servers: []string{mute(t)}})
 			defer c.Close()
 			_, err := c.Status(within(t, wait))
-			var e *store.Error
-			if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.HasPrefix(e.Message, "no response from unix:") || !strings.Contains(e.Hint, "may be hung") {
-				t.Errorf("after %s: %+v", wait, err)
-			}
+			e := requireCode(t, err, store.CodeUnavailable, "after %s", wait)
+			assert.Regexp(t, "^no response from unix:", e.Message, "after %s", wait)
+			assert.Contains(t, e.Hint, "may be hung", "after %s", wait)
 		}
 	})
 }
@@ -131,7 +133,10 @@ func TestConnectTimeoutGrowsInLaterRounds(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
-		silent := []string{listen(t, "tcp", "127.0.0.1:0").Addr().String(), listen(t, "tcp", "127.0.0.1:0").Addr().String()}
+		silent := []string{
+			listen(t, "tcp", "127.0.0.1:0").Addr().String(),
+			listen(t, "tcp", "127.0.0.1:0").Addr().String(),
+		}
 		for servers, want := range map[int][]float64{1: {5, 5}, 2: {1, 1, 2, 2, 4, 4, 5, 5, 5}} {
 			c := clientOf(t, &ana, silent[:servers]...)
 			var got []float64
@@ -173,10 +178,12 @@ func TestTimeoutDoesNotBlameAResponsiveServer(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		arrives := make(chan struct{})
 		defer close(arrives)
-		c, _ := serveFake(t, &fake{leads: true, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		f := &fake{leads: true}
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 			<-arrives
 			return &mutation.Answer{Outcome: mutation.Created}, nil
-		}})
+		}
+		c, _ := serveFake(t, f)
 		if _, err := c.Health(soon(t), false); err != nil {
 			t.Fatal(err)
 		}
@@ -194,9 +201,10 @@ func TestForwardingStopsWhenTheLeaderChanges(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		asked := make(chan struct{})
-		f := &fake{leader: &cluster.Member{ID: "id-2", Address: "10.0.0.2:7700"}, write: func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		f := &fake{leader: &cluster.Member{ID: "id-2", Address: "10.0.0.2:7700"}}
+		f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 			return nil, store.Errorf(store.CodeUnavailable, "not the leader")
-		}}
+		}
 		f.dial = func(cluster.Member, string) (net.Conn, error) {
 			here, there := net.Pipe()
 			go func() {
@@ -218,10 +226,11 @@ func TestForwardingStopsWhenTheLeaderChanges(t *testing.T) {
 			f.mu.Unlock()
 		}()
 		began := time.Now()
-		_, err = wire.Do[mutation.Request, *mutation.Answer](soon(t), conn, "Cluster.Write", nil, mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"})
-		if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), `node "n2" at 10.0.0.2:7700 did not respond to the request: it is no longer the leader`) {
-			t.Errorf("got %v", err)
-		}
+		req := mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}
+		_, err = wire.Do[mutation.Request, *mutation.Answer](soon(t), conn, "Cluster.Write", nil, req)
+		assert.ErrorIs(t, err, store.ErrUnknown)
+		const want = `node "n2" at 10.0.0.2:7700 did not respond to the request: it is no longer the leader`
+		assert.ErrorContains(t, err, want)
 		if took := time.Since(began); took > wire.SilentBeats*wire.Beat {
 			t.Errorf("it took %s", took)
 		}

@@ -93,7 +93,8 @@ func TestHangingLookupsOfFallbacksDoNotUseUpTheTimeout(t *testing.T) {
 	forCallKinds(t, retryLoops, func(s slowTest) {
 		s.net.SetLookupDelay(time.Hour)
 		server := s.node(&fake{leads: true}, 1300*time.Millisecond) // its first attempt fails
-		s.wantSuccess(Options{Servers: []string{server}, Fallbacks: []string{"n1.internal:7700", "n2.internal:7700"}}, 12*time.Second)
+		fallbacks := []string{"n1.internal:7700", "n2.internal:7700"}
+		s.wantSuccess(Options{Servers: []string{server}, Fallbacks: fallbacks}, 12*time.Second)
 	})
 }
 
@@ -251,7 +252,8 @@ func TestSlowMemberKeepsItsReaders(t *testing.T) {
 func TestClientReportsThatItWaitsForALeader(t *testing.T) {
 	forCallKinds(t, linearizableReads, func(s slowTest) {
 		leaderless, notice := s.node(&fake{}, 0), ""
-		s.call(Options{Servers: []string{leaderless}, Waiting: func(server, why string) { notice += server + ": " + why }}, 2*waitNotice)
+		waiting := func(server, why string) { notice += server + ": " + why }
+		s.call(Options{Servers: []string{leaderless}, Waiting: waiting}, 2*waitNotice)
 		if want := leaderless + `: node "n1" knows of no leader`; !strings.HasPrefix(notice, want) {
 			s.Errorf("notice = %q, want the prefix %q", notice, want)
 		}

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"net"
 	"os"
 	"os/user"
@@ -10,6 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -91,10 +93,11 @@ func TestPermanentSocketErrorsFailImmediately(t *testing.T) {
 			cancel()
 
 			var e *store.Error
-			if !errors.As(err, &e) || !errors.Is(err, c.code) || !strings.Contains(e.Message, c.wantText) {
-				t.Errorf("%s, %s: got %v, want %v that says %q", c.caseName, call, err, c.code, c.wantText)
+			if !assert.ErrorAs(t, err, &e, "%s, %s", c.caseName, call) {
 				continue
 			}
+			assert.ErrorIs(t, err, c.code, "%s, %s", c.caseName, call)
+			assert.Contains(t, e.Message, c.wantText, "%s, %s", c.caseName, call)
 			if strings.Contains(e.Hint, "cpctl node") {
 				t.Errorf("%s, %s: the hint is to start another node: %s", c.caseName, call, e.Hint)
 			}
@@ -131,9 +134,8 @@ func TestSocketHangupOnAnotherUserIsNotRetried(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	privilege.Drop(t, func() { _, err = client.Status(ctx) })
-	if !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "belongs to the user root") {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorIs(t, err, store.ErrDenied)
+	assert.ErrorContains(t, err, "belongs to the user root")
 }
 
 // A missing or stale socket is a temporary error, because the node may be starting.
@@ -169,9 +171,10 @@ func TestHintPointsToTheSystemWideNodeSocket(t *testing.T) {
 		c := NewClient(Options{Servers: []string{"unix:/nonexistent/a/cpctl.sock"}, OtherNode: "/"})
 		_, err := c.Status(within(t, 100*time.Millisecond))
 		var e *store.Error
-		if !errors.As(err, &e) || !strings.Contains(e.Hint, "the node in / belongs to the user root: run the command as that user: sudo cpctl ... --data-dir /\n") || strings.Contains(e.Hint, "start it with") {
-			t.Errorf("got %v, hint %q", err, e.Hint)
-		}
+		require.ErrorAs(t, err, &e)
+		const want = "the node in / belongs to the user root: run the command as that user: sudo cpctl ... --data-dir /\n"
+		assert.Contains(t, e.Hint, want)
+		assert.NotContains(t, e.Hint, "start it with")
 	})
 }
 

@@ -2,11 +2,12 @@ package rpc
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"net"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -21,9 +22,9 @@ func TestStaleSnapshotNeedsNoLeader(t *testing.T) {
 		c, _ := serveFake(t, &fake{})
 		var archive bytes.Buffer
 		old, err := c.StaleSnapshot(soon(t), &archive)
-		if err != nil || old.Node != "n1" || old.AgeMS != -1 {
-			t.Fatalf("%+v, %v", old, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, "n1", old.Node)
+		require.Equal(t, int64(-1), old.AgeMS, "AgeMS")
 		if _, err := snapshot.Read(&archive, snapshot.Limits{}); err != nil {
 			t.Error(err)
 		}
@@ -48,7 +49,8 @@ func TestStaleSnapshotIsDeniedOverTheNetwork(t *testing.T) {
 
 		// Another node's socket does not count.
 		local := access.Local("0")
-		_, err := connect(access.Node, "n2").beginDownload().attempt(soon(t), wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}, func(conn net.Conn) error {
+		req := wire.StreamRequest{Op: wire.StreamStaleSnapshot, From: &local}
+		_, err := connect(access.Node, "n2").beginDownload().attempt(soon(t), req, func(conn net.Conn) error {
 			if err := wire.AwaitReady(conn, ""); err != nil {
 				return err
 			}
@@ -63,8 +65,8 @@ func TestStaleSnapshotOfAnOlderServerIsRefused(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := NewClient(Options{Servers: []string{"unix:" + newOldServer(t).path}})
 		defer c.Close()
-		if _, err := c.StaleSnapshot(soon(t), io.Discard); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "older version") {
-			t.Error(err)
-		}
+		_, err := c.StaleSnapshot(soon(t), io.Discard)
+		assert.ErrorIs(t, err, store.ErrRefused)
+		assert.ErrorContains(t, err, "older version")
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
@@ -32,9 +34,10 @@ func TestStatusShowsALaggingMemberAsDegraded(t *testing.T) {
 			var r wire.Reply[*cluster.Status]
 			server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
 			st := r.Value
-			if n2, n3 := st.Nodes[1], st.Nodes[2]; n2.State != c.state || n2.Reason != c.reason || n3.State != "alive" || st.CanLose != c.canLose {
-				t.Errorf("n2 is %s (%s), n3 is %s, the cluster can lose %d; want %+v", n2.State, n2.Reason, n3.State, st.CanLose, c)
-			}
+			assert.Equal(t, c.state, st.Nodes[1].State, "the state of n2 in %+v", c)
+			assert.Equal(t, c.reason, st.Nodes[1].Reason, "the reason of n2 in %+v", c)
+			assert.Equal(t, "alive", st.Nodes[2].State, "the state of n3 in %+v", c)
+			assert.Equal(t, c.canLose, st.CanLose, "CanLose in %+v", c)
 		}
 
 		f.heard = nil
@@ -51,7 +54,8 @@ func TestStatusIsUnavailableOnARemovedNode(t *testing.T) {
 	t.Parallel()
 	for _, removed := range []bool{true, false} { // a node whose certificate was only revoked is still a member
 		simnet.Run(t, func(t *testing.T) {
-			goodbye := &wire.Goodbye{Err: store.Errorf(store.CodeDenied, "certificate 0a was revoked"), Removed: removed}
+			revoked := store.Errorf(store.CodeDenied, "certificate 0a was revoked")
+			goodbye := &wire.Goodbye{Err: revoked, Removed: removed}
 			s, f := fetching(t, &fake{img: store.NewImage(), farewell: goodbye}, access.Node)
 			f.members = three
 			var r wire.Reply[*cluster.Status]
@@ -66,10 +70,18 @@ func TestStatusIsUnavailableOnARemovedNode(t *testing.T) {
 func TestStatusOnANonVoterIncludesVoterReports(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		members := []cluster.Member{{ID: "id-1", Name: "r1"}, {ID: "id-2", Name: "n2", Voter: true}, {ID: "id-3", Name: "r3"}, {ID: "id-4", Name: "r4"}}
+		members := []cluster.Member{
+			{ID: "id-1", Name: "r1"},
+			{ID: "id-2", Name: "n2", Voter: true},
+			{ID: "id-3", Name: "r3"},
+			{ID: "id-4", Name: "r4"},
+		}
 		now := time.Now()
-		voter := &fake{img: store.NewImage(), members: members,
-			heard: map[string]cluster.Progress{"id-3": {Seen: now, Lagging: true}, "id-4": {Seen: now.Add(-time.Minute), MakesBackups: true}}}
+		voter := &fake{img: store.NewImage(), members: members}
+		voter.heard = map[string]cluster.Progress{
+			"id-3": {Seen: now, Lagging: true},
+			"id-4": {Seen: now.Add(-time.Minute), MakesBackups: true},
+		}
 		s, f := fetching(t, voter, access.Node)
 		f.members, f.heard = members, map[string]cluster.Progress{"id-3": {Seen: now.Add(-time.Hour)}}
 		dial := f.dial
@@ -85,8 +97,9 @@ func TestStatusOnANonVoterIncludesVoterReports(t *testing.T) {
 		if lagging := r.Value.Nodes[2]; lagging.Reason != "lagging" {
 			t.Errorf("r3 is %+v, want lagging", lagging)
 		}
-		if lost := r.Value.Nodes[3]; lost.State != "lost" || lost.LastContactMS < time.Minute.Milliseconds() || !lost.MakesBackups {
-			t.Errorf("r4 is %+v, want lost for a minute, with backups", lost)
-		}
+		r4 := r.Value.Nodes[3]
+		assert.Equal(t, "lost", r4.State)
+		assert.GreaterOrEqual(t, r4.LastContactMS, time.Minute.Milliseconds(), "LastContactMS")
+		assert.True(t, r4.MakesBackups, "MakesBackups")
 	})
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -30,29 +33,33 @@ func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
 			var err error
 			received, err = io.ReadAll(archive)
-			return &cluster.Restored{Changes: []snapshot.Change{{Op: '+', Path: store.ClientPath("acme", "web")}, {Op: '~', Path: store.TenantPath("acme")}}}, err
+			return &cluster.Restored{Changes: []snapshot.Change{
+				{Op: '+', Path: store.ClientPath("acme", "web")},
+				{Op: '~', Path: store.TenantPath("acme")},
+			}}, err
 		}
 		c, _ := serveFake(t, f)
 		var got bytes.Buffer
 		m, err := c.Snapshot(soon(t), &got)
-		if err != nil || m.Index != 5 || !bytes.Equal(got.Bytes(), want.Bytes()) {
-			t.Fatalf("saved %d bytes, want %d; %v", got.Len(), want.Len(), err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, uint64(5), m.Index, "Index")
+		require.Equal(t, want.Bytes(), got.Bytes(), "the saved archive")
 		big := append(got.Bytes(), bytes.Repeat([]byte("tail"), 200_000)...) // large enough for several chunks
 		r, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{})
 		if err != nil || !bytes.Equal(received, big) {
 			t.Fatalf("received %d bytes of %d, %v", len(received), len(big), err)
 		}
-		if r.Added != 1 || r.Changed != 1 || r.Changes[0] != (cluster.Change{Op: "+", Name: "client/acme/web"}) || !r.Published {
-			t.Errorf("reply %+v", r)
-		}
+		assert.Equal(t, 1, r.Added, "Added")
+		assert.Equal(t, 1, r.Changed, "Changed")
+		assert.True(t, r.Published, "Published")
+		require.NotEmpty(t, r.Changes)
+		assert.Equal(t, cluster.Change{Op: "+", Name: "client/acme/web"}, r.Changes[0])
 
 		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
 			return nil, store.Errorf(store.CodeIntegrity, "not ours")
 		}
-		if _, err := c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{}); !errors.Is(err, store.ErrIntegrity) {
-			t.Errorf("an archive that is refused before its end: %v", err)
-		}
+		_, err = c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{})
+		assert.ErrorIs(t, err, store.ErrIntegrity, "an archive that is refused before its end")
 	})
 }
 
@@ -60,7 +67,11 @@ func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 func TestRestoreRetriesUntilTheOutcomeIsKnown(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		answers := []error{store.ErrUnknown, store.Errorf(store.CodeConflict, "another restore is under way"), store.ErrDenied}
+		answers := []error{
+			store.ErrUnknown,
+			store.Errorf(store.CodeConflict, "another restore is under way"),
+			store.ErrDenied,
+		}
 		f := &fake{leads: true}
 		asked := 0
 		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
@@ -74,14 +85,14 @@ func TestRestoreRetriesUntilTheOutcomeIsKnown(t *testing.T) {
 		}
 		c, _ := serveFake(t, f)
 		r, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{})
-		if err != nil || r.Revision != 7 || asked != 4 {
-			t.Errorf("%+v, %v after %d attempts", r, err, asked)
-		}
+		require.NoError(t, err, "after %d attempts", asked)
+		assert.Equal(t, uint64(7), r.Revision, "Revision")
+		assert.Equal(t, 4, asked, "the number of attempts")
 		// Without an earlier unknown outcome, a conflict is final.
 		asked = 1
-		if _, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{}); !errors.Is(err, store.ErrConflict) || asked != 2 {
-			t.Errorf("a conflict: %v after %d attempts", err, asked-1)
-		}
+		_, err = c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{})
+		assert.ErrorIs(t, err, store.ErrConflict)
+		assert.Equal(t, 1, asked-1, "the number of attempts with a conflict")
 	})
 }
 
@@ -102,8 +113,10 @@ func TestRestoreIsCanceledWithItsCaller(t *testing.T) {
 			}}
 			c, path := serveFake(t, leader)
 			if through == "a follower" {
-				c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
-					dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
+				dial := func(_ cluster.Member, protocol string) (net.Conn, error) {
+					return dialSocket(soon(t), path, protocol)
+				}
+				c, _ = serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"}, dial: dial})
 			}
 			ctx, leave := context.WithCancel(context.Background()) // no deadline, so only cancellation can end it
 			defer leave()
@@ -150,9 +163,9 @@ func TestRestoreRetryResendsTheArchive(t *testing.T) {
 		}}
 		c, _ := serveFake(t, f)
 		r, err := c.Restore(soon(t), strings.NewReader(want), cluster.RestoreRequest{})
-		if err != nil || r.Revision != 7 || len(uploads) != 3 {
-			t.Fatalf("%+v, %v, after %d uploads", r, err, len(uploads))
-		}
+		require.NoError(t, err, "after %d uploads", len(uploads))
+		require.Equal(t, uint64(7), r.Revision, "Revision")
+		require.Equal(t, 3, len(uploads), "the number of uploads")
 		for i, got := range uploads {
 			if got != want {
 				t.Errorf("upload %d had %d bytes, want %d", i+1, len(got), len(want))
@@ -211,11 +224,10 @@ func TestRestoreReportsWhyAnUploadFailed(t *testing.T) {
 		}}
 		c, _ := serveFake(t, stuck)
 		big := make([]byte, 8<<20)
-		if _, err := c.Restore(soon(t), failing{strings.NewReader("half of it")}, cluster.RestoreRequest{}); err == nil || err.Error() != "read the archive: input/output error" {
-			t.Errorf("a file that cannot be read: %v", err)
-		}
+		_, err := c.Restore(soon(t), failing{strings.NewReader("half of it")}, cluster.RestoreRequest{})
+		assert.EqualError(t, err, "read the archive: input/output error", "a file that cannot be read")
 		const want = "timed out while sending the archive; nothing was changed"
-		err := err2(c.Restore(within(t, time.Second), bytes.NewReader(big), cluster.RestoreRequest{}))
+		err = err2(c.Restore(within(t, time.Second), bytes.NewReader(big), cluster.RestoreRequest{}))
 		if !errors.Is(err, store.ErrUnavailable) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("a server that does not take it: %v, want that %s", err, want)
 		}
@@ -232,8 +244,8 @@ func TestRestoreReportsWhyAnUploadFailed(t *testing.T) {
 		_, first := serveFake(t, busy)
 		both := NewClient(Options{Servers: []string{"unix:" + first, "unix:" + path}})
 		defer both.Close()
-		if r, err := both.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil || r.Revision != 7 {
-			t.Errorf("another server would have done it: %v", err)
-		}
+		r, err := both.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{})
+		require.NoError(t, err, "another server would have done it")
+		assert.Equal(t, uint64(7), r.Revision, "Revision")
 	})
 }

@@ -45,7 +45,8 @@ func TestNonTLSPortFailsImmediately(t *testing.T) {
 // An unknown host is a permanent error, unless another server may still come up.
 func TestUnknownHostIsNotRetried(t *testing.T) {
 	t.Parallel()
-	nowhere := &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "nowhere", IsNotFound: true}}
+	noSuchHost := &net.DNSError{Err: "no such host", Name: "nowhere", IsNotFound: true}
+	nowhere := &net.OpError{Op: "dial", Net: "tcp", Err: noSuchHost}
 	c := NewClient(Options{Servers: []string{"nowhere:7700", "10.0.0.1:7700"}})
 	call := c.beginRead()
 	c.recordAttempt("nowhere:7700", nil, nowhere)
@@ -95,7 +96,7 @@ func TestClientReportsOnceThatItWaitsForAServer(t *testing.T) {
 					ctx, cancel := context.WithTimeout(context.Background(), step.wait)
 					before := notified.Load()
 					if err := call(c, ctx); !errors.Is(err, store.ErrUnavailable) {
-						t.Errorf("got %v", err)
+						t.Errorf("got %v, want unavailable", err)
 					}
 					cancel()
 					if got := notified.Load() - before; got != step.want {

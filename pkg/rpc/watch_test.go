@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -37,7 +39,8 @@ func newWatched(t *testing.T) watched {
 
 func (w watched) write(op mutation.Op, tenant, name, patch string) {
 	w.t.Helper()
-	if _, err := w.Write(w.ctx, &mutation.Request{Op: op, Tenant: tenant, Name: name, Patch: []byte(patch)}); err != nil {
+	req := &mutation.Request{Op: op, Tenant: tenant, Name: name, Patch: []byte(patch)}
+	if _, err := w.Write(w.ctx, req); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -72,7 +75,8 @@ func TestWatchResumesAfterEachRevision(t *testing.T) {
 		w.write(mutation.OpTenantCreate, "", "other", "")
 		w.write(mutation.OpScopeCreate, "acme", "b", "")
 		for _, want := range []string{"scope/acme/a", "scope/acme/b"} {
-			objects, cursor = w.next(cluster.WatchRequest{Cursor: cursor, Filter: cluster.HistoryFilter{Tenant: "acme"}})
+			filter := cluster.HistoryFilter{Tenant: "acme"}
+			objects, cursor = w.next(cluster.WatchRequest{Cursor: cursor, Filter: filter})
 			if !slices.Equal(objects, []string{want}) {
 				t.Errorf("got %v, want %s", objects, want)
 			}
@@ -87,15 +91,17 @@ func TestWatchDeliversARevisionOfSeveralPagesAtOnce(t *testing.T) {
 		w.write(mutation.OpTenantCreate, "", "acme", "")
 		const clients = 20
 		for i := range clients {
-			w.write(mutation.OpClientCreate, "acme", fmt.Sprint("c", i), fmt.Sprintf(`{"grant_types": ["client_credentials"], "settings": {"note": %q}}`, strings.Repeat("x", 40<<10)))
+			const patch = `{"grant_types": ["client_credentials"], "settings": {"note": %q}}`
+			note := strings.Repeat("x", 40<<10)
+			w.write(mutation.OpClientCreate, "acme", fmt.Sprint("c", i), fmt.Sprintf(patch, note))
 		}
 		_, cursor := w.next(cluster.WatchRequest{})
 		w.write(mutation.OpTenantDelete, "", "acme", "")
 
 		after, _ := cluster.ParseCursor(cursor)
-		if page, err := w.History(w.ctx, cluster.HistoryRequest{Query: cluster.HistoryQuery{After: after}}); err != nil || page.Skip == 0 {
-			t.Fatalf("the deletion fits into one page, or History failed: %v", err)
-		}
+		page, err := w.History(w.ctx, cluster.HistoryRequest{Query: cluster.HistoryQuery{After: after}})
+		require.NoError(t, err)
+		require.NotZero(t, page.Skip, "the deletion must not fit into one page")
 		objects, _ := w.next(cluster.WatchRequest{Cursor: cursor})
 		objects = slices.DeleteFunc(objects, func(name string) bool { return !strings.HasPrefix(name, "client/") })
 		if len(objects) != clients {
@@ -115,7 +121,8 @@ func TestWatchEndsWithAnError(t *testing.T) {
 			"99-0123456789abcdef": rpc.ErrHistoryGap, // from before a recovery
 			"yesterday":           store.ErrInvalid,
 		} {
-			err := w.Watch(w.ctx, cluster.WatchRequest{Cursor: cursor}, func([]cluster.HistoryChange, string) error { return errEnough })
+			stop := func([]cluster.HistoryChange, string) error { return errEnough }
+			err := w.Watch(w.ctx, cluster.WatchRequest{Cursor: cursor}, stop)
 			if !errors.Is(err, want) {
 				t.Errorf("Watch from %s = %v, want %v", cursor, err, want)
 			}
@@ -123,7 +130,10 @@ func TestWatchEndsWithAnError(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(w.ctx)
 		defer cancel()
-		err := w.Watch(ctx, cluster.WatchRequest{}, func([]cluster.HistoryChange, string) error { cancel(); return nil })
+		err := w.Watch(ctx, cluster.WatchRequest{}, func([]cluster.HistoryChange, string) error {
+			cancel()
+			return nil
+		})
 		if err != context.Canceled {
 			t.Errorf("Watch = %v, want context.Canceled", err)
 		}

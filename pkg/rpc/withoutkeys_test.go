@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -79,7 +82,8 @@ func TestOlderServerRejectsARestoreWithoutKeys(t *testing.T) {
 			if got := <-old.asked; got != wire.StreamRestoreWithoutKeys || len(old.taken) > 0 {
 				t.Errorf("through %s: it was asked for %q, and took %d archives", through, got, len(old.taken))
 			}
-			if _, err := c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{}); err != nil || <-old.taken != archive {
+			_, err = c.Restore(soon(t), strings.NewReader(archive), cluster.RestoreRequest{})
+			if err != nil || <-old.taken != archive {
 				t.Errorf("through %s: a whole restore: %v", through, err)
 			}
 		}
@@ -90,18 +94,21 @@ func TestRestoreWithoutKeysIsForwardedToTheLeader(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		var got []cluster.RestoreRequest
-		leader := &fake{leads: true, asked: func(args cluster.RestoreRequest) { got = append(got, args) }, restore: func(archive io.Reader) (*cluster.Restored, error) {
+		leader := &fake{leads: true}
+		leader.asked = func(args cluster.RestoreRequest) { got = append(got, args) }
+		leader.restore = func(archive io.Reader) (*cluster.Restored, error) {
 			_, err := io.Copy(io.Discard, archive)
 			return &cluster.Restored{NewKeys: 3}, err
-		}}
+		}
 		direct, path := serveFake(t, leader)
-		passed, _ := serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"},
-			dial: func(_ cluster.Member, protocol string) (net.Conn, error) { return dialSocket(soon(t), path, protocol) }})
+		dial := func(_ cluster.Member, protocol string) (net.Conn, error) {
+			return dialSocket(soon(t), path, protocol)
+		}
+		passed, _ := serveFake(t, &fake{leader: &cluster.Member{ID: "id-2", Name: "n2"}, dial: dial})
 		for _, c := range []*Client{direct, passed} {
 			r, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{WithoutKeys: true})
-			if err != nil || r.NewKeysets != 3 {
-				t.Errorf("%+v, %v", r, err)
-			}
+			require.NoError(t, err, "direct: %t", c == direct)
+			assert.Equal(t, 3, r.NewKeysets, "NewKeysets, direct: %t", c == direct)
 			if _, err := c.Restore(soon(t), strings.NewReader("an archive"), cluster.RestoreRequest{}); err != nil {
 				t.Error(err)
 			}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -75,9 +77,8 @@ func TestMetadataListsOnlySupportedFeatures(t *testing.T) {
 			w := httptest.NewRecorder()
 			New(Options{}).metadata(w, httptest.NewRequest("GET", "/", nil), img, tenant)
 			var got jsonObject
-			if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != http.StatusOK {
-				t.Fatalf("%d, %v", w.Code, err)
-			}
+			require.Equal(t, http.StatusOK, w.Code, "the status of %s", w.Body)
+			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &got))
 			checkFields(t, got, c.want)
 		})
 	}
@@ -135,9 +136,12 @@ func TestRegistrationAcceptsOnlySupportedFeatures(t *testing.T) {
 			img, tenant := tenantWith(t, bothEndpoints+`, "registration_scopes": ["openid", "email"], "server_metadata": {`+c.offered+`}`)
 			reg, err := New(Options{}).read(httptest.NewRequest("POST", "/", strings.NewReader("{"+c.sent+"}")), img, tenant, nil, false)
 			switch accepted := strings.HasPrefix(c.want, "{"); {
-			case accepted && err == nil:
+			case accepted:
+				require.NoError(t, err)
 				checkFields(t, fieldsOf(reg.client), c.want)
-			case accepted || err == nil || !strings.HasPrefix(err.Error(), c.want):
+			case err == nil:
+				t.Errorf("got no error, want %s", c.want)
+			case !strings.HasPrefix(err.Error(), c.want):
 				t.Errorf("got the error %v, want %s", err, c.want)
 			}
 		})
@@ -158,9 +162,7 @@ func TestRegistrationKeepsTokenExchangeIfTheTenantAllowsIt(t *testing.T) {
 		exchange:                            exchange,
 	} {
 		reg, err := read(requested)
-		if err != nil {
-			t.Fatalf("%s: %v", requested, err)
-		}
+		require.NoError(t, err, requested)
 		checkFields(t, fieldsOf(reg.client), `{"grant_types": [`+want+`]}`)
 	}
 }
@@ -171,7 +173,8 @@ func TestRegistrationChecksEveryRequirement(t *testing.T) {
 		group, _ := f.Group()
 		isRequirement := group.Name == fields.Application || group.Name == fields.Rejected
 		isParameter := strings.HasPrefix(name, "tls_client_auth_") || name == "sector_identifier_uri" // these fields only configure a feature that another field enables
-		if isRequirement && !isParameter && !slices.ContainsFunc(features, func(f feature) bool { return f.field == name }) {
+		checked := slices.ContainsFunc(features, func(f feature) bool { return f.field == name })
+		if isRequirement && !isParameter && !checked {
 			t.Errorf("%s is confirmed whether or not the server offers it", name)
 		}
 	}
@@ -184,7 +187,7 @@ func TestNewRedirectURIsCannotUseSystemSchemes(t *testing.T) {
 	} {
 		for _, c := range []*store.Client{{RedirectURIs: []string{uri}}, {PostLogoutRedirectURIs: []string{uri}}} {
 			if err := checkSchemes(c, nil); (err != nil) != rejected {
-				t.Errorf("%s: %v", uri, err)
+				t.Errorf("checkSchemes(%s) = %v, want an error: %t", uri, err, rejected)
 			}
 			if err := checkSchemes(c, c); err != nil {
 				t.Errorf("%s cannot be kept: %v", uri, err)

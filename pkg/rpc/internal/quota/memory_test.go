@@ -154,7 +154,7 @@ func TestAdminsAreExemptFromTheSharedMemoryLimit(t *testing.T) {
 			q, _, _ := g.Add(access.Actor{Role: role, Name: "ana"}, wire.ProtocolRPC, nil)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			if _, err := q.Take(ctx, 0, 0); (err != nil) != waits {
-				t.Errorf("%s: %v", role, err)
+				t.Errorf("Take as %s = %v, want a timeout: %t", role, err, waits)
 			}
 			cancel()
 		}

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -56,9 +58,9 @@ func TestConnectionsAreLimitedPerIdentity(t *testing.T) {
 	for _, l := range leave {
 		l()
 	}
-	if len(g.quotas) != 0 || g.port.used != 0 || len(g.port.held) != 0 {
-		t.Errorf("all have left, and %d people and %d identities are counted", g.port.used, len(g.quotas))
-	}
+	assert.Empty(t, g.quotas, "the identities after all have left")
+	assert.Zero(t, g.port.used, "the count after all have left")
+	assert.Empty(t, g.port.held, "the holders after all have left")
 }
 
 func TestSocketConnectionsAreLimitedPerUser(t *testing.T) {

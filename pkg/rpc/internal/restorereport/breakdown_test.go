@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -54,7 +56,9 @@ func TestRestoreReportSizeIsBounded(t *testing.T) {
 		changes = append(changes, snapshot.Change{Op: '-', Path: store.TenantPath(fmt.Sprintf("t%04d", i))})
 	}
 	b := Answer(&cluster.Restored{Changes: changes}, true).Breakdown
-	if len(b.Tenants) != cluster.MaxTenants || b.TenantsTotal != cluster.MaxTenants+5 || len(b.Gone) != cluster.MaxGone || b.GoneTotal != cluster.MaxTenants+5 || b.Partial {
-		t.Errorf("%d of %d tenants, %d of %d names, partial %v", len(b.Tenants), b.TenantsTotal, len(b.Gone), b.GoneTotal, b.Partial)
-	}
+	assert.Equal(t, cluster.MaxTenants, len(b.Tenants), "the number of listed tenants")
+	assert.Equal(t, cluster.MaxTenants+5, b.TenantsTotal, "TenantsTotal")
+	assert.Equal(t, cluster.MaxGone, len(b.Gone), "the number of listed names")
+	assert.Equal(t, cluster.MaxTenants+5, b.GoneTotal, "GoneTotal")
+	assert.False(t, b.Partial, "Partial")
 }

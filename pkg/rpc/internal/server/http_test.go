@@ -20,6 +20,6 @@ func TestHTTPRetryStillReportsAnUnknownOutcome(t *testing.T) {
 		return struct{}{}, store.Errorf(store.CodeUnavailable, "no leader")
 	})
 	if !errors.Is(err, store.ErrUnknown) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrUnknown", err)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
@@ -132,9 +134,10 @@ func checkRoundTrip(t *testing.T, seq uint64, method string, body []byte) {
 	if json.Compact(&want, body) != nil {
 		t.Fatalf("%q was decoded but is not JSON", body)
 	}
-	if err != nil || n != seq || name != method || !json.Valid(got.Body) {
-		t.Fatalf("call %d of %q with %q arrived as %d of %q with %q, %v", seq, method, body, n, name, got.Body, err)
-	}
+	require.NoError(t, err, "call %d of %q with %q", seq, method, body)
+	require.Equal(t, seq, n, "the sequence number")
+	require.Equal(t, method, name)
+	require.True(t, json.Valid(got.Body), "%q arrived as %q, which is not JSON", body, got.Body)
 }
 
 // FuzzStream reads a stream's request, whose size is limited, and its chunked archive,
@@ -179,8 +182,9 @@ func FuzzStream(f *testing.F) {
 		if err := w.Finish(&sent); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := io.ReadAll(NewChunkReader(&sent, nil)); err != nil || !bytes.Equal(again, archive) || sent.Len() > 0 {
-			t.Fatalf("%x was received and is passed on as %x, %v", archive, again, err)
-		}
+		again, err := io.ReadAll(NewChunkReader(&sent, nil))
+		require.NoError(t, err, "forward %x", archive)
+		require.Equal(t, string(archive), string(again), "the forwarded archive")
+		require.Zero(t, sent.Len(), "bytes left after forwarding %x", archive)
 	})
 }

@@ -3,12 +3,13 @@ package wire
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"io"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -26,9 +27,9 @@ func TestLinesRoundTrip(t *testing.T) {
 		}
 
 		got, err := ReadLines[int](NewChunkReader(&stream, nil))
-		if err != nil || got == nil || !slices.Equal(got, sent) {
-			t.Errorf("%d numbers: %d arrived (%v)", count, len(got), err)
-		}
+		assert.NoError(t, err, "%d numbers", count)
+		assert.NotNil(t, got, "%d numbers", count)
+		assert.True(t, slices.Equal(got, sent), "%d numbers arrived that differ from the %d sent", len(got), count)
 	}
 }
 
@@ -42,8 +43,10 @@ func TestReadLinesRejectsMalformedInput(t *testing.T) {
 		"cut in a line":  {"1\n2", io.ErrUnexpectedEOF},
 		"not of numbers": {strings.Repeat("1\n", 300) + "\"2\"\n", nil},
 	} {
-		if got, err := ReadLines[int](strings.NewReader(c.text)); err == nil || c.want != nil && !errors.Is(err, c.want) {
-			t.Errorf("a list that is %s: %d numbers, %v", caseName, len(got), err)
+		got, err := ReadLines[int](strings.NewReader(c.text))
+		assert.Error(t, err, "a list that is %s: got %d numbers", caseName, len(got))
+		if c.want != nil {
+			assert.ErrorIs(t, err, c.want, "a list that is %s", caseName)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // FuzzPreamble checks that a socket connection starts with one of two protocol names
@@ -27,9 +29,8 @@ func FuzzPreamble(f *testing.F) {
 			}
 			return
 		}
-		if line := []byte(p + "\n"); p != ProtocolRPC && p != ProtocolStream || !bytes.HasPrefix(b, line) {
-			t.Fatalf("%q was taken for %q", b, p)
-		}
+		require.Contains(t, []string{ProtocolRPC, ProtocolStream}, p, "the protocol of %q", b)
+		require.True(t, bytes.HasPrefix(b, []byte(p+"\n")), "%q was taken for %q", b, p)
 		if rest, err := io.ReadAll(server); err != nil || !bytes.Equal(rest, b[len(p)+1:]) {
 			t.Fatalf("after %q comes %q, %v", b, rest, err)
 		}

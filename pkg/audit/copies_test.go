@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // rawLines returns n lines of a new log as they are in its file.
@@ -56,9 +59,10 @@ func TestCopyOfAnotherNodesLogIsExactAndVerifies(t *testing.T) {
 		}
 
 		report, err := l.VerifyCopy("id1")
-		if err != nil || report.Fault != nil || report.Lines != 50 || report.Files < 2 {
-			t.Fatalf("report %+v, error %v; want 50 valid lines in several files", report, err)
-		}
+		require.NoError(t, err)
+		require.Nil(t, report.Fault)
+		require.Equal(t, uint64(50), report.Lines, "Lines")
+		require.GreaterOrEqual(t, report.Files, 2, "Files")
 		for _, complete := range []bool{false, true} {
 			want := []Copy{{ID: "id1", Name: "n1", Last: 50, Hash: report.Hash, Until: report.To, Complete: complete}}
 			if got, err := l.Copies(); err != nil || !slices.Equal(got, want) {
@@ -121,9 +125,11 @@ func TestLogCopyWithMissingLinesIsReportedDamaged(t *testing.T) {
 				if _, err := l.CompleteCopy("id1"); err == nil || l.AppendCopy("id1", "n1", lines[50:]) == nil {
 					t.Error("the damaged copy was updated")
 				}
-				if copies, err := l.Copies(); err != nil || len(copies) != 1 || copies[0].Complete || !copies[0].Damaged {
-					t.Errorf("copies %+v, error %v; want one that is damaged and incomplete", copies, err)
-				}
+				copies, err := l.Copies()
+				require.NoError(t, err)
+				require.Len(t, copies, 1)
+				assert.False(t, copies[0].Complete, "Complete")
+				assert.True(t, copies[0].Damaged, "Damaged")
 				if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
 					t.Errorf("report %+v, error %v; want a fault", report, err)
 				}

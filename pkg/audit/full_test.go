@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -211,9 +213,9 @@ func TestLostLinesAreCountedAndLogged(t *testing.T) {
 		l.Close()
 		wantIntact(t, dir)
 		all := lines(t, dir)
-		if len(all) != 3 || all[1].Type != TypeLost || !strings.HasPrefix(all[1].Message, "audit records that could not be written: 1000;") {
-			t.Errorf("%d lines, the second is %+v", len(all), all[1])
-		}
+		require.Len(t, all, 3)
+		assert.Equal(t, TypeLost, all[1].Type)
+		assert.Regexp(t, "^audit records that could not be written: 1000;", all[1].Message)
 		if n := strings.Count(logged.String(), "level=ERROR"); n != 1 { // one error in total, not one per line
 			t.Errorf("the node's log has %d errors:\n%s", n, logged.String())
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // patience is the timeout for every wait in these tests.
@@ -86,9 +88,7 @@ func lines(t *testing.T, dir string) (out []*Line) {
 				continue
 			}
 			l, err := readLine(b)
-			if err != nil {
-				t.Fatalf("%s: %q: %v", name, b, err)
-			}
+			require.NoError(t, err, "read the line %q of %s", b, name)
 			out = append(out, l)
 		}
 	}

@@ -14,6 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/poll"
 )
 
@@ -35,9 +38,10 @@ func TestConcurrentRecordsFormOneHashChain(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if r := wantIntact(t, dir); r.Lines != callers*each || r.First != 1 || r.Files < 3 {
-			t.Errorf("%d lines from %d in %d files, want %d from 1 in several", r.Lines, r.First, r.Files, callers*each)
-		}
+		r := wantIntact(t, dir)
+		assert.Equal(t, uint64(callers*each), r.Lines, "Lines")
+		assert.Equal(t, uint64(1), r.First, "First")
+		assert.GreaterOrEqual(t, r.Files, 3, "Files")
 		last := map[string]uint64{}
 		for i, line := range lines(t, dir) {
 			if line.Seq != uint64(i+1) || line.Node != "n1" {
@@ -91,9 +95,9 @@ func TestRotationDeletesTheOldestFiles(t *testing.T) {
 		o := Options{fileBytes: 2000, totalBytes: 10_000}
 		dir := written(t, 100, o)
 		r := wantIntact(t, dir)
-		if r.Last != 100 || r.First == 1 || r.Files < 4 {
-			t.Errorf("lines %d to %d in %d files, want some of the newest up to 100", r.First, r.Last, r.Files)
-		}
+		assert.Equal(t, uint64(100), r.Last, "Last")
+		assert.NotEqual(t, uint64(1), r.First, "the oldest lines were not deleted")
+		assert.GreaterOrEqual(t, r.Files, 4, "Files")
 		size := int64(0)
 		entries, err := os.ReadDir(dir)
 		if err != nil {
@@ -124,9 +128,10 @@ func TestRetentionShrinksOnASmallDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{fileBytes: 2000, totalBytes: 1 << 40, Space: func() (bool, uint64) { return true, 100_000 }}
 		dir := written(t, 100, o)
-		if r := wantIntact(t, dir); r.First == 1 || r.Last != 100 || r.Files < minOldFiles+1 {
-			t.Errorf("lines %d to %d in %d files; a tenth of the disk is not all of them", r.First, r.Last, r.Files)
-		}
+		r := wantIntact(t, dir)
+		assert.NotEqual(t, uint64(1), r.First, "a tenth of the disk cannot hold all lines")
+		assert.Equal(t, uint64(100), r.Last, "Last")
+		assert.GreaterOrEqual(t, r.Files, minOldFiles+1, "Files")
 		o.Dir, o.Space = "", func() (bool, uint64) { return true, 10 }
 		if r := wantIntact(t, written(t, 100, o)); r.Files != minOldFiles+1 {
 			t.Errorf("%d files on a tiny disk, want %d", r.Files, minOldFiles+1)
@@ -181,9 +186,10 @@ func TestReadReturnsEveryLineOnceAcrossFiles(t *testing.T) {
 		if err != nil || len(p.Lines) != 2 {
 			t.Errorf("after a bogus cursor: %d lines, %v, want 2", len(p.Lines), err)
 		}
-		if p, err = l.Read(l.End(), time.Time{}, 1<<20); err != nil || len(p.Lines) != 0 || p.More {
-			t.Errorf("after the end: %+v, %v", p, err)
-		}
+		p, err = l.Read(l.End(), time.Time{}, 1<<20)
+		require.NoError(t, err, "after the end")
+		assert.Empty(t, p.Lines, "after the end")
+		assert.False(t, p.More, "More after the end")
 	})
 }
 

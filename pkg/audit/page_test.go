@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestReadSeeksToACursorWithoutOffset(t *testing.T) {
@@ -21,9 +23,10 @@ func TestReadSeeksToACursorWithoutOffset(t *testing.T) {
 
 		for seq := 50; seq < len(all); seq += 7 {
 			p, err := l.Read(Cursor{Seq: uint64(seq)}, time.Time{}, 1)
-			if err != nil || len(p.Lines) != 1 || p.Lines[0] != all[seq] || p.Damaged > 0 {
-				t.Fatalf("after %d: got %+v, %v", seq, p, err)
-			}
+			require.NoError(t, err, "after %d", seq)
+			require.Len(t, p.Lines, 1, "after %d", seq)
+			require.Equal(t, all[seq], p.Lines[0], "after %d", seq)
+			require.Zero(t, p.Damaged, "Damaged after %d", seq)
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/poll"
@@ -101,8 +103,10 @@ func TestLogReopensAMovedOrReplacedFile(t *testing.T) {
 					if r.First != c.first {
 						t.Errorf("%s: the chain begins with line %d, want %d", when, r.First, c.first)
 					}
-					if (r.Fault == nil) != (c.fault == "") || r.Fault != nil && !strings.Contains(r.Fault.Problem, c.fault) {
-						t.Errorf("%s: found %+v, want %q", when, r.Fault, c.fault)
+					if c.fault == "" {
+						assert.Nil(t, r.Fault, when)
+					} else if assert.NotNil(t, r.Fault, "%s: want %q", when, c.fault) {
+						assert.Contains(t, r.Fault.Problem, c.fault, when)
 					}
 				}
 			})
@@ -152,9 +156,10 @@ func TestMovedLogFileVerifiesOnceMovedBack(t *testing.T) {
 		if err := os.Rename(away, filepath.Join(dir, oldName(first))); err != nil {
 			t.Fatal(err)
 		}
-		if r, err = l.Verify(); err != nil || r.Fault != nil || r.First != 1 {
-			t.Errorf("put back: %+v, %v", r, err)
-		}
+		r, err = l.Verify()
+		require.NoError(t, err, "after the file was put back")
+		assert.Nil(t, r.Fault, "after the file was put back")
+		assert.Equal(t, uint64(1), r.First, "First after the file was put back")
 	})
 }
 
@@ -180,9 +185,9 @@ func TestRotatedFilesMayBeRemovedWhileTheLogIsOpen(t *testing.T) {
 			t.Errorf("%d lines are read, %v", len(page.Lines), err)
 		}
 		r, err := l.Verify()
-		if err != nil || r.Fault != nil || r.First != old[1].firstSeq {
-			t.Errorf("%+v, %v; want a chain that begins with line %d", r, err, old[1].firstSeq)
-		}
+		require.NoError(t, err)
+		assert.Nil(t, r.Fault)
+		assert.Equal(t, old[1].firstSeq, r.First, "the first line of the chain")
 	})
 }
 

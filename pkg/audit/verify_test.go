@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 	"unicode/utf8"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Verify detects each kind of tampering and reports its position. Only removal of the
@@ -54,10 +57,13 @@ func TestVerifyDetectsTampering(t *testing.T) {
 					found = oldName(old[which+1].firstSeq)
 				}
 				switch {
-				case c.line == 0 && r.Fault != nil:
-					t.Errorf("%s: %+v", c.fact, r.Fault)
-				case c.line > 0 && (r.Fault == nil || r.Fault.Line != c.line || r.Fault.File != found):
-					t.Errorf("%s: got %+v, want line %d of %s", c.fact, r.Fault, c.line, found)
+				case c.line == 0:
+					assert.Nil(t, r.Fault, c.fact)
+				case c.line > 0:
+					if assert.NotNil(t, r.Fault, c.fact) {
+						assert.Equal(t, c.line, r.Fault.Line, "%s: the line of %+v", c.fact, r.Fault)
+						assert.Equal(t, found, r.Fault.File, c.fact)
+					}
 				}
 			}
 		}
@@ -76,7 +82,7 @@ func TestVerifyDetectsTampering(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r := verified(t, dir); r.Fault == nil || r.Fault.Line != 1 {
-				t.Errorf("%s: %+v", fact, r.Fault)
+				t.Errorf("%s: Fault = %+v, want one in line 1", fact, r.Fault)
 			}
 		}
 	})
@@ -146,8 +152,9 @@ func TestVerifyWorksDuringWrites(t *testing.T) {
 			}
 		}()
 		for range 50 {
-			if r, err := l.Verify(); err != nil || r.Fault != nil || r.Torn > 0 {
-				t.Errorf("got %+v, %v", r, err)
+			r, err := l.Verify()
+			intact := assert.NoError(t, err) && assert.Nil(t, r.Fault) && assert.Zero(t, r.Torn, "Torn")
+			if !intact {
 				break
 			}
 		}
@@ -172,9 +179,10 @@ func TestRecordEscapesAndTruncatesFields(t *testing.T) {
 			t.Errorf("%d lines, want %d", bytes.Count(raw, []byte("\n")), len(names))
 		}
 		for i, line := range lines(t, dir) {
-			if len(line.RequestID) > maxShort || len(line.Target) > maxTarget || len(line.Message) > maxMessage || len(line.Actor) > maxActor {
-				t.Errorf("%q: %d, %d, %d bytes", names[i], len(line.RequestID), len(line.Target), len(line.Message))
-			}
+			assert.LessOrEqual(t, len(line.RequestID), maxShort, "%q: the length of RequestID", names[i])
+			assert.LessOrEqual(t, len(line.Target), maxTarget, "%q: the length of Target", names[i])
+			assert.LessOrEqual(t, len(line.Message), maxMessage, "%q: the length of Message", names[i])
+			assert.LessOrEqual(t, len(line.Actor), maxActor, "%q: the length of Actor", names[i])
 			want := strings.ReplaceAll(strings.ToValidUTF8(names[i], "\uFFFD"), "\U000e0001", "\uFFFD")
 			if names[i] == "\xff\xfe" {
 				want = "\uFFFD\uFFFD"
@@ -202,14 +210,19 @@ func FuzzLine(f *testing.F) {
 		}
 		line, hash := appendLine(nil, 7, time.Unix(0, 0), actor, Event{Actor: actor, Target: target, Message: target}, "")
 		l, err := readLine(line[:len(line)-1])
-		if err != nil || l.Hash != hash || len(line) > maxLine || bytes.Count(line, []byte("\n")) != 1 {
-			t.Errorf("%q: %v", line, err)
-		}
-		if seq, at, err := readPosition(line[:len(line)-1]); err != nil || seq != l.Seq || !at.Equal(l.Time) {
-			t.Errorf("%q: line %d of %s, %v", line, seq, at, err)
-		}
-		if utf8.ValidString(actor) && len(actor) < maxActor && !strings.ContainsFunc(actor, func(r rune) bool { return r > 0xffff }) && l.Actor != actor {
-			t.Errorf("got %q, want %q", l.Actor, actor)
+		require.NoError(t, err, "readLine(%q)", line)
+		assert.Equal(t, hash, l.Hash, "the hash of %q", line)
+		assert.LessOrEqual(t, len(line), maxLine, "the length of %q", line)
+		assert.Equal(t, 1, bytes.Count(line, []byte("\n")), "newlines in %q", line)
+
+		seq, at, err := readPosition(line[:len(line)-1])
+		require.NoError(t, err, "readPosition(%q)", line)
+		assert.Equal(t, l.Seq, seq, "the number of %q", line)
+		assert.WithinDuration(t, l.Time, at, 0, "the time of %q", line)
+
+		beyondBMP := strings.ContainsFunc(actor, func(r rune) bool { return r > 0xffff })
+		if utf8.ValidString(actor) && len(actor) < maxActor && !beyondBMP {
+			assert.Equal(t, actor, l.Actor)
 		}
 	})
 }

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -43,9 +45,9 @@ func TestCAIsValidForTenYears(t *testing.T) {
 	if got := a.cert.NotAfter.Sub(now); got != 10*365*24*time.Hour {
 		t.Errorf("it lives %v", got)
 	}
-	if !a.cert.IsCA || a.cert.MaxPathLen != 1 || a.cert.KeyUsage&x509.KeyUsageDigitalSignature != 0 {
-		t.Errorf("CA %v, path length %d, usage %b", a.cert.IsCA, a.cert.MaxPathLen, a.cert.KeyUsage)
-	}
+	assert.True(t, a.cert.IsCA, "IsCA")
+	assert.Equal(t, 1, a.cert.MaxPathLen, "MaxPathLen")
+	assert.Zero(t, a.cert.KeyUsage&x509.KeyUsageDigitalSignature, "the key usage for digital signatures")
 	for _, id := range []string{"", "Upper", "-x", "a/b", "a.b", "a b"} {
 		if _, err := NewAuthority(id, now); err == nil {
 			t.Errorf("cluster id %q is accepted", id)
@@ -92,9 +94,9 @@ func TestSignTakesOnlyTheKeyFromTheRequest(t *testing.T) {
 	}
 	cert := must[*x509.Certificate](t)(parseCertPEM(certificate))
 	id := must[Identity](t)(IdentityOf(cert)) // IdentityOf rejects any additional SAN
-	if id.Role != access.Operator || id.Name != "ana" || len(cert.Subject.Organization) != 0 {
-		t.Errorf("certified %+v with subject %s", id, cert.Subject)
-	}
+	assert.Equal(t, access.Operator, id.Role)
+	assert.Equal(t, "ana", id.Name)
+	assert.Empty(t, cert.Subject.Organization, "the subject's organization")
 	if !private.PublicKey.Equal(cert.PublicKey) {
 		t.Error("certified another key")
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -101,8 +103,8 @@ func TestClusterKeyIsNeverPrinted(t *testing.T) {
 		fmt.Sprint(k), fmt.Sprintf("%v %+v %#v %x %d %s %q", k, k, k, k, k, k, k), fmt.Sprintf("%v", struct{ K ClusterKey }{k}),
 		fmt.Sprintf("%x", &k), string(must[[]byte](t)(json.Marshal(k))), logged.String(),
 	} {
-		if strings.Contains(s, "04050607") || strings.Contains(s, "4 5 6") || strings.Contains(s, "0x4, 0x5") || strings.Contains(s, "CAwQFBg") || strings.Contains(s, "4,5,6") {
-			t.Errorf("the key is in %q", s)
+		for _, part := range []string{"04050607", "4 5 6", "0x4, 0x5", "CAwQFBg", "4,5,6"} {
+			assert.NotContains(t, s, part, "the key is shown")
 		}
 		if !strings.Contains(s, "[cluster key baf3b546dddf8cce]") {
 			t.Errorf("%q does not name the key", s)

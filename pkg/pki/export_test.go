@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -23,9 +25,8 @@ func TestPrivateJWKExtendsThePublicJWK(t *testing.T) {
 			if err := json.Unmarshal(public, &half); err != nil {
 				t.Fatal(err)
 			}
-			if err := json.Unmarshal(b, &whole); err != nil || b[len(b)-1] != '\n' {
-				t.Fatalf("%q: %v", b, err)
-			}
+			require.NoError(t, json.Unmarshal(b, &whole), "decode %q", b)
+			require.Equal(t, "\n", string(b[len(b)-1:]), "the last byte of %q", b)
 			for name, value := range half {
 				if whole[name] != value {
 					t.Errorf("%s is %q, in the public key %q", name, whole[name], value)
@@ -35,9 +36,9 @@ func TestPrivateJWKExtendsThePublicJWK(t *testing.T) {
 				t.Error("the private half is not where it belongs")
 			}
 			var jwk jose.JSONWebKey
-			if err := json.Unmarshal(b, &jwk); err != nil || jwk.IsPublic() || !jwk.Valid() {
-				t.Errorf("it is no private JWK: %v", err)
-			}
+			require.NoError(t, json.Unmarshal(b, &jwk), "decode the private JWK")
+			assert.False(t, jwk.IsPublic(), "IsPublic")
+			assert.True(t, jwk.Valid(), "Valid")
 		})
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -26,8 +28,9 @@ func FuzzClusterKey(f *testing.F) {
 		k, err := ParseClusterKey(b)
 		if err != nil {
 			rest, _ := strings.CutPrefix(string(b), keyLinePrefix)
-			if !errors.Is(err, store.ErrIntegrity) || len(rest) > 40 && strings.Contains(err.Error(), rest[:40]) {
-				t.Fatalf("%q: %v", b, err)
+			require.ErrorIs(t, err, store.ErrIntegrity, "ParseClusterKey(%q)", b)
+			if len(rest) > 40 {
+				require.NotContains(t, err.Error(), rest[:40], "the error repeats the key")
 			}
 			return
 		}
@@ -56,14 +59,18 @@ func FuzzToken(f *testing.F) {
 		token, err := ParseToken(b)
 		if err != nil {
 			rest, _ := strings.CutPrefix(string(b), tokenPrefix)
-			if !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) || len(rest) > 40 && strings.Contains(err.Error(), rest[:40]) {
-				t.Fatalf("%q: %v", b, err)
+			if !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) {
+				t.Fatalf("ParseToken(%q) = %v, want ErrDenied or ErrInvalid", b, err)
+			}
+			if len(rest) > 40 {
+				require.NotContains(t, err.Error(), rest[:40], "the error repeats the token")
 			}
 			return
 		}
-		if got := token.Encode(); !bytes.Equal(bytes.TrimSuffix(got, []byte("\n")), bytes.TrimSuffix(b, []byte("\n"))) || len(got) > MaxToken || !TokenID(token.ID) {
-			t.Fatalf("%q was read and is written as %q", b, got)
-		}
+		got := token.Encode()
+		require.Equal(t, strings.TrimSuffix(string(b), "\n"), strings.TrimSuffix(string(got), "\n"), "encoded again")
+		require.LessOrEqual(t, len(got), MaxToken, "the length of %q", got)
+		require.True(t, TokenID(token.ID), "TokenID(%q)", token.ID)
 	})
 }
 
@@ -79,11 +86,12 @@ func FuzzSealed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, enc, keyID, nonce, ciphertext, place string) {
 		it := store.Sealed{Enc: enc, KeyID: keyID, Nonce: nonce, Ciphertext: ciphertext}
 		plain, err := key.Open(it, place)
-		if err == nil && (it != s || place != "acme" || string(plain) != "plain") {
-			t.Fatalf("%+v opened for %q as %q", it, place, plain)
-		}
-		if err != nil && (!errors.Is(err, store.ErrIntegrity) || it == s && place == "acme") {
-			t.Fatalf("%+v for %q: %v", it, place, err)
+		untouched := it == s && place == "acme"
+		if untouched {
+			require.NoError(t, err, "Open of the original")
+			require.Equal(t, "plain", string(plain))
+		} else {
+			require.ErrorIs(t, err, store.ErrIntegrity, "Open(%+v, %q) = %q", it, place, plain)
 		}
 	})
 }
@@ -122,8 +130,9 @@ func FuzzCertificate(f *testing.F) {
 			if again, err := parseCertPEM(certPEM(c.Raw)); err != nil || !again.Equal(c) {
 				t.Fatalf("%q was read and is written as %q, %v", text, certPEM(c.Raw), err)
 			}
-			if id, err := IdentityOf(c); err == nil && (id.uri() != c.URIs[0].String() || id.check() != nil) {
-				t.Fatalf("%q is %+v, which is spelled %q", text, id, id.uri())
+			if id, err := IdentityOf(c); err == nil {
+				require.Equal(t, c.URIs[0].String(), id.uri(), "the identity in %q", text)
+				require.NoError(t, id.check(), "the identity in %q", text)
 			}
 			if _, err := LoadAuthority(text, private); err == nil && !c.IsCA {
 				t.Fatalf("%q is accepted as a CA", text)
@@ -139,9 +148,10 @@ func FuzzCertificate(f *testing.F) {
 		if err == nil {
 			c, err := parseCertPEM(made)
 			asked, _ := x509.ParseCertificateRequest(b)
-			if err != nil || !samePublicKey(c.PublicKey, asked.PublicKey) || c.IsCA || c.Subject.CommonName != id.Name {
-				t.Fatalf("request %x got %s, %v", b, made, err)
-			}
+			require.NoError(t, err, "request %x got %s", b, made)
+			require.True(t, samePublicKey(c.PublicKey, asked.PublicKey), "request %x got another key: %s", b, made)
+			require.False(t, c.IsCA, "request %x got a CA: %s", b, made)
+			require.Equal(t, id.Name, c.Subject.CommonName, "request %x", b)
 		}
 	})
 }

@@ -2,10 +2,12 @@ package pki
 
 import (
 	"crypto/tls"
-	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -57,23 +59,27 @@ func TestHandshakeChecksTheRecoveryGeneration(t *testing.T) {
 			}
 			// The client verifies first, so the server gets no useful error.
 			var other *OtherGeneration
-			if clientErr == nil || !errors.As(clientErr, &other) || !strings.Contains(clientErr.Error(), c.says) && !c.later || !errors.Is(clientErr, store.ErrDenied) {
-				t.Fatalf("server %v, client %v, want %q", serverErr, clientErr, c.says)
+			require.ErrorAs(t, clientErr, &other, "the client's error; the server's is %v", serverErr)
+			require.ErrorIs(t, clientErr, store.ErrDenied, "the client's error")
+			if !c.later {
+				require.ErrorContains(t, clientErr, c.says, "the client's error")
 			}
 			// If the client skips verification, the server rejects it.
 			client.VerifyConnection = nil
 			_, serverErr, clientErr = shake(t, server, client)
-			if !errors.As(serverErr, &other) || clientErr == nil || !errors.Is(serverErr, store.ErrDenied) {
-				t.Fatalf("server %v, client %v", serverErr, clientErr)
-			}
+			require.ErrorAs(t, serverErr, &other, "the server's error")
+			require.ErrorIs(t, serverErr, store.ErrDenied, "the server's error")
+			require.Error(t, clientErr, "the client's error")
 			var behind *OtherGeneration
 			for _, e := range []*OtherGeneration{{Own: c.server, Peer: c.client}, {Own: c.client, Peer: c.server}} {
 				if e.Later() {
 					behind = e
 				}
 			}
-			if c.later && (behind == nil || !strings.Contains(behind.Error(), c.says) || !strings.Contains(behind.refusal().Hint, "move the contents of its data directory aside")) {
-				t.Errorf("the excluded node gets %+v", behind)
+			if c.later {
+				require.NotNil(t, behind, "the excluded node's error")
+				assert.Contains(t, behind.Error(), c.says)
+				assert.Contains(t, behind.refusal().Hint, "move the contents of its data directory aside")
 			}
 		})
 	}
@@ -85,9 +91,8 @@ func TestRecoveryIDEncodesItsTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at := RecoveredAt(id); at.Before(before) || at.After(time.Now()) || !recoveryPattern().MatchString(id) {
-		t.Errorf("%s was made at %v", id, at)
-	}
+	assert.WithinRange(t, RecoveredAt(id), before, time.Now(), "RecoveredAt(%q)", id)
+	assert.Regexp(t, recoveryPattern(), id)
 	for _, bad := range []string{"", "x", "0198f0c2-6a1e-4c3b-9a55-0d1f5b7d2f10"} {
 		if at := RecoveredAt(bad); !at.IsZero() {
 			t.Errorf("%q was made at %v", bad, at)

@@ -1,10 +1,10 @@
 package pki
 
 import (
-	"errors"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -51,8 +51,9 @@ func operator(name string) Identity {
 func wantError(t *testing.T, err error, code store.Code, part string) {
 	t.Helper()
 	var refusal *store.Error
-	if !errors.As(err, &refusal) || refusal.Code != code || !strings.Contains(refusal.Message, part) {
-		t.Errorf("error = %v (%T), want one of code %s that says %q", err, err, code, part)
+	if assert.ErrorAs(t, err, &refusal, "want the code %s and the text %q", code, part) {
+		assert.Equal(t, code, refusal.Code, "the code of %v", err)
+		assert.Contains(t, refusal.Message, part)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -35,9 +37,10 @@ func TestIdentityInCertificate(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			creds, serial := member(t, a, c.id, time.Now())
 			cert := must[*x509.Certificate](t)(parseCertPEM(creds.CertPEM))
-			if len(cert.URIs) != 1 || cert.URIs[0].String() != c.uri || cert.Subject.String() != (pkix.Name{CommonName: c.id.Name}).String() {
-				t.Errorf("SANs %v, subject %q, want %s and only the name", cert.URIs, cert.Subject, c.uri)
+			if assert.Len(t, cert.URIs, 1) {
+				assert.Equal(t, c.uri, cert.URIs[0].String())
 			}
+			assert.Equal(t, pkix.Name{CommonName: c.id.Name}.String(), cert.Subject.String(), "want only the name")
 			want := c.id
 			want.Serial = serial
 			if got := must[Identity](t)(IdentityOf(cert)); got != want {

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -40,9 +43,12 @@ func TestParseKeyring(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || r != NewKeyring(c.keys[0], c.keys[1:]...) || r.First() != c.keys[0] || len(r.Keys()) != len(c.keys) {
-				t.Fatalf("keys %v, error %v", r, err)
+			require.NoError(t, err)
+			if want := NewKeyring(c.keys[0], c.keys[1:]...); r != want {
+				t.Fatalf("keyring = %v, want %v", r, want)
 			}
+			require.Equal(t, c.keys[0], r.First(), "the first key")
+			require.Len(t, r.Keys(), len(c.keys))
 			if got := string(r.Encode()); strings.TrimSuffix(got, "\n") != strings.TrimSuffix(c.file, "\n") {
 				t.Errorf("it is written as %q", got)
 			}
@@ -84,8 +90,8 @@ func TestKeyringIsNeverPrinted(t *testing.T) {
 		fmt.Sprint(r), fmt.Sprintf("%v %+v %#v %x %d %s", r, r, r, r, r, r), string(must[[]byte](t)(json.Marshal(r))),
 		fmt.Sprint(request), fmt.Sprintf("%v %+v %#v %x %d %s", request, request, request, request, request, request), string(must[[]byte](t)(json.Marshal(request))),
 	} {
-		if strings.Contains(s, "0405") || strings.Contains(s, "4 5") || strings.Contains(s, "0x4") || strings.Contains(s, "CAwQFBg") || strings.Contains(s, "BAUEB") {
-			t.Errorf("a key is in %q", s)
+		for _, part := range []string{"0405", "4 5", "0x4", "CAwQFBg", "BAUEB"} {
+			assert.NotContains(t, s, part, "a key is shown")
 		}
 		if !strings.Contains(s, "[cluster key baf3b546dddf8cce]") && !strings.Contains(s, "[request key]") {
 			t.Errorf("%q does not name the key", s)

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -68,9 +71,10 @@ func TestOnlyEnrollmentWorksWithoutACertificate(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			state, serverErr, clientErr := shake(t, nodePortTLS(t, n1), c.client)
 			if c.speaks != "" {
-				if serverErr != nil || clientErr != nil || state.NegotiatedProtocol != c.speaks || state.Version != tls.VersionTLS13 {
-					t.Fatalf("speaks %q, server %v, client %v", state.NegotiatedProtocol, serverErr, clientErr)
-				}
+				require.NoError(t, serverErr, "the server's error; the client's is %v", clientErr)
+				require.NoError(t, clientErr, "the client's error")
+				require.Equal(t, c.speaks, state.NegotiatedProtocol)
+				require.Equal(t, uint16(tls.VersionTLS13), state.Version, "the TLS version")
 				return
 			}
 			if serverErr == nil || clientErr == nil {
@@ -131,9 +135,8 @@ func TestEnrollingClientRejectsAnUntrustedServer(t *testing.T) {
 				}
 				return
 			}
-			if clientErr == nil || !strings.Contains(clientErr.Error(), c.says) || state.HandshakeComplete {
-				t.Errorf("server %v, client %v, want %q", serverErr, clientErr, c.says)
-			}
+			assert.ErrorContains(t, clientErr, c.says, "the client's error; the server's is %v", serverErr)
+			assert.False(t, state.HandshakeComplete, "HandshakeComplete")
 		})
 	}
 	if _, err := EnrolServerTLS(ana, enrolment); err == nil {
@@ -191,9 +194,8 @@ func TestEnrollmentResponseMustMatchTheRequest(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			id, err := CheckEnrolment(fingerprintOf(t, a), csr, c.cert, c.ca)
 			if c.code == "" {
-				if err != nil || id.String() != "operator/ana@acme" {
-					t.Errorf("%s, %v", id, err)
-				}
+				require.NoError(t, err)
+				assert.Equal(t, "operator/ana@acme", id.String())
 				return
 			}
 			wantError(t, err, c.code, c.says)
@@ -204,9 +206,9 @@ func TestEnrollmentResponseMustMatchTheRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	one, two := must[string](t)(CSRKey(csr)), must[string](t)(CSRKey(again))
-	if one != two || len(one) != 64 || one == must[string](t)(CSRKey(another)) {
-		t.Errorf("the key of one request is %s, of another with the same key %s", one, two)
-	}
+	assert.Equal(t, one, two, "two requests with the same key")
+	assert.Len(t, one, 64)
+	assert.NotEqual(t, one, must[string](t)(CSRKey(another)), "two requests with different keys")
 	text := must[[]byte](t)(EncodeKeyPEM(key))
 	if back, err := DecodeKeyPEM(text); err != nil || !samePublicKey(back.Public(), key.Public()) {
 		t.Errorf("the key comes back as %v, %v", back, err)

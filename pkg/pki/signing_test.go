@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -38,9 +40,9 @@ func TestGenerateKeyReturnsAMatchingKeyPair(t *testing.T) {
 			if err := json.Unmarshal(public, &jwk); err != nil {
 				t.Fatal(err)
 			}
-			if jwk.KeyID != kid || !jwk.IsPublic() || !jwk.Valid() {
-				t.Errorf("kid %q, in the key %q; public %v, valid %v", kid, jwk.KeyID, jwk.IsPublic(), jwk.Valid())
-			}
+			assert.Equal(t, kid, jwk.KeyID)
+			assert.True(t, jwk.IsPublic(), "IsPublic of %s", public)
+			assert.True(t, jwk.Valid(), "Valid of %s", public)
 			key := must[any](t)(x509.ParsePKCS8PrivateKey(private))
 			alg := jose.SignatureAlgorithm(c.alg)
 			signer := must[jose.Signer](t)(jose.NewSigner(jose.SigningKey{Algorithm: alg, Key: key}, nil))
@@ -58,9 +60,9 @@ func TestGenerateKeyRejectsAnUnknownAlgorithm(t *testing.T) {
 	for _, alg := range []string{"", "none", "HS256", "rs256", "Ed25519"} {
 		kid, public, private, err := GenerateKey(alg)
 		wantError(t, err, store.CodeInvalid, "unknown algorithm")
-		if kid != "" || public != nil || private != nil {
-			t.Errorf("%q: a key beside the error", alg)
-		}
+		assert.Empty(t, kid, "GenerateKey(%q) returns a key ID with its error", alg)
+		assert.Nil(t, public, "GenerateKey(%q) returns a public key with its error", alg)
+		assert.Nil(t, private, "GenerateKey(%q) returns a private key with its error", alg)
 	}
 }
 
@@ -78,9 +80,9 @@ func TestKIDVectors(t *testing.T) {
 			}
 			kid, public, err := encodePublic(jwk.Key, c.alg)
 			want := c.jwk[:len(c.jwk)-1] + `,"kid":"` + c.kid + `","use":"sig","alg":"` + c.alg + `"}`
-			if err != nil || kid != c.kid || string(public) != want {
-				t.Errorf("kid %s, key %s (%v), want %s, %s", kid, public, err, c.kid, want)
-			}
+			require.NoError(t, err)
+			assert.Equal(t, c.kid, kid)
+			assert.Equal(t, want, string(public))
 		})
 	}
 }
@@ -99,9 +101,9 @@ func TestECKeyCoordinatesHaveFixedWidth(t *testing.T) {
 			t.Fatal(err)
 		}
 		var members struct{ X string }
-		if err := json.Unmarshal(public, &members); err != nil || len(members.X) != 43 || members.X[0] != 'A' {
-			t.Errorf("x = %q (%v), want 43 characters that begin with A", members.X, err)
-		}
+		require.NoError(t, json.Unmarshal(public, &members))
+		assert.Len(t, members.X, 43)
+		assert.Regexp(t, "^A", members.X)
 		return
 	}
 	t.Fatal("no such key among the first 5000")
@@ -115,9 +117,9 @@ func TestEncodeKeyPEMRejectsUnexportableKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err := EncodeKeyPEM(key); err != nil || string(b[:27]) != "-----BEGIN PRIVATE KEY-----" {
-		t.Errorf("%q (%v)", b, err)
-	}
+	b, err := EncodeKeyPEM(key)
+	require.NoError(t, err)
+	assert.Equal(t, "-----BEGIN PRIVATE KEY-----", string(b[:27]))
 }
 
 type hardware struct{ crypto.Signer }

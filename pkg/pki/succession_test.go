@@ -4,6 +4,9 @@ import (
 	"crypto/x509"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // holds returns c with bundle as its trusted CAs, and with the cross-signed
@@ -79,25 +82,28 @@ func TestCABundleIsParsedStrictly(t *testing.T) {
 			t.Errorf("%s: the fault is in %q, want %q", what, file, tt.file)
 		}
 	}
-	if !Share(both, b.CertPEM()) || Share(a.CertPEM(), b.CertPEM()) || Share(both, []byte("x")) {
-		t.Error("Share gives a wrong result")
-	}
+	assert.True(t, Share(both, b.CertPEM()), "Share of a bundle and one of its CAs")
+	assert.False(t, Share(a.CertPEM(), b.CertPEM()), "Share of two different CAs")
+	assert.False(t, Share(both, []byte("x")), "Share of a bundle and garbage")
 	leaf := must[*x509.Certificate](t)(n1.Leaf())
-	if !Trusts(both, leaf) || Trusts(a.CertPEM(), leaf) || !n1.SignedBy(b.CertPEM()) || n1.SignedBy(a.CertPEM()) {
-		t.Error("Trusts or SignedBy gives a wrong result")
-	}
-	if a.ID() == b.ID() || len(a.ID()) != 64 || AuthorityID([]byte("x")) != "" || BundleID(both) == BundleID(a.CertPEM()) {
-		t.Error("the names of authorities and bundles")
-	}
+	assert.True(t, Trusts(both, leaf), "Trusts with the issuer in the bundle")
+	assert.False(t, Trusts(a.CertPEM(), leaf), "Trusts with another CA")
+	assert.True(t, n1.SignedBy(b.CertPEM()), "SignedBy the issuer")
+	assert.False(t, n1.SignedBy(a.CertPEM()), "SignedBy another CA")
+
+	assert.NotEqual(t, a.ID(), b.ID(), "the IDs of two CAs")
+	assert.Len(t, a.ID(), 64)
+	assert.Empty(t, AuthorityID([]byte("x")), "the ID of garbage")
+	assert.NotEqual(t, BundleID(both), BundleID(a.CertPEM()), "the IDs of two bundles")
 }
 
 func TestCertificateLifetimeStartsAtTheSigningTime(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	n1, _ := member(t, newAuthority(t, testCluster), node("n1"), now)
 	issued, ends, err := n1.Term()
-	if err != nil || !issued.Equal(now) || !ends.Equal(now.Add(time.Hour)) {
-		t.Errorf("from %s to %s, %v; want an hour from %s", issued, ends, err, now)
-	}
+	require.NoError(t, err)
+	assert.WithinDuration(t, now, issued, 0, "the start of the term")
+	assert.WithinDuration(t, now.Add(time.Hour), ends, 0, "the end of the term")
 }
 
 // Both sides check expiry with the clock in their tls.Config.

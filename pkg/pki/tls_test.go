@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -201,9 +203,9 @@ func TestRevokedCertificateCannotResumeATLSSession(t *testing.T) {
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(8) // makes the client try to resume
 	for range 2 {
 		state, serverErr, clientErr := shake(t, server, client)
-		if serverErr != nil || clientErr != nil || state.DidResume {
-			t.Fatalf("server %v, client %v, resumed %v", serverErr, clientErr, state.DidResume)
-		}
+		require.NoError(t, serverErr, "the server's error; the client's is %v", clientErr)
+		require.NoError(t, clientErr, "the client's error")
+		require.False(t, state.DidResume, "DidResume")
 	}
 	mu.Lock()
 	gone = true

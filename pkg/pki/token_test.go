@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -26,9 +28,9 @@ func newToken(t *testing.T) Token {
 func TestTokenRoundTrips(t *testing.T) {
 	want := newToken(t)
 	text := want.Encode()
-	if len(text) != 157 || bytes.Count(text, []byte("\n")) != 1 || len(text) > MaxToken {
-		t.Errorf("the text has %d bytes: %q", len(text), text)
-	}
+	assert.Len(t, string(text), 157)
+	assert.Equal(t, 1, bytes.Count(text, []byte("\n")), "newlines in %q", text)
+	assert.LessOrEqual(t, len(text), MaxToken)
 	for _, b := range [][]byte{text, bytes.TrimSuffix(text, []byte("\n"))} {
 		if got, err := ParseToken(b); err != nil || got != want {
 			t.Errorf("read %#v, %v", got, err)
@@ -37,9 +39,9 @@ func TestTokenRoundTrips(t *testing.T) {
 	if other := newToken(t); other.ID == want.ID || other.Secret == want.Secret {
 		t.Error("two tokens are alike")
 	}
-	if !TokenMatches(want.Hash(), want.Secret[:]) || TokenMatches(want.Hash(), want.CA[:]) || TokenMatches("", nil) {
-		t.Error("TokenMatches gives a wrong result")
-	}
+	assert.True(t, TokenMatches(want.Hash(), want.Secret[:]), "TokenMatches with the secret")
+	assert.False(t, TokenMatches(want.Hash(), want.CA[:]), "TokenMatches with other bytes")
+	assert.False(t, TokenMatches("", nil), "TokenMatches without a hash and a secret")
 }
 
 func TestParseTokenDistinguishesCorruptFromNonTokens(t *testing.T) {
@@ -57,14 +59,14 @@ func TestParseTokenDistinguishesCorruptFromNonTokens(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "\n", " " + whole, "hello", tokenPrefix[:13], "cpctl-token-2:" + whole[14:], string(ClusterKey{1}.Encode())} {
-		if _, err := ParseToken([]byte(text)); !errors.Is(err, store.ErrInvalid) || strings.Contains(err.Error(), "hello") {
-			t.Errorf("%q: %v", text, err)
+		_, err := ParseToken([]byte(text))
+		if assert.ErrorIs(t, err, store.ErrInvalid, "ParseToken(%q)", text) {
+			assert.NotContains(t, err.Error(), "hello", "ParseToken(%q) repeats its input", text)
 		}
 	}
 	for _, text := range []string{tokenPrefix, whole + "\n", whole + whole, strings.TrimSuffix(whole, "\n") + "\r\n"} {
-		if _, err := ParseToken([]byte(text)); !errors.Is(err, store.ErrDenied) {
-			t.Errorf("%q: %v", text, err)
-		}
+		_, err := ParseToken([]byte(text))
+		assert.ErrorIs(t, err, store.ErrDenied, "ParseToken(%q)", text)
 	}
 }
 
@@ -78,9 +80,9 @@ func TestTokenIsNeverPrinted(t *testing.T) {
 	}
 	for _, shown := range []string{fmt.Sprintf("%v %+v %#v %s %q %x %d", token, token, token, token, token, token, token),
 		fmt.Sprintf("%v %+v %#v", holder, &holder, holder), string(asJSON)} {
-		if strings.Contains(shown, text) || strings.Contains(shown, fmt.Sprintf("%x", token.Secret[:])) || strings.Contains(shown, fmt.Sprintf("%d", token.Secret[:])[1:20]) {
-			t.Errorf("the secret is in %q", shown)
-		}
+		assert.NotContains(t, shown, text, "the token is shown")
+		assert.NotContains(t, shown, fmt.Sprintf("%x", token.Secret[:]), "the secret is shown")
+		assert.NotContains(t, shown, fmt.Sprintf("%d", token.Secret[:])[1:20], "the secret is shown")
 		if !strings.Contains(shown, token.ID) {
 			t.Errorf("no id in %q", shown)
 		}

@@ -75,7 +75,7 @@ func BenchmarkCompare(b *testing.B) {
 	n := 0
 	for b.Loop() {
 		if faults, err := p.Check(nil, false); err != nil || len(faults) > 0 {
-			b.Fatal(faults, err)
+			b.Fatalf("Check = %v, %v; want no faults", faults, err)
 		}
 		n++
 	}

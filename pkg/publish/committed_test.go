@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -132,9 +134,10 @@ func TestEmptyCommitMarkerFileIsTreatedAsNew(t *testing.T) {
 	if _, _, ok := openMarker(t, path); ok {
 		t.Error("an empty file holds a record")
 	}
-	if st, err := os.Stat(path); err != nil || st.Size() != slots.Size || st.Mode().Perm() != 0o600 {
-		t.Errorf("got %v, %v, want %d bytes, 0600", st, err, slots.Size)
-	}
+	st, err := os.Stat(path)
+	require.NoError(t, err)
+	assert.Equal(t, int64(slots.Size), st.Size(), "the size")
+	assert.Equal(t, os.FileMode(0o600), st.Mode().Perm(), "the mode")
 }
 
 func TestCommitMarkerFileOfAnotherClusterIsRejected(t *testing.T) {

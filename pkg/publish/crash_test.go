@@ -65,7 +65,7 @@ func TestPublishSurvivesAKillAtEveryStep(t *testing.T) {
 			next.Start(img)
 			wait(t, next, img.Index)
 			if faults, err := next.Check(img, false); err != nil || len(faults) > 0 {
-				t.Errorf("%v, %v", faults, err)
+				t.Errorf("Check = %v, %v; want no faults", faults, err)
 			}
 			wantFiles(t, dir, img)
 			if err := next.Close(); err != nil {

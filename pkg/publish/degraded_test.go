@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -69,9 +70,11 @@ func TestPublisherDegradesAndRecovers(t *testing.T) {
 			t.Errorf("%s: Wait for a published index returned %v", c.fact, err)
 		}
 		st := p.Status()
-		if !st.Degraded || st.Reason != c.reason || st.PublishedIndex != held || st.Err == "" || !st.Ready {
-			t.Errorf("%s: status = %+v, want degraded by %s at %d", c.fact, st, c.reason, held)
-		}
+		assert.True(t, st.Degraded, "%s: Degraded", c.fact)
+		assert.Equal(t, c.reason, st.Reason, c.fact)
+		assert.Equal(t, held, st.PublishedIndex, "%s: PublishedIndex", c.fact)
+		assert.NotEmpty(t, st.Err, "%s: Err", c.fact)
+		assert.True(t, st.Ready, "%s: Ready", c.fact)
 		if _, err := p.Check(nil, false); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("%s: check: %v, want unavailable", c.fact, err)
 		}
@@ -85,9 +88,7 @@ func TestPublisherDegradesAndRecovers(t *testing.T) {
 		poll.Until(t, patience, c.fact+": it recovers", func() bool { return !p.Status().Degraded })
 		wait(t, p, img.Index)
 		wantFiles(t, dir, img)
-		if err := p.Close(); err != nil {
-			t.Errorf("%s: %v", c.fact, err)
-		}
+		assert.NoError(t, p.Close(), c.fact)
 		if left := names(t, dir); len(left) != 1 {
 			t.Errorf("%s: the directory holds %v, want only data", c.fact, left)
 		}
@@ -124,7 +125,7 @@ func TestPublishRecoversFromAnErrorAtEveryStep(t *testing.T) {
 			l.publish(p, img, changed)
 			poll.Until(t, patience, "published", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
 			if faults, err := p.Check(nil, false); err != nil || len(faults) > 0 {
-				t.Errorf("%v, %v", faults, err)
+				t.Errorf("Check = %v, %v; want no faults", faults, err)
 			}
 			if err := p.Close(); err != nil {
 				t.Error(err)

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
@@ -215,9 +217,11 @@ func wantFiles(t testing.TB, dir string, img *store.Image) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.State != StateDone || a.Digest != img.DataDigest() || a.Revision != img.Revision() || a.Index < img.Index || a.ClusterID != cluster {
-		t.Errorf(".applied = %+v, want done at index %d, revision %d, digest %s", a, img.Index, img.Revision(), img.DataDigest())
-	}
+	assert.Equal(t, StateDone, a.State, "State in .applied")
+	assert.Equal(t, img.DataDigest(), a.Digest, "Digest in .applied")
+	assert.Equal(t, img.Revision(), a.Revision, "Revision in .applied")
+	assert.GreaterOrEqual(t, a.Index, img.Index, "Index in .applied")
+	assert.Equal(t, cluster, a.ClusterID, "ClusterID in .applied")
 }
 
 // revision returns the revision of a document, and whether the document is complete.
@@ -236,7 +240,7 @@ type auditor struct {
 func (a auditor) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == "published files do not match the state; repairing" {
 		r.Attrs(func(at slog.Attr) bool {
-			a.t.Errorf("%s: %s", r.Message, at)
+			a.t.Errorf("unexpected log record %q with %s", r.Message, at)
 			return true
 		})
 	}

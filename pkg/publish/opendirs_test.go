@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/parallel"
@@ -34,9 +35,8 @@ func TestRemovedOpenDirectoryIsRecreated(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, dataName, store.ClientPath("acme", "second"))); err != nil {
 		t.Error(err)
 	}
-	if st := p.Status(); st.Degraded {
-		t.Errorf("%+v", st)
-	}
+	st := p.Status()
+	assert.False(t, st.Degraded, "Degraded in %+v", st)
 }
 
 // The test changes limits of the whole process, so it does not run in parallel.

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -169,9 +171,9 @@ func TestSharedDirectoryKeepsItsModeAndGroup(t *testing.T) {
 		}
 		started(t, dir, newWorld(t), func(cfg *Config) { cfg.Group = 12345 })
 		var st unix.Stat_t
-		if err := unix.Stat(dir, &st); err != nil || st.Gid == 12345 || uint32(st.Mode)&0o7777 != mode {
-			t.Errorf("mode %o became %o with group %d, %v", mode, st.Mode&0o7777, st.Gid, err)
-		}
+		require.NoError(t, unix.Stat(dir, &st), "mode %o", mode)
+		assert.NotEqual(t, uint32(12345), st.Gid, "the group changed with mode %o", mode)
+		assert.Equal(t, mode, uint32(st.Mode)&0o7777, "mode %o changed", mode)
 	}
 }
 
@@ -261,9 +263,10 @@ func TestEntryWithoutChangesAdvancesTheIndex(t *testing.T) {
 	p.Idle(40)
 	wait(t, p, 40)
 	a, err := ReadApplied(filepath.Join(dir, dataName))
-	if err != nil || a.Index != 40 || a.State != StateDone || a.Revision != 1 {
-		t.Errorf(".applied = %+v, %v, want done at index 40, revision 1", a, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, uint64(40), a.Index, "Index in .applied")
+	assert.Equal(t, StateDone, a.State, "State in .applied")
+	assert.Equal(t, uint64(1), a.Revision, "Revision in .applied")
 	if st := p.Status(); st != (Status{PublishedIndex: 40, Ready: true}) {
 		t.Errorf("status = %+v", st)
 	}

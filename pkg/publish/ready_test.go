@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -32,18 +33,17 @@ func TestStartSucceedsOnAnUnwritableDisk(t *testing.T) {
 		img, _ := w.image()
 		p.Start(img)
 		poll.Until(t, patience, c.fact+": it is degraded", func() bool { return p.Status().Degraded })
-		if st := p.Status(); st.Ready || st.PublishedIndex != 0 || st.Reason != c.reason {
-			t.Errorf("%s: status = %+v", c.fact, st)
-		}
+		st := p.Status()
+		assert.False(t, st.Ready, "%s: Ready", c.fact)
+		assert.Zero(t, st.PublishedIndex, "%s: PublishedIndex", c.fact)
+		assert.Equal(t, c.reason, st.Reason, c.fact)
 		if _, err := p.Check(img, true); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("%s: check: %v, want unavailable", c.fact, err)
 		}
 		f.set(nil)
 		repaired(t, p, img.Index)
 		wantFiles(t, dir, img)
-		if err := p.Close(); err != nil {
-			t.Errorf("%s: %v", c.fact, err)
-		}
+		assert.NoError(t, p.Close(), c.fact)
 	}
 }
 

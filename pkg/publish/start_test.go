@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
@@ -179,9 +181,7 @@ func TestStartRepairsDamagedFiles(t *testing.T) {
 				t.Errorf("%s (%s): still wrong: %v, %v", c.fact, id, faults, err)
 			}
 			wantFiles(t, dir, img)
-			if err := p.Close(); err != nil {
-				t.Errorf("%s (%s): %v", c.fact, id, err)
-			}
+			assert.NoError(t, p.Close(), "%s (%s)", c.fact, id)
 			if t.Failed() {
 				t.Fatalf("after %s (%s)", c.fact, id)
 			}
@@ -306,12 +306,11 @@ func TestOpenRejectsUnusableDirectories(t *testing.T) {
 		{"a directory that is not there", os.Remove, "no such file", nil},
 	} {
 		dir := t.TempDir()
-		if err := c.make(dir); err != nil {
-			t.Fatalf("%s: %v", c.fact, err)
-		}
+		require.NoError(t, c.make(dir), c.fact)
 		_, err := Open(Config{Dir: dir, ClusterID: cluster, Group: -1})
-		if err == nil || !strings.Contains(err.Error(), c.says) || c.exact != nil && !errors.Is(err, c.exact) {
-			t.Errorf("%s: err = %v, want one with %q", c.fact, err, c.says)
+		assert.ErrorContains(t, err, c.says, c.fact)
+		if c.exact != nil {
+			assert.ErrorIs(t, err, c.exact, c.fact)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -38,9 +40,10 @@ func TestOpenRefusesFilesOfAnotherProgram(t *testing.T) {
 		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), file) {
 			t.Errorf("Open with %s = %v, want a refusal that names the file", name, err)
 		}
-		if got, err := os.ReadFile(file); err != nil || string(got) != content || len(names(t, dir)) != 1 {
-			t.Errorf("Open changed the directory with %s: %q, %v, %v", name, got, err, names(t, dir))
-		}
+		got, err := os.ReadFile(file)
+		assert.NoError(t, err, "Open removed %s", name)
+		assert.Equal(t, content, string(got), "Open changed %s", name)
+		assert.Len(t, names(t, dir), 1, "Open changed the directory with %s", name)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -50,9 +51,11 @@ func TestFilesMarkedInvalidStayUnchanged(t *testing.T) {
 	if _, err := p.Check(img, true); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), why) {
 		t.Errorf("a check with repair: %v", err)
 	}
-	if st := p.Status(); !st.Degraded || st.Reason != ReasonDrift || st.Ready || st.PublishedIndex != 0 {
-		t.Errorf("status %+v", st)
-	}
+	st := p.Status()
+	assert.True(t, st.Degraded, "Degraded")
+	assert.Equal(t, ReasonDrift, st.Reason)
+	assert.False(t, st.Ready, "Ready")
+	assert.Zero(t, st.PublishedIndex, "PublishedIndex")
 	if err := p.Close(); err == nil {
 		t.Error("it closes with files that are up to date")
 	}
@@ -92,11 +95,17 @@ func TestFilesMarkedInvalidStayUnchanged(t *testing.T) {
 // check compares the files with a state.
 func check(t *testing.T, p *Publisher, dir string, img *store.Image) {
 	t.Helper()
-	if faults, err := p.Check(img, false); err != nil || len(faults) > 0 || p.Status().Degraded {
-		t.Errorf("at index %d: %v, %v, %+v", img.Index, faults, err, p.Status())
-	}
-	if a, err := ReadApplied(filepath.Join(dir, dataName)); err != nil || a.Index != img.Index || a.State != StateDone || a.Digest != img.DataDigest() {
-		t.Errorf("the marker says %+v, %v, want index %d", a, err, img.Index)
+	faults, err := p.Check(img, false)
+	assert.NoError(t, err, "Check at index %d", img.Index)
+	assert.Empty(t, faults, "Check at index %d", img.Index)
+	st := p.Status()
+	assert.False(t, st.Degraded, "Degraded at index %d: %+v", img.Index, st)
+
+	a, err := ReadApplied(filepath.Join(dir, dataName))
+	if assert.NoError(t, err, "ReadApplied at index %d", img.Index) {
+		assert.Equal(t, img.Index, a.Index, "the marker's index")
+		assert.Equal(t, StateDone, a.State, "the marker at index %d", img.Index)
+		assert.Equal(t, img.DataDigest(), a.Digest, "the marker at index %d", img.Index)
 	}
 }
 
@@ -160,9 +169,7 @@ func TestMarkingFilesInvalidOrValidRetriesOnErrors(t *testing.T) {
 	})
 	p.Withdraw(why)
 	poll.Until(t, patience, "it was tried twice", func() bool { return tried.Load() > 1 })
-	if p.Status().Reason != ReasonDrift {
-		t.Errorf("status %+v", p.Status())
-	}
+	assert.Equal(t, ReasonDrift, p.Status().Reason)
 	f.set(nil)
 	poll.Until(t, patience, "the marker says so", func() bool { return withdrawn(t, dir) })
 	f.set(full)

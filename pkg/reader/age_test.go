@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -48,9 +51,10 @@ func TestStalenessOfFilesIsReportedOrUnknown(t *testing.T) {
 	before, err := unlimited.Marker()
 	w.fatal(err)
 	w.confirm(time.Hour, "")
-	if age, err := limited.Age(); err != nil || age < time.Hour-time.Millisecond || age > time.Hour+patience {
-		t.Errorf("Age() = %v, %v; want an hour", age, err)
-	}
+	age, err := limited.Age()
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, age, time.Hour-time.Millisecond, "Age")
+	assert.LessOrEqual(t, age, time.Hour+patience, "Age")
 	if after, err := limited.Marker(); err != nil || after != before {
 		t.Errorf("a confirmation changed the marker from %+v to %+v, %v", before, after, err)
 	}

@@ -7,6 +7,9 @@ import (
 	"hash/crc32"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // slot returns a marker slot in the format that the node writes.
@@ -60,9 +63,9 @@ func TestMarkerFileYieldsItsNewestIntactRecord(t *testing.T) {
 				}
 				return
 			}
-			if got := fmt.Sprint(r.State, " ", r.sequence); got != c.want || err != nil || r.Index != r.sequence {
-				t.Errorf("%s of index %d, %v; want %s", got, r.Index, err, c.want)
-			}
+			require.NoError(t, err)
+			assert.Equal(t, c.want, fmt.Sprint(r.State, " ", r.sequence))
+			assert.Equal(t, r.sequence, r.Index, "Index")
 		})
 	}
 }
@@ -85,8 +88,9 @@ func FuzzSlots(f *testing.F) {
 	f.Add(append(slot(1, "done"), blankSlot()...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := stableRecord(func(into []byte) (int, error) { return copy(into, b), nil })
-		if err == nil && r.sequence == 0 && r.State == "" && len(b) != appliedSize {
-			t.Errorf("%d bytes are a record", len(b))
+		emptyRecord := err == nil && r.sequence == 0 && r.State == ""
+		if emptyRecord && len(b) != appliedSize {
+			t.Errorf("stableRecord accepted %d bytes, want an error unless there are %d", len(b), appliedSize)
 		}
 	})
 }

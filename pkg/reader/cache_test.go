@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -277,8 +279,12 @@ func TestIssuerLookupFindsTheTenantByHostAndPath(t *testing.T) {
 		{"other.example", "/", "", ""},
 	} {
 		slug, rest, err := c.Issuer(at.host, at.path)
-		if slug != at.slug || rest != at.rest || (err == nil) != (at.slug != "") {
-			t.Errorf("%s%s is %q, %q, %v; want %q, %q", at.host, at.path, slug, rest, err, at.slug, at.rest)
+		assert.Equal(t, at.slug, slug, "the tenant of %s%s", at.host, at.path)
+		assert.Equal(t, at.rest, rest, "the rest of %s%s", at.host, at.path)
+		if at.slug == "" {
+			assert.Error(t, err, at.host+at.path)
+		} else {
+			assert.NoError(t, err, at.host+at.path)
 		}
 	}
 
@@ -302,9 +308,9 @@ func TestLoadReloadsOnlyAfterAChange(t *testing.T) {
 	get := func(want string, wantLoads int) {
 		t.Helper()
 		got, err := names.Get()
-		if err != nil || got != want || loads != wantLoads {
-			t.Errorf("got %q after %d loads, %v; want %q after %d", got, loads, err, want, wantLoads)
-		}
+		assert.NoError(t, err)
+		assert.Equal(t, want, got)
+		assert.Equal(t, wantLoads, loads, "the number of loads")
 	}
 
 	get("Legacy~1 web", 1)
@@ -331,7 +337,7 @@ func TestLoadDoesNotReloadWhileAChangeIsStuck(t *testing.T) {
 		got, err := tenants.Get()
 		w.fatal(err)
 		if len(got) != 1 {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want exactly one", got)
 		}
 	}
 	if loads > 5 { // one View call makes at most five attempts
@@ -458,8 +464,10 @@ func TestIssuerLookupRereadsOnlyChangedTenants(t *testing.T) {
 	c, _ := cached(w)
 	want := func(path, want string) {
 		t.Helper()
-		if slug, _, err := c.Issuer("id.example", path); slug != want || (err != nil && !errors.Is(err, reader.ErrNotFound)) {
-			t.Errorf("%s belongs to %q, %v; want %q", path, slug, err, want)
+		slug, _, err := c.Issuer("id.example", path)
+		assert.Equal(t, want, slug, "the tenant of %s", path)
+		if err != nil {
+			assert.ErrorIs(t, err, reader.ErrNotFound, path)
 		}
 	}
 	want("/a/token", "acme")

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -23,9 +26,9 @@ func TestChangedReportsEveryKindOfChange(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	m, err := r.Changed(ctx, reader.Marker{})
-	if err != nil || !m.Settled || m.Index != 1 {
-		t.Fatalf("the first marker is %+v, %v", m, err)
-	}
+	require.NoError(t, err)
+	require.True(t, m.Settled, "Settled of the first marker")
+	require.Equal(t, uint64(1), m.Index, "Index of the first marker")
 	n := uint64(1)
 	for _, c := range []struct {
 		fact string
@@ -38,9 +41,11 @@ func TestChangedReportsEveryKindOfChange(t *testing.T) {
 	} {
 		c.do()
 		next, err := r.Changed(ctx, m)
-		if err != nil || next == m || !next.Settled {
-			t.Fatalf("%s: %+v, %v; before it was %+v", c.fact, next, err, m)
+		require.NoError(t, err, c.fact)
+		if next == m {
+			t.Fatalf("%s: the marker is still %+v, want another", c.fact, m)
 		}
+		require.True(t, next.Settled, "%s: Settled", c.fact)
 		if got, err := r.Client("acme", "web"); err != nil || got.Revision != n {
 			t.Errorf("%s: revision %d, %v; want %d", c.fact, got.Revision, err, n)
 		}
@@ -136,8 +141,11 @@ func TestChangedReturnsWhenItsContextIsCanceled(t *testing.T) {
 	why := errors.New("the server stops")
 	ctx, cancel := context.WithCancelCause(context.Background())
 	time.AfterFunc(10*time.Millisecond, func() { cancel(why) })
-	if got, err := r.Changed(ctx, m); !errors.Is(err, why) || errors.Is(err, reader.ErrNotReady) || got != m {
-		t.Errorf("%+v, %v", got, err)
+	got, err := r.Changed(ctx, m)
+	assert.ErrorIs(t, err, why)
+	assert.NotErrorIs(t, err, reader.ErrNotReady)
+	if got != m {
+		t.Errorf("Changed = %+v, want the old marker %+v", got, m)
 	}
 }
 
@@ -165,16 +173,16 @@ func TestChangedReportsAStuckChange(t *testing.T) {
 	defer cancel()
 	write("intent", 1000)
 	stuck, err := r.Changed(ctx, m)
-	if err != nil || stuck.Settled || stuck.Index != 9 {
-		t.Fatalf("%+v, %v", stuck, err)
-	}
+	require.NoError(t, err)
+	require.False(t, stuck.Settled, "Settled")
+	require.Equal(t, uint64(9), stuck.Index, "Index")
 	short, cancelShort := context.WithTimeout(ctx, 20*r.Interval)
 	defer cancelShort()
 	if again, err := r.Changed(short, stuck); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("reported twice: %+v, %v", again, err)
 	}
 	write("done", 1001)
-	if done, err := r.Changed(ctx, stuck); err != nil || !done.Settled {
-		t.Errorf("%+v, %v", done, err)
-	}
+	done, err := r.Changed(ctx, stuck)
+	require.NoError(t, err)
+	assert.True(t, done.Settled, "Settled")
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -34,7 +36,7 @@ func inMountNamespace(t *testing.T) bool {
 	case errors.Is(err, syscall.EPERM), err == nil && strings.Contains(string(out), "--- SKIP"):
 		t.Skipf("needs permission to mount: %v\n%s", err, out)
 	case err != nil:
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the test in the mount namespace failed: %v\n%s", err, out)
 	}
 	return false
 }
@@ -72,9 +74,8 @@ func TestMountingOnlyTheDataSubdirNeverServesOldFiles(t *testing.T) {
 		_, _, cacheErr := cache.Usable("acme", "web")
 		_, readerErr := r.Client("acme", "web")
 		for _, err := range []error{cacheErr, readerErr} {
-			if !errors.Is(err, reader.ErrNotReady) || !strings.Contains(err.Error(), "mount the parent") {
-				t.Errorf("%s: %v", when, err)
-			}
+			assert.ErrorIs(t, err, reader.ErrNotReady, when)
+			assert.ErrorContains(t, err, "mount the parent", when)
 		}
 	}
 	w.client("acme", "web", 2, disabled)

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
@@ -105,9 +107,10 @@ func TestUpdateBypassesTheCacheOnlyForItsTenant(t *testing.T) {
 			}
 			want, wantErr := files.Client("other", "app")
 			got, err := c.Client("other", "app")
-			if err != nil || wantErr != nil || got.Revision != want.Revision {
-				t.Errorf("before %s: got %+v, %v; want %+v, %v", call, got, err, want, wantErr)
-			} else if m, _ := files.Marker(); !m.Settled && got.Revision == 2 {
+			current := assert.NoError(t, err, "the cache before %s", call) &&
+				assert.NoError(t, wantErr, "the files before %s", call) &&
+				assert.Equal(t, want.Revision, got.Revision, "the revision before %s", call)
+			if m, _ := files.Marker(); current && !m.Settled && got.Revision == 2 {
 				sawNewFile = true
 			}
 			return nil

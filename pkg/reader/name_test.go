@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -35,8 +37,10 @@ func TestNameEscapingMatchesTheNode(t *testing.T) {
 		for _, file := range []string{escape(name), name} { // both valid and invalid file names
 			got, ok := unescape(file)
 			want, err := store.UnescapeName(file)
-			if legal := err == nil && len(want) <= maxName; ok != legal || ok && got != want {
-				t.Fatalf("unescape(%q) = %q, %v; the node's is %q, %v", file, got, ok, want, err)
+			legal := err == nil && len(want) <= maxName
+			require.Equal(t, legal, ok, "whether unescape(%q) succeeds; the node's returns %q, %v", file, want, err)
+			if ok {
+				require.Equal(t, want, got, "unescape(%q)", file)
 			}
 		}
 	}

@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/platform"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -36,14 +38,16 @@ func TestReaderReadsPublishedDocuments(t *testing.T) {
 
 	tenant, err := r.Tenant("acme")
 	w.fatal(err)
-	if tenant.Issuer != "https://acme.example" || tenant.TokenPolicy.AccessTokenTTL.Std() != 15*time.Minute || tenant.KeyPolicy.JWKSMaxAge.Std() != time.Hour || tenant.Revision != 1 {
-		t.Errorf("the tenant is %+v", tenant)
-	}
+	assert.Equal(t, "https://acme.example", tenant.Issuer)
+	assert.Equal(t, 15*time.Minute, tenant.TokenPolicy.AccessTokenTTL.Std(), "the tenant's AccessTokenTTL")
+	assert.Equal(t, time.Hour, tenant.KeyPolicy.JWKSMaxAge.Std(), "JWKSMaxAge")
+	assert.Equal(t, uint64(1), tenant.Revision, "the tenant's Revision")
 	c, err := r.Client("acme", "batch")
 	w.fatal(err)
-	if c.AccessTokenTTL.Std() != 90*time.Second || c.IDTokenTTL != 0 || string(c.Settings["theme"]) != `"dark"` || !slices.Equal(c.Scopes, []string{"openid"}) {
-		t.Errorf("the client is %+v", c)
-	}
+	assert.Equal(t, 90*time.Second, c.AccessTokenTTL.Std(), "the client's AccessTokenTTL")
+	assert.Zero(t, c.IDTokenTTL, "IDTokenTTL")
+	assert.Equal(t, `"dark"`, string(c.Settings["theme"]))
+	assert.Equal(t, []string{"openid"}, c.Scopes)
 	if file, err := os.ReadFile(w.data("tenants/acme/clients/batch.json")); err != nil || !bytes.Equal(c.Raw, file) {
 		t.Errorf("the raw document is not the file: %v", err)
 	}
@@ -52,20 +56,21 @@ func TestReaderReadsPublishedDocuments(t *testing.T) {
 	}
 	s, err := r.Scope("acme", ".hidden/A")
 	w.fatal(err)
-	if s.Name != ".hidden/A" || !slices.Equal(s.Claims, []string{"tier"}) || s.Consent != "required" {
-		t.Errorf("the scope is %+v", s)
-	}
+	assert.Equal(t, ".hidden/A", s.Name)
+	assert.Equal(t, []string{"tier"}, s.Claims)
+	assert.Equal(t, "required", s.Consent)
 	keys, err := r.Keys("acme")
 	w.fatal(err)
-	if len(keys) != 1 || keys[0].KID != "k1" || keys[0].State != "active" || bytes.Contains(keys[0].PublicJWK, []byte("SEALED")) {
-		t.Errorf("the keys are %+v", keys)
-	}
+	require.Len(t, keys, 1)
+	assert.Equal(t, "k1", keys[0].KID)
+	assert.Equal(t, "active", keys[0].State)
+	assert.NotContains(t, string(keys[0].PublicJWK), "SEALED")
 	for _, owner := range []string{"acme", "global"} {
 		b, err := r.JWKS(owner)
 		file, fileErr := os.ReadFile(w.data("keys/" + owner + "/jwks.json"))
-		if err != nil || fileErr != nil || !bytes.Equal(b, file) {
-			t.Errorf("the key set of %s is %q, %v; the file is %q, %v", owner, b, err, file, fileErr)
-		}
+		assert.NoError(t, err, "the key set of %s", owner)
+		assert.NoError(t, fileErr, "the file of %s", owner)
+		assert.Equal(t, string(file), string(b), "the key set of %s", owner)
 	}
 	for _, c := range []struct {
 		what string
@@ -77,15 +82,18 @@ func TestReaderReadsPublishedDocuments(t *testing.T) {
 		{"scopes", func() ([]string, error) { return r.Scopes("acme") }, ".hidden/A orders:read"},
 		{"clients of a tenant without any", func() ([]string, error) { return r.Clients("empty") }, ""},
 	} {
-		if got, err := c.get(); err != nil || strings.Join(got, " ") != c.want || got == nil {
-			t.Errorf("%s: %q, %v; want %q", c.what, got, err, c.want)
-		}
+		got, err := c.get()
+		assert.NoError(t, err, c.what)
+		assert.Equal(t, c.want, strings.Join(got, " "), c.what)
+		assert.NotNil(t, got, c.what)
 	}
 	m, err := r.Marker()
 	w.fatal(err)
-	if m.ClusterID != cluster || !m.Settled || m.Index != 1 || m.Revision != 1 || len(m.Digest) != 64 {
-		t.Errorf("the marker is %+v", m)
-	}
+	assert.Equal(t, cluster, m.ClusterID)
+	assert.True(t, m.Settled, "Settled")
+	assert.Equal(t, uint64(1), m.Index, "the marker's Index")
+	assert.Equal(t, uint64(1), m.Revision, "the marker's Revision")
+	assert.Len(t, m.Digest, 64)
 }
 
 func TestMissingDocumentsReturnErrNotFound(t *testing.T) {
@@ -128,9 +136,11 @@ func TestReadsFailUntilTheNodeHasVerifiedItsFiles(t *testing.T) {
 		_, err1 := r.Client("acme", "web")
 		_, err2 := r.View(func(*reader.View) error { return nil })
 		_, err3 := r.Marker()
-		for i, err := range []error{err1, err2, err3} {
-			if ready && err != nil || !ready && !errors.Is(err, reader.ErrNotReady) {
-				t.Errorf("%s: %d says %v", when, i, err)
+		for call, err := range map[string]error{"Client": err1, "View": err2, "Marker": err3} {
+			if ready {
+				assert.NoError(t, err, "%s: %s", when, call)
+			} else {
+				assert.ErrorIs(t, err, reader.ErrNotReady, "%s: %s", when, call)
 			}
 		}
 	}
@@ -229,18 +239,17 @@ func TestReaderRejectsTamperedFiles(t *testing.T) {
 		w.acme()
 		w.start("")
 		write(`{"format_version":"2.0","kind":"client","tenant":"acme","client_id":"web"}`)(w)
-		if _, err := w.reader().Client("acme", "web"); err == nil || errors.Is(err, reader.ErrDamaged) || !strings.Contains(err.Error(), `format version "2.0"`) {
-			t.Errorf("%v", err)
-		}
+		_, err := w.reader().Client("acme", "web")
+		assert.ErrorContains(t, err, `format version "2.0"`)
+		assert.NotErrorIs(t, err, reader.ErrDamaged)
 	})
 	t.Run("an invalid key set", func(t *testing.T) {
 		w := newWorld(t)
 		w.acme()
 		w.start("")
 		w.fatal(os.WriteFile(w.data("keys/acme/jwks.json"), []byte(`{"key":[]}`), 0o600))
-		if _, err := w.reader().JWKS("acme"); !errors.Is(err, reader.ErrDamaged) {
-			t.Errorf("%v", err)
-		}
+		_, err := w.reader().JWKS("acme")
+		assert.ErrorIs(t, err, reader.ErrDamaged)
 	})
 	t.Run("invalid file names", func(t *testing.T) {
 		w := newWorld(t)
@@ -249,9 +258,9 @@ func TestReaderRejectsTamperedFiles(t *testing.T) {
 		for _, name := range []string{"WEB.json", "x", "%41.jsonx", "%4a.json", ".json", "a%2D.json"} {
 			w.fatal(os.WriteFile(w.data("tenants/acme/clients/"+name), nil, 0o600))
 		}
-		if ids, err := w.reader().Clients("acme"); err != nil || strings.Join(ids, " ") != "Legacy~1 web" {
-			t.Errorf("%q, %v", ids, err)
-		}
+		ids, err := w.reader().Clients("acme")
+		require.NoError(t, err)
+		assert.Equal(t, []string{"Legacy~1", "web"}, ids)
 	})
 }
 
@@ -268,7 +277,6 @@ func TestPermissionErrorMentionsFilesGroup(t *testing.T) {
 	}
 	var err error
 	privilege.Drop(t, func() { _, err = r.Client("acme", "web") })
-	if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "--files-group") {
-		t.Errorf("%v", err)
-	}
+	assert.ErrorIs(t, err, fs.ErrPermission)
+	assert.ErrorContains(t, err, "--files-group")
 }

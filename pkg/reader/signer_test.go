@@ -2,7 +2,6 @@ package reader_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 	"weak"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -38,8 +39,8 @@ func TestSigningKeyChecksTheFileOnlyAfterAChangeOrASecond(t *testing.T) {
 		want := func(when, tenant, kid string, wantErr error) {
 			t.Helper()
 			key, err := c.SigningKey(tenant, file)
-			if !errors.Is(err, wantErr) || (err == nil && key.KID != kid) {
-				t.Errorf("%s: got %v, %v; want %q, %v", when, key, err, kid, wantErr)
+			if assert.ErrorIs(t, err, wantErr, when) && err == nil {
+				assert.Equal(t, kid, key.KID, when)
 			}
 		}
 

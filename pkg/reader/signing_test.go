@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"crypto"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -80,9 +81,8 @@ func TestMissingSigningKeyFileIsNotReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = NewCache(files).SigningKey("acme", filepath.Join(t.TempDir(), "acme.jwk"))
-	if !errors.Is(err, ErrNotReady) || !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorIs(t, err, ErrNotReady)
+	assert.ErrorIs(t, err, fs.ErrNotExist)
 }
 
 func TestParseSigningKeyNamesTheProblem(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -17,9 +19,8 @@ func TestTenantLoginIsCompleteAndListsUnknownFields(t *testing.T) {
 	tenant, err := w.reader().Tenant("acme")
 	w.fatal(err)
 	l := tenant.Login
-	if got := fmt.Sprintf("%s %v %v", l.Upstream, l.Requires, l.Revocations); got != "corp [restrict restrict.hours] [{r1 map[sub:u1]}]" {
-		t.Errorf("got %s", got)
-	}
+	got := fmt.Sprintf("%s %v %v", l.Upstream, l.Requires, l.Revocations)
+	assert.Equal(t, "corp [restrict restrict.hours] [{r1 map[sub:u1]}]", got)
 }
 
 func TestEffectiveScopesFollowRegistrationScopes(t *testing.T) {

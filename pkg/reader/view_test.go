@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -137,9 +138,9 @@ func TestViewRetriesWhenTheDataDirIsReplaced(t *testing.T) {
 		_, err := v.Client("acme", "web")
 		return err
 	})
-	if err != nil || !marker.Settled || attempts != replaced+1 {
-		t.Errorf("after %d attempts: %+v, %v", attempts, marker, err)
-	}
+	assert.NoError(t, err)
+	assert.True(t, marker.Settled, "Settled")
+	assert.Equal(t, replaced+1, attempts, "attempts")
 }
 
 func TestViewRetriesWhenTheFilesChange(t *testing.T) {
@@ -175,9 +176,10 @@ func TestViewRetriesWhenTheFilesChange(t *testing.T) {
 				}
 				return nil
 			})
-			if err != nil || attempts != c.attempts || m.Settled != c.settled || seen != c.seen {
-				t.Errorf("%d attempts, settled %v, revision %d, %v; want %d, %v, %d", attempts, m.Settled, seen, err, c.attempts, c.settled, c.seen)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, c.attempts, attempts, "attempts")
+			assert.Equal(t, c.settled, m.Settled, "Settled")
+			assert.Equal(t, c.seen, seen, "the revision that the callback saw")
 		})
 	}
 }
@@ -202,9 +204,9 @@ func TestViewRetriesANotFoundFromADeletedTree(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil || attempts != 2 || !m.Settled {
-		t.Errorf("%d attempts, settled %v, %v", attempts, m.Settled, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, 2, attempts, "attempts")
+	assert.True(t, m.Settled, "Settled")
 }
 
 // exchange swaps data/ with a copy of itself, as a repair does.
@@ -270,9 +272,9 @@ func TestViewIsNotReadyIfItsFilesKeepBeingDeleted(t *testing.T) {
 		_, err := v.Client("acme", "web")
 		return err
 	})
-	if !errors.Is(err, reader.ErrNotReady) || errors.Is(err, reader.ErrNotFound) || m.Settled {
-		t.Errorf("%+v, %v", m, err)
-	}
+	assert.ErrorIs(t, err, reader.ErrNotReady)
+	assert.NotErrorIs(t, err, reader.ErrNotFound)
+	assert.False(t, m.Settled, "Settled")
 }
 
 func TestViewReturnsTheCallbackError(t *testing.T) {
@@ -281,9 +283,10 @@ func TestViewReturnsTheCallbackError(t *testing.T) {
 	w.start("")
 	own := errors.New("own")
 	attempts := 0
-	if m, err := w.reader().View(func(*reader.View) error { attempts++; return own }); !errors.Is(err, own) || attempts != 1 || !m.Settled {
-		t.Errorf("%d attempts, %v, %v", attempts, m, err)
-	}
+	m, err := w.reader().View(func(*reader.View) error { attempts++; return own })
+	assert.ErrorIs(t, err, own)
+	assert.Equal(t, 1, attempts, "attempts")
+	assert.True(t, m.Settled, "Settled")
 	var kept *reader.View
 	if _, err := w.reader().View(func(v *reader.View) error { kept = v; return nil }); err != nil {
 		t.Fatal(err)
@@ -313,20 +316,19 @@ func TestDeletedTenantDisappearsCompletely(t *testing.T) {
 	w.fatal(w.tx.Keys("acme").Delete("acme"))
 	w.fatal(w.tx.Tenants().Delete("acme"))
 	w.publish()
-	if _, err := r.Clients("acme"); !errors.Is(err, reader.ErrNotFound) {
-		t.Errorf("%v", err)
-	}
-	if slugs, err := r.Tenants(); err != nil || strings.Join(slugs, " ") != "other" {
-		t.Errorf("%q, %v", slugs, err)
-	}
+	_, err := r.Clients("acme")
+	assert.ErrorIs(t, err, reader.ErrNotFound)
+	slugs, err := r.Tenants()
+	assert.NoError(t, err)
+	assert.Equal(t, []string{"other"}, slugs)
 	w.fatal(w.tx.Tenants().Delete("other"))
 	w.publish()
 	if _, err := os.Stat(w.data("tenants")); !os.IsNotExist(err) {
 		t.Fatalf("tenants/ is still there: %v", err)
 	}
-	if slugs, err := r.Tenants(); err != nil || len(slugs) != 0 || slugs == nil {
-		t.Errorf("%q, %v", slugs, err)
-	}
+	slugs, err = r.Tenants()
+	assert.NoError(t, err)
+	assert.Equal(t, []string{}, slugs, "want an empty list that is not nil")
 }
 
 func BenchmarkReads(b *testing.B) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -59,8 +60,10 @@ func FuzzMarker(f *testing.F) {
 		}
 		var before, kept record
 		m, size, ok, err := Open(disk.Real{}, fd, &before)
-		if err != nil || size != min(len(b), Size+1) || ok && size != Size {
-			t.Fatalf("%q: %v, %d bytes, %v", b, ok, size, err)
+		require.NoError(t, err, "Open of %q", b)
+		require.Equal(t, min(len(b), Size+1), size, "the size of %q", b)
+		if ok {
+			require.Equal(t, Size, size, "the size of %q, which holds a record", b)
 		}
 		if !ok || m.sequence == ^uint64(0) { // the sequence number never gets this high in practice
 			return
@@ -76,17 +79,20 @@ func FuzzMarker(f *testing.F) {
 			t.Fatal(err)
 		}
 		var got record
-		if _, slot, ok := Newest(now, &got); !ok || got != next || slot != older {
-			t.Fatalf("after %+v at sequence %d: wrote %+v, read %+v, %v", before, m.sequence, next, got, ok)
-		}
+		_, slot, ok := Newest(now, &got)
+		require.True(t, ok, "no record after %+v at sequence %d", before, m.sequence)
+		require.Equal(t, next, got, "the record after %+v at sequence %d", before, m.sequence)
+		require.Equal(t, older, slot, "the slot after %+v at sequence %d", before, m.sequence)
 		if at := newer * SlotSize; !bytes.Equal(now[at:at+SlotSize], b[at:at+SlotSize]) {
 			t.Fatalf("the newer slot was overwritten: %q", now)
 		}
 		// After a torn write, the previous record is still readable.
 		torn := bytes.Clone(now)
 		copy(torn[older*SlotSize+SlotSize/4:(older+1)*SlotSize], b[older*SlotSize+SlotSize/4:])
-		if _, slot, ok := Newest(torn, &kept); !ok || slot != older && !equalJSON(t, kept, before) {
-			t.Fatalf("after a torn write: %+v, %v, want %+v or %+v", kept, ok, before, next)
+		_, slot, ok = Newest(torn, &kept)
+		require.True(t, ok, "no record after a torn write, want %+v or %+v", before, next)
+		if slot != older && !equalJSON(t, kept, before) {
+			t.Fatalf("the record after a torn write = %+v, want %+v or %+v", kept, before, next)
 		}
 	})
 }

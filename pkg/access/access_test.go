@@ -133,7 +133,7 @@ func TestJWTLoginCannotRenewOrGrantAccess(t *testing.T) {
 	for _, row := range Table() {
 		lasting := row.Action == Renew || row.Action == Grant
 		if err := Check(admin, row.Action, ""); errors.Is(err, store.ErrDenied) != lasting {
-			t.Errorf("%s: got %v", row.Action, err)
+			t.Errorf("%s: Check = %v, want ErrDenied: %t", row.Action, err, lasting)
 		}
 	}
 }

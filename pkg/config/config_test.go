@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -136,9 +139,10 @@ func TestReadRejectsInvalidFilesWithAPosition(t *testing.T) {
 
 func TestDecodeAcceptsABOMAndCRLF(t *testing.T) {
 	f, err := decode([]byte("\xEF\xBB\xBFformat_version: \"1.0\"\r\ncurrent_context: prod\r\ncontexts:\r\n- name: prod\r\n  tenant: acme\r\n"))
-	if err != nil || f.Current != "prod" || len(f.Contexts) != 1 || f.Contexts[0].Tenant != "acme" {
-		t.Errorf("%+v, %v", f, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "prod", f.Current)
+	require.Len(t, f.Contexts, 1)
+	assert.Equal(t, "acme", f.Contexts[0].Tenant)
 }
 
 func TestReadRejectsAFileThatOtherUsersCanAccess(t *testing.T) {
@@ -155,9 +159,10 @@ func TestReadRejectsAFileThatOtherUsersCanAccess(t *testing.T) {
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
 	}
-	if f, err := Read(path); err != nil || f.Find("prod") == nil || f.Find("other") != nil {
-		t.Errorf("after chmod 400: %v, %v", f, err)
-	}
+	f, err := Read(path)
+	require.NoError(t, err, "after chmod 400")
+	assert.NotNil(t, f.Find("prod"), "the context prod")
+	assert.Nil(t, f.Find("other"), "the context of the refused update")
 }
 
 func TestReadDistinguishesAMissingFile(t *testing.T) {
@@ -199,9 +204,11 @@ func TestDeletingTheCurrentContextDeselectsIt(t *testing.T) {
 	for _, name := range []string{"c", "a", "b"} {
 		f.Put(Context{Name: name})
 	}
-	if !f.Delete("a") || f.Current != "b" || !f.Delete("b") || f.Current != "" || f.Delete("b") {
-		t.Errorf("left: %+v", f)
-	}
+	assert.True(t, f.Delete("a"), "Delete of another context")
+	assert.Equal(t, "b", f.Current)
+	assert.True(t, f.Delete("b"), "Delete of the current context")
+	assert.Empty(t, f.Current, "Current")
+	assert.False(t, f.Delete("b"), "Delete of a deleted context")
 	if names := f.Names(); len(names) != 1 || names[0] != "c" {
 		t.Errorf("left: %v", names)
 	}

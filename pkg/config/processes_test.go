@@ -168,7 +168,7 @@ func TestPendingFileIsReusedUntilTheOperationEnds(t *testing.T) {
 		t.Errorf("an expired pending file still exists: %v", err)
 	}
 	if _, err := Pending(context.Background(), path, "c", func() ([]byte, error) { return nil, errors.New("no") }); err == nil || err.Error() != "no" {
-		t.Errorf("err = %v", err)
+		t.Errorf("Pending = %v, want the callback's error", err)
 	}
 	if _, err := os.Stat(PendingFile(path, "c")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a pending file exists although creating it failed: %v", err)

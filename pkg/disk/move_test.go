@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -38,10 +39,11 @@ func TestMoveCopiesADirectoryThatCannotBeRenamed(t *testing.T) {
 			state, stateErr := os.ReadFile(dir + "/snapshots/state.bin")
 			return errors.Join(err, stateErr) == nil && bytes.Equal(log, content) && string(state) == "state"
 		}
-		_, unnamed := os.Lstat(to)
-		if unnamed == nil && !whole(to) || unnamed != nil && !whole(from) {
-			t.Errorf("killed after %d steps, neither copy is complete", n)
+		current := from
+		if _, err := os.Lstat(to); err == nil {
+			current = to
 		}
+		assert.True(t, whole(current), "killed after %d steps, %s is incomplete", n, current)
 		if _, err := os.Lstat(from); !killed && err == nil {
 			t.Error("the original is still there")
 		}

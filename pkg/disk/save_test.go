@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -44,12 +45,15 @@ func TestSaveIsAtomicOnAnyError(t *testing.T) {
 		was := f.FailOnce(n, unix.EIO)
 		err := disk.Save(&f, path, []byte("new, and longer"))
 		failed = was()
-		if failed != (err != nil) || failed && !errors.Is(err, unix.EIO) {
-			t.Errorf("call %d failed: %v, err = %v", n, failed, err)
+		if failed {
+			assert.ErrorIs(t, err, unix.EIO, "call %d failed", n)
+		} else {
+			assert.NoError(t, err, "call %d did not fail", n)
 		}
 		got := content(t, path)
-		if got != "new, and longer" && (got != "old" || !failed) {
-			t.Errorf("call %d failed: %v, the file holds %q", n, failed, got)
+		keptOld := failed && got == "old"
+		if !keptOld {
+			assert.Equal(t, "new, and longer", got, "call %d failed: %v", n, failed)
 		}
 		if left := names(t, filepath.Dir(path)); len(left) != 1 {
 			t.Errorf("call %d failed: the directory holds %v", n, left)

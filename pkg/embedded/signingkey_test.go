@@ -377,7 +377,7 @@ func BenchmarkTokens(b *testing.B) {
 					before := cpuTime(b)
 					for range turn {
 						if w := x.request(slug, secret); w.Code != http.StatusOK {
-							b.Fatalf("%s: %d %s", source, w.Code, w.Body)
+							b.Fatalf("%s: status = %d, want 200: %s", source, w.Code, w.Body)
 						}
 					}
 					spent[source] += cpuTime(b) - before

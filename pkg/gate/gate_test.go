@@ -18,6 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -98,9 +100,10 @@ func TestLostScopesAreDroppedOnlyIfTheRequiredOnesRemain(t *testing.T) {
 
 		reopened := w.openStream(dropping, person)
 		w.must(dropping.Sweep(t.Context()))
-		if wide.Err() == nil || narrow.Err() != nil || reopened.Err() != nil || From(reopened).Scope != "read email" {
-			t.Errorf("the streams have the errors %v, %v and %v, and the last one %+v", wide.Err(), narrow.Err(), reopened.Err(), From(reopened))
-		}
+		assert.Error(t, wide.Err(), "the stream with the lost scope")
+		assert.NoError(t, narrow.Err(), "the stream without the lost scope")
+		assert.NoError(t, reopened.Err(), "the reopened stream")
+		assert.Equal(t, "read email", From(reopened).Scope)
 
 		w.app.Scopes, w.tenant.Login.Restrict = strings.Fields(allScopes), nil
 		w.publish()

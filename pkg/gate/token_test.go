@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -67,7 +68,7 @@ func TestTokenHasOnlyAVerifiedAddress(t *testing.T) {
 		`"email":"a@x","email_verified":true`: "a@x", `"email":"a@x","email_verified":false`: "", `"email":"a@x"`: "", `"email":["a@x"],"email_verified":true`: "",
 	} {
 		if token, err := testKeys.verify(signed(t, gatedHeader, `{"cpctl":{},`+claims+`}`)); err != nil || token.Email != want {
-			t.Errorf("%s: got %+v, %v", claims, token, err)
+			t.Errorf("%s: got %+v, %v; want the email %q", claims, token, err, want)
 		}
 	}
 }
@@ -83,9 +84,9 @@ func TestCacheIsBounded(t *testing.T) {
 		size += footprint(key.token, v)
 	}
 	largest := footprint(strings.Repeat("x", 199), &verdict{signedToken: new(signedToken), used: make([]document, 4)})
-	if size != c.size || size > 10_000 || size <= 10_000-largest { // it evicts no more than necessary
-		t.Errorf("the cache has %d bytes, and counts %d", size, c.size)
-	}
+	assert.Equal(t, size, c.size, "the size that the cache counts")
+	assert.LessOrEqual(t, size, 10_000, "the size of the cache")
+	assert.Greater(t, size, 10_000-largest, "the cache evicted more than necessary")
 }
 
 // The limit is about memory, and a short token takes several times its length.
@@ -125,8 +126,10 @@ func FuzzVerify(f *testing.F) {
 	f.Add("", []byte(`{"cpctl":{},"cpctl_chain":[{"client":"app","aud":["x"],"facts":"AAAA"},{}]}`))
 	f.Fuzz(func(t *testing.T, text string, payload []byte) {
 		token, err := testKeys.verify(text)
-		if (err == nil && token.Subject != "batch") || (err != nil && !errors.Is(err, ErrInvalid)) {
-			t.Errorf("got %+v, %v", token, err)
+		if err == nil {
+			assert.Equal(t, "batch", token.Subject)
+		} else {
+			assert.ErrorIs(t, err, ErrInvalid)
 		}
 		if _, err := testKeys.parseClaims(payload, len(text)%2 == 0); err != nil && !errors.Is(err, ErrInvalid) {
 			t.Error(err)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
@@ -115,9 +117,9 @@ func TestClientLoginSettings(t *testing.T) {
 	}
 	for name, extra := range map[string][]string{"code": {"state", `"><script>`}, "error": {"scope", "admin"}} {
 		page := x.ok(x.authorize("post", append(extra, "response_mode", "form_post")...)).Body.String()
-		if !strings.Contains(page, `action="`+callback+`"`) || !strings.Contains(page, `name="`+name+`"`) || strings.Contains(page, "<script>") {
-			t.Errorf("the page for %s is %s", name, page)
-		}
+		assert.Contains(t, page, `action="`+callback+`"`, name)
+		assert.Contains(t, page, `name="`+name+`"`)
+		assert.NotContains(t, page, "<script>", name)
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
@@ -137,10 +139,10 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 		t.Parallel()
 		ana := person{t, "ana", t.TempDir()}
 		if out, err := ana.login(sso.Client(), login); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("login failed: %v\n%s", err, out)
 		}
 		if out, err := ana.cpctl("scope", "create", "orders", "-t", "company").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("scope create failed: %v\n%s", err, out)
 		}
 		out, err := ana.cpctl("history", "scope/company/orders", "-o", "json").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "operator/staff (ana@example.com)") {
@@ -150,8 +152,7 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 	t.Run("someone else", func(t *testing.T) {
 		t.Parallel()
 		out, err := person{t, "bo", t.TempDir()}.login(sso.Client(), login)
-		if err == nil || err.Error() != "exit status 7" || !strings.Contains(out, "check that it shows the code") {
-			t.Errorf("%v\n%s", err, out)
-		}
+		assert.EqualError(t, err, "exit status 7", out)
+		assert.Contains(t, out, "check that it shows the code")
 	})
 }

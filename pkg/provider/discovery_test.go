@@ -13,6 +13,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -24,8 +26,9 @@ func TestOIDCLibraryDiscoversATenantAndVerifiesTokens(t *testing.T) {
 	for begun := time.Now(); address == nil; time.Sleep(10 * time.Millisecond) { // the log line may come after the ready line
 		log, err := testNode.Log()
 		address = regexp.MustCompile(`msg="public HTTP" address=(\S+)`).FindStringSubmatch(log)
-		if err != nil || address == nil && time.Since(begun) > time.Minute {
-			t.Fatalf("the node did not log its public address (%v):\n%s", err, log)
+		require.NoError(t, err)
+		if address == nil && time.Since(begun) > time.Minute {
+			t.Fatalf("the node did not log its public address:\n%s", log)
 		}
 	}
 	const slug = "discovered"
@@ -43,9 +46,8 @@ func TestOIDCLibraryDiscoversATenantAndVerifiesTokens(t *testing.T) {
 	var metadata struct {
 		Registration string `json:"registration_endpoint"`
 	}
-	if err := found.Claims(&metadata); err != nil || found.Endpoint().TokenURL != issuer+"/token" {
-		t.Fatalf("%+v, %v", found.Endpoint(), err)
-	}
+	require.NoError(t, found.Claims(&metadata))
+	require.Equal(t, issuer+"/token", found.Endpoint().TokenURL)
 	answer, err := http.Post(metadata.Registration, "application/json", strings.NewReader(`{"redirect_uris": ["`+callback+`"], "token_endpoint_auth_method": "none"}`))
 	if err != nil {
 		t.Fatal(err)
@@ -54,9 +56,9 @@ func TestOIDCLibraryDiscoversATenantAndVerifiesTokens(t *testing.T) {
 	var client struct {
 		ID string `json:"client_id"`
 	}
-	if err := json.NewDecoder(answer.Body).Decode(&client); err != nil || answer.StatusCode != http.StatusCreated || client.ID == "" {
-		t.Fatalf("registered: %d, %v", answer.StatusCode, err)
-	}
+	require.Equal(t, http.StatusCreated, answer.StatusCode)
+	require.NoError(t, json.NewDecoder(answer.Body).Decode(&client))
+	require.NotEmpty(t, client.ID, "client_id")
 
 	// 2. Verify a token that was signed with the exported key.
 	exported, err := os.ReadFile(filepath.Join(testNode.KeyDir(), slug+".jwk"))
@@ -75,7 +77,7 @@ func TestOIDCLibraryDiscoversATenantAndVerifiesTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id, err := found.Verifier(&oidc.Config{ClientID: client.ID}).Verify(t.Context(), token); err != nil || id.Subject != user {
-		t.Errorf("%+v, %v", id, err)
-	}
+	id, err := found.Verifier(&oidc.Config{ClientID: client.ID}).Verify(t.Context(), token)
+	require.NoError(t, err)
+	assert.Equal(t, user, id.Subject)
 }

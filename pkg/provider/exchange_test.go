@@ -2,7 +2,6 @@ package provider_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -271,8 +272,14 @@ func TestExchangedTokenEndsWithARuleAboutTheClaimsOfAnyStep(t *testing.T) {
 			x.cpctl("tenant", "update", x.slug, "--add", `login.deny={"groups": "sre"}`, "--wait")
 		}
 		for i, token := range append(affected, bystander) {
-			if _, err := g.Check(token); errors.Is(err, gate.ErrInvalid) != (denied && token != bystander) || (!denied && err != nil) {
-				t.Errorf("chain %d, with the rule %v: got %v", i, denied, err)
+			_, err := g.Check(token)
+			switch {
+			case !denied:
+				assert.NoError(t, err, "chain %d, without the rule", i)
+			case token == bystander:
+				assert.NotErrorIs(t, err, gate.ErrInvalid, "the bystander, with the rule")
+			default:
+				assert.ErrorIs(t, err, gate.ErrInvalid, "chain %d, with the rule", i)
 			}
 		}
 	}

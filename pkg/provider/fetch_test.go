@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // textFetcher returns a fetcher for up to 1 KiB of text from a fake network.
@@ -249,15 +251,21 @@ func FuzzParseDocument(f *testing.F) {
 		if err != nil {
 			return
 		}
-		privileged := c.FirstParty || len(c.Audience)+len(c.Scopes)+len(c.Secrets) > 0 || c.AccessTokenTTL != 0 ||
-			slices.Contains(c.GrantTypes, "client_credentials")
-		if privileged || !c.Registered || !c.RequirePKCE || c.ClientID != address || strings.ContainsAny(c.ClientName, "\n\x1b\u202e") {
-			t.Errorf("got %+v", c)
-		}
+		// The document must not grant any privilege.
+		assert.False(t, c.FirstParty, "FirstParty")
+		assert.Empty(t, c.Audience, "Audience")
+		assert.Empty(t, c.Scopes, "Scopes")
+		assert.Empty(t, c.Secrets, "Secrets")
+		assert.Zero(t, c.AccessTokenTTL, "AccessTokenTTL")
+		assert.NotContains(t, c.GrantTypes, "client_credentials")
+		assert.True(t, c.Registered, "Registered")
+		assert.True(t, c.RequirePKCE, "RequirePKCE")
+		assert.Equal(t, address, c.ClientID)
+		assert.False(t, strings.ContainsAny(c.ClientName, "\n\x1b\u202e"), "control character in %q", c.ClientName)
 		for _, uri := range c.RedirectURIs {
-			if uri == "" || strings.HasPrefix(uri, "javascript:") || strings.HasPrefix(uri, "http://app.test") {
-				t.Errorf("redirect URI %q", uri)
-			}
+			assert.NotEmpty(t, uri, "redirect URI")
+			assert.NotRegexp(t, `^javascript:`, uri)
+			assert.NotRegexp(t, `^http://app\.test`, uri)
 		}
 		for _, link := range []string{c.LogoURI, c.ClientURI} {
 			if link != "" && !strings.HasPrefix(strings.ToLower(link), "https://") {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/oauth2"
 )
 
@@ -27,9 +28,9 @@ func TestUserinfoHasOnlyClaimsOfAllowedScopes(t *testing.T) {
 	if err := info.Claims(&got); err != nil {
 		t.Fatal(err)
 	}
-	if got["sub"] != user || got["name"] != "Name of "+user || got["email"] != nil {
-		t.Errorf("the user is %v", got)
-	}
+	assert.Equal(t, user, got["sub"])
+	assert.Equal(t, "Name of "+user, got["name"])
+	assert.Nil(t, got["email"])
 }
 
 func TestConfigurationChangesApplyToTheNextRequest(t *testing.T) {

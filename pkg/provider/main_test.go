@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/cmd"
@@ -237,9 +238,9 @@ func (x *tenant) code(c *oauth2.Config, options ...oauth2.AuthCodeOption) string
 	x.t.Helper()
 	options = append([]oauth2.AuthCodeOption{oauth2.S256ChallengeOption(verifier)}, options...)
 	status, body, answer := x.follow(c.AuthCodeURL("state", options...))
-	if answer.Get("code") == "" || answer.Get("state") != "state" || answer.Get("iss") != x.issuer {
-		x.t.Fatalf("no code: %d %s %v", status, body, answer)
-	}
+	require.NotEmpty(x.t, answer.Get("code"), "no code: %d %s %v", status, body, answer)
+	require.Equal(x.t, "state", answer.Get("state"))
+	require.Equal(x.t, x.issuer, answer.Get("iss"))
 	return answer.Get("code")
 }
 
@@ -277,7 +278,7 @@ func part(t *testing.T, token string, n int) (out map[string]any) {
 		err = json.Unmarshal(text, &out)
 	}
 	if err != nil {
-		t.Fatalf("%q: %v", token, err)
+		t.Fatalf("cannot decode the token %q: %v", token, err)
 	}
 	return out
 }

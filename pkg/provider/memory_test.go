@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -53,8 +55,9 @@ func TestMemoryStoreRemovesExpiredEntriesWithoutWrites(t *testing.T) {
 		for _, want := range []int{1, 0} {
 			time.Sleep(time.Hour)
 			m.mu.Lock()
-			if got := len(m.others.entries); got != want || (want == 0 && len(m.others.usage.groups) > 0) {
-				t.Errorf("%d entries remain, want %d; usage: %v", got, want, m.others.usage)
+			assert.Equal(t, want, len(m.others.entries), "remaining entries")
+			if want == 0 {
+				assert.Empty(t, m.others.usage.groups, "usage")
 			}
 			m.mu.Unlock()
 		}

@@ -9,12 +9,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/oauth2"
 )
 
@@ -46,9 +47,8 @@ func TestPKCEIsRequiredWithS256(t *testing.T) {
 		"plain":            {challenge, oauth2.SetAuthURLParam("code_challenge_method", "plain")},
 	} {
 		_, _, answer := x.follow(app.AuthCodeURL("state", options...))
-		if answer.Get("error") != "invalid_request" || answer.Get("code") != "" {
-			t.Errorf("%s: %v", name, answer)
-		}
+		assert.Equal(t, "invalid_request", answer.Get("error"), name)
+		assert.Empty(t, answer.Get("code"), name)
 	}
 	_, err := app.Exchange(t.Context(), x.code(app), oauth2.VerifierOption(strings.Repeat("x", 43)))
 	refused(t, err, "invalid_grant")
@@ -73,8 +73,8 @@ func TestErrorsUseOAuthErrorCodes(t *testing.T) {
 		for _, style := range []oauth2.AuthStyle{oauth2.AuthStyleInHeader, oauth2.AuthStyleInParams} {
 			other.Endpoint.AuthStyle = style
 			_, err := other.Exchange(t.Context(), x.code(app), oauth2.VerifierOption(verifier))
-			if err == nil || !strings.Contains(err.Error(), "_client") || strings.Contains(err.Error(), "server_error") {
-				t.Errorf("%s: %v", name, err)
+			if assert.ErrorContains(t, err, "_client", name) {
+				assert.NotContains(t, err.Error(), "server_error", name)
 			}
 		}
 	}
@@ -120,9 +120,9 @@ func TestCORSAllowsOnlyTheClientsOrigins(t *testing.T) {
 			}
 			res.Body.Close()
 			h := res.Header
-			if res.StatusCode != 200 || h.Get("Access-Control-Allow-Origin") != want || h.Get("Access-Control-Allow-Credentials") != "" {
-				t.Errorf("%s from %s: %s, %v", path, origin, res.Status, h)
-			}
+			assert.Equal(t, 200, res.StatusCode, "%s from %s", path, origin)
+			assert.Equal(t, want, h.Get("Access-Control-Allow-Origin"), "%s from %s", path, origin)
+			assert.Empty(t, h.Get("Access-Control-Allow-Credentials"), "%s from %s", path, origin)
 		}
 	}
 }
@@ -167,9 +167,8 @@ func TestPublicWebClientMayRedirectToLoopback(t *testing.T) {
 	}
 	defer res.Body.Close()
 	to, err := res.Location()
-	if err != nil || to.Query().Get("code") == "" {
-		t.Fatalf("%s %v %v", res.Status, to, err)
-	}
+	require.NoError(t, err, res.Status)
+	require.NotEmpty(t, to.Query().Get("code"), "no code in %s", to)
 	if _, err := app.Exchange(t.Context(), to.Query().Get("code"), oauth2.VerifierOption(verifier)); err != nil {
 		t.Error(err)
 	}
@@ -212,10 +211,10 @@ func TestMetadataAndKeysArePerTenant(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		t.Fatal(err)
 	}
-	if m.Issuer != x.issuer || !slices.Contains(m.Scopes, "orders") || !slices.Equal(m.Responses, []string{"code"}) ||
-		slices.Contains(m.Grants, "implicit") {
-		t.Errorf("the metadata are %s", text)
-	}
+	assert.Equal(t, x.issuer, m.Issuer)
+	assert.Contains(t, m.Scopes, "orders")
+	assert.Equal(t, []string{"code"}, m.Responses)
+	assert.NotContains(t, m.Grants, "implicit")
 	res, err := http.Get(m.Keys)
 	if err != nil {
 		t.Fatal(err)
@@ -223,9 +222,9 @@ func TestMetadataAndKeysArePerTenant(t *testing.T) {
 	defer res.Body.Close()
 	set, err := io.ReadAll(res.Body)
 	want := x.cpctl("key", "jwks", "-t", x.slug) + "\n"
-	if err != nil || string(set) != want || res.Header.Get("Cache-Control") != "public, max-age=900" {
-		t.Errorf("the keys are %s %v, %v", set, res.Header, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, want, string(set))
+	assert.Equal(t, "public, max-age=900", res.Header.Get("Cache-Control"))
 }
 
 // zitadel/oidc identifies a client only by its client ID, so a recreated client would
@@ -259,9 +258,9 @@ func TestTokensHaveTheRightAudienceAndSubject(t *testing.T) {
 	x.update("--set", "access_token_format=opaque")
 	token = x.login(app)
 	info, err := p.UserInfo(t.Context(), app.TokenSource(t.Context(), token))
-	if err != nil || info.Subject != user || strings.Count(token.AccessToken, ".") == 2 {
-		t.Errorf("the opaque token %s is of %v, %v", token.AccessToken, info, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, user, info.Subject)
+	assert.NotEqual(t, 2, strings.Count(token.AccessToken, "."), "%s must not be a JWT", token.AccessToken)
 
 	x.update("--set", "access_token_format=jwt")
 	x.cpctl("tenant", "update", x.slug, "--set", "key_policy.alg=EdDSA")
@@ -271,9 +270,9 @@ func TestTokensHaveTheRightAudienceAndSubject(t *testing.T) {
 	x.export()
 	token = x.login(app)
 	info, err = p.UserInfo(t.Context(), app.TokenSource(t.Context(), token))
-	if err != nil || info.Subject != user || header(t, token.AccessToken)["alg"] != "EdDSA" {
-		t.Errorf("the token signed with %v is of %v, %v", header(t, token.AccessToken), info, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, user, info.Subject)
+	assert.Equal(t, "EdDSA", header(t, token.AccessToken)["alg"])
 }
 
 func TestRefreshTokenIsSingleUse(t *testing.T) {
@@ -358,17 +357,16 @@ func TestMachineTokenIsActiveUntilRevoked(t *testing.T) {
 		if err == nil && len(text) > 0 {
 			err = json.Unmarshal(text, &out)
 		}
-		if err != nil || res.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s %s %v", path, res.Status, text, err)
-		}
+		require.NoError(t, err, "%s: %s %s", path, res.Status, text)
+		require.Equal(t, http.StatusOK, res.StatusCode, "%s: %s", path, text)
 		return out
 	}
 	answer := post("/oauth/token", url.Values{"grant_type": {"client_credentials"}, "scope": {"email phone"}})
 	token, _ := answer["access_token"].(string)
 	got := post("/oauth/introspect", url.Values{"token": {token}})
-	if got["active"] != true || got["scope"] != "email" || got["sub"] != "shop" {
-		t.Errorf("the token is %v", got)
-	}
+	assert.Equal(t, true, got["active"], "active")
+	assert.Equal(t, "email", got["scope"])
+	assert.Equal(t, "shop", got["sub"])
 	post("/revoke", url.Values{"token": {token}})
 	if got := post("/oauth/introspect", url.Values{"token": {token}}); got["active"] != false {
 		t.Errorf("after it was revoked it is %v", got)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -47,9 +48,10 @@ func TestSignaturesVerifyWithGoJoseForEveryAlgorithm(t *testing.T) {
 			}
 			payload, err := jws.Verify(key.Key.Public())
 			header := jws.Signatures[0].Protected
-			if err != nil || string(payload) != `{"sub":"`+claim+`"}` || header.KeyID != key.KID || header.ExtraHeaders["typ"] != "at+jwt" {
-				t.Fatalf("%s: got header %+v, payload %s, %v", alg, header, payload, err)
-			}
+			require.NoError(t, err, alg)
+			require.Equal(t, `{"sub":"`+claim+`"}`, string(payload), alg)
+			require.Equal(t, key.KID, header.KeyID, alg)
+			require.Equal(t, "at+jwt", header.ExtraHeaders["typ"], alg)
 
 			// go-jose accepts any salt length, but other libraries require the hash's
 			// length.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -68,9 +70,9 @@ func TestUsageReportsShowWhenTheOldSecretIsUnused(t *testing.T) {
 		t.Fatalf("a wrong secret returns %d", status)
 	}
 	second := traffic(rotated.Secret, "s2", time.Now())
-	if second["s1"].After(deployed) || second["s1"].IsZero() || !second["s2"].After(first["s2"]) {
-		t.Errorf("the new secret was deployed at %s; the last uses were %v and then %v", deployed, first, second)
-	}
+	assert.False(t, second["s1"].After(deployed), "s1 was used at %s, want by %s", second["s1"], deployed)
+	assert.False(t, second["s1"].IsZero(), "the last use of s1 is missing from %v", second)
+	assert.True(t, second["s2"].After(first["s2"]), "s2 was used at %s, want after %s", second["s2"], first["s2"])
 }
 
 // BenchmarkUseReports compares the CPU time of client credentials requests with and without reports.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -350,8 +351,8 @@ func TestOpenRejectsInvalidURLsWithoutQuotingThePassword(t *testing.T) {
 	for _, serverURL := range []string{"", "localhost:6379", "http://:hunter2@localhost", "redis://:hunter2%@localhost", "redis://:hunter2/x@localhost",
 		"redis://:hunter2@localhost?master_name=", "redis://localhost?master_name=main&route_randomly=true"} {
 		_, err := Open(serverURL, "")
-		if err == nil || !strings.Contains(err.Error(), "invalid Redis URL") || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("Open(%q) returned %v", serverURL, err)
+		if assert.ErrorContains(t, err, "invalid Redis URL", "Open(%q)", serverURL) {
+			assert.NotContains(t, err.Error(), "hunter2", "Open(%q)", serverURL)
 		}
 	}
 }

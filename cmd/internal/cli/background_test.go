@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // The test runs in a child process, because a process cannot raise its priority again.
@@ -15,9 +17,9 @@ func TestBackgroundPriorityAppliesToAllThreads(t *testing.T) {
 	if os.Getenv("CPCTL_TEST_BACKGROUND") == "" {
 		again := exec.Command(os.Args[0], "-test.run", t.Name(), "-test.v")
 		again.Env = append(os.Environ(), "CPCTL_TEST_BACKGROUND=1")
-		if out, err := again.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
-			t.Errorf("%v\n%s", err, out)
-		}
+		out, err := again.CombinedOutput()
+		assert.NoError(t, err, "%s", out)
+		assert.Contains(t, string(out), "PASS")
 		return
 	}
 	LowerPriority()

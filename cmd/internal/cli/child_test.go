@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/poll"
 )
 
@@ -75,9 +78,9 @@ func TestHookThatHangsIsReported(t *testing.T) {
 	defer cancel()
 	var warning string
 	hook := Hook{Flag: "--exec", Command: "exec sleep 60", Warn: func(message string) { warning = message; cancel() }}
-	if err := hook.Run(ctx); err == nil || !strings.Contains(warning, "--exec command") || !strings.Contains(warning, "still running") {
-		t.Errorf("error %v, warning %q", err, warning)
-	}
+	assert.Error(t, hook.Run(ctx))
+	assert.Contains(t, warning, "--exec command")
+	assert.Contains(t, warning, "still running")
 
 	hook.Timeout = 100 * time.Millisecond
 	if err := hook.Run(t.Context()); err == nil || err.Error() != "timed out after 100ms" {
@@ -98,9 +101,9 @@ func TestEditorThatReturnsImmediatelyPrintsAHint(t *testing.T) {
 		var stderr bytes.Buffer
 		now := time.Now()
 		e := &Env{Err: &stderr, Getenv: func(string) string { return c.editor }, Now: func() time.Time { now = now.Add(c.takes); return now }}
-		if err := EditFile(t.Context(), e, path); err != nil || strings.Contains(stderr.String(), "--wait") != c.hint {
-			t.Errorf("%+v: %v, %q", c, err, &stderr)
-		}
+		assert.NoError(t, EditFile(t.Context(), e, path), "%+v", c)
+		hinted := strings.Contains(stderr.String(), "--wait")
+		assert.Equal(t, c.hint, hinted, "whether %+v suggests --wait: %q", c, &stderr)
 	}
 }
 
@@ -131,9 +134,9 @@ func TestEditorIsNotInterruptedByCtrlC(t *testing.T) {
 	// Like a terminal, the editor sends SIGINT to this process and to the shell.
 	e := &Env{Err: new(bytes.Buffer), Getenv: func(string) string { return "kill -INT $PPID $$; sleep 0.3; echo edited >" }}
 	err := EditFile(ctx, e, "web.yaml")
-	if text, _ := os.ReadFile("web.yaml"); err != nil || string(text) != "edited\n" {
-		t.Fatalf("%v, %q", err, text)
-	}
+	require.NoError(t, err)
+	text, _ := os.ReadFile("web.yaml")
+	require.Equal(t, "edited\n", string(text))
 
 	if err := syscall.Kill(os.Getpid(), syscall.SIGINT); err != nil {
 		t.Fatal(err)

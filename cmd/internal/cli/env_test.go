@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -57,8 +59,11 @@ func TestProgressIndicatorOutput(t *testing.T) {
 		}
 		p.Stop()
 		got := out.b.String()
-		if terminal && (!strings.HasPrefix(got, eraseLineCode+"half") || !strings.HasSuffix(got, eraseLineCode)) || !terminal && got != "" {
-			t.Errorf("terminal %v: %q", terminal, got)
+		if terminal {
+			assert.True(t, strings.HasPrefix(got, eraseLineCode+"half"), "%q must start with the progress line", got)
+			assert.True(t, strings.HasSuffix(got, eraseLineCode), "%q must end by erasing the line", got)
+		} else {
+			assert.Empty(t, got, "without a terminal")
 		}
 	}
 	var out lines

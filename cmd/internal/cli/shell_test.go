@@ -29,7 +29,7 @@ func TestShellCancellationKillsChildProcesses(t *testing.T) {
 	in.Close()
 	lines := bufio.NewReader(out)
 	if line, err := lines.ReadString('\n'); line != "started\n" {
-		t.Fatalf("%q, %v", line, err)
+		t.Fatalf("ReadString() = %q, %v; want the line \"started\"", line, err)
 	}
 
 	end()

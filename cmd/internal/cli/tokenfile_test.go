@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -26,9 +28,9 @@ func TestReadTokenRejectsUnsafeOrInvalidFiles(t *testing.T) {
 	}
 	env := &Env{In: strings.NewReader(string(token.Encode()))}
 	for _, file := range []string{"-", write("good", 0o600, token.Encode()), write("read-only", 0o400, token.Encode())} {
-		if got, err := ReadToken(env, file); err != nil || got != token {
-			t.Errorf("%s: %v", file, err)
-		}
+		got, err := ReadToken(env, file)
+		assert.NoError(t, err, file)
+		assert.Equal(t, token, got, file)
 	}
 	altered := token.Encode()
 	altered[40] ^= 1
@@ -47,8 +49,10 @@ func TestReadTokenRejectsUnsafeOrInvalidFiles(t *testing.T) {
 	} {
 		_, err := ReadToken(env, c.file)
 		var refusal *store.Error
-		if !errors.As(err, &refusal) || refusal.Code != c.code || !strings.Contains(refusal.Message, c.says) || !strings.Contains(refusal.Hint, c.hint) {
-			t.Errorf("%s: %#v", c.file, err)
+		if assert.ErrorAs(t, err, &refusal, c.file) {
+			assert.Equal(t, c.code, refusal.Code, c.file)
+			assert.Contains(t, refusal.Message, c.says, c.file)
+			assert.Contains(t, refusal.Hint, c.hint, c.file)
 		}
 	}
 }
@@ -75,8 +79,9 @@ func TestReadJWT(t *testing.T) {
 		jwt + strings.Repeat("a", 32<<10): "the limit for a JWT",
 		string(token.Encode()):            "contains a cpctl token",
 	} {
-		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), jwt) {
-			t.Errorf("ReadJWT(%.40q): %v, want %q", text, err, want)
+		_, err := read(text)
+		if assert.ErrorContains(t, err, want, "ReadJWT(%.40q)", text) {
+			assert.NotContains(t, err.Error(), jwt, "ReadJWT(%.40q)", text)
 		}
 	}
 }

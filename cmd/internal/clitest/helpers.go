@@ -55,8 +55,11 @@ func WantFile(t *testing.T, path, text string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	st, serr := os.Stat(path)
-	if err != nil || serr != nil {
-		t.Fatal(err, serr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if serr != nil {
+		t.Fatal(serr)
 	}
 	if string(b) != text || st.Mode().Perm() != 0o600 {
 		t.Errorf("%s: %q, mode %o; want %q, mode 600", path, b, st.Mode().Perm(), text)

@@ -100,7 +100,13 @@ func (w *World) With(change func(*cli.Env), args ...string) Result {
 // Want checks the exit code, stdout and stderr.
 func (r Result) Want(t *testing.T, code int, out, err string) {
 	t.Helper()
-	if r.Code != code || r.Out != out || r.Err != err {
-		t.Errorf("got exit %d\n--- stdout\n%s--- stderr\n%s--- want exit %d\n--- stdout\n%s--- stderr\n%s", r.Code, r.Out, r.Err, code, out, err)
+	if r.Code != code {
+		t.Errorf("exit code = %d, want %d", r.Code, code)
+	}
+	if r.Out != out {
+		t.Errorf("\n--- stdout\n%s--- want\n%s", r.Out, out)
+	}
+	if r.Err != err {
+		t.Errorf("\n--- stderr\n%s--- want\n%s", r.Err, err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node"
@@ -30,9 +32,12 @@ func TestJoinFlagValidation(t *testing.T) {
 	} {
 		f := Options{Join: join}
 		_, err := f.joiner(&cli.Env{}, nil)
-		if (err == nil) != (says == "") || err != nil && (cli.ExitCode(err) != 2 || !strings.Contains(err.Error(), says)) {
-			t.Errorf("--join %q: %v, want %q", join, err, says)
+		if says == "" {
+			assert.NoError(t, err, "--join %q", join)
+			continue
 		}
+		assert.ErrorContains(t, err, says, "--join %q", join)
+		assert.Equal(t, 2, cli.ExitCode(err), "--join %q", join)
 	}
 	f := Options{Join: "10.0.0.1:7700"}
 	j, err := f.joiner(&cli.Env{}, nil)
@@ -54,9 +59,12 @@ func TestTokenFileIsIgnoredOnAnExistingMember(t *testing.T) {
 	var logged strings.Builder
 	f, env := Options{TokenFile: "n2.token"}, &cli.Env{}
 	env.Flags.DataDir = dir
-	if j, err := f.joiner(env, slog.New(slog.NewTextHandler(&logged, nil))); j != nil || err != nil || !strings.Contains(logged.String(), "ignoring --token-file") {
-		t.Errorf("in the directory of a member: %v, %v, logged %q", j, err, &logged)
+	j, err := f.joiner(env, slog.New(slog.NewTextHandler(&logged, nil)))
+	assert.NoError(t, err, "in the directory of a member")
+	if j != nil {
+		t.Errorf("joiner() = %v in the directory of a member, want nil", j)
 	}
+	assert.Contains(t, logged.String(), "ignoring --token-file")
 }
 
 func TestJoinWarnsAboutALoopbackAddress(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -20,8 +22,8 @@ func TestJSONHasThePublishedFieldOnlyAfterAChange(t *testing.T) {
 	} {
 		b, err := json.Marshal(New(&c.applied))
 		var fields map[string]any
-		if err != nil || json.Unmarshal(b, &fields) != nil || fields["published"] != c.want {
-			t.Errorf("%s: %s, %v; want published: %v", name, b, err, c.want)
-		}
+		assert.NoError(t, err, name)
+		assert.NoError(t, json.Unmarshal(b, &fields), name)
+		assert.Equal(t, c.want, fields["published"], "%s: %s", name, b)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -31,9 +33,9 @@ func TestFindAcceptsColumnAndFieldNames(t *testing.T) {
 		{"settings.deep.value", "settings.deep.value", "SETTINGS.DEEP.VALUE"},
 	} {
 		got, found := layout.Find(c.name)
-		if !found || got.Field != c.field || got.Title != c.title {
-			t.Errorf("%s is %q of the field %q (found: %t), want %q of %q", c.name, got.Title, got.Field, found, c.title, c.field)
-		}
+		assert.True(t, found, "Find(%q)", c.name)
+		assert.Equal(t, c.field, got.Field, c.name)
+		assert.Equal(t, c.title, got.Title, c.name)
 	}
 
 	for _, name := range []string{"", "nope", "client_id.x", "grant_types.0", "labels.", ".labels", "created_at.x"} {

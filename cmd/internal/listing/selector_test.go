@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -111,9 +114,10 @@ func FuzzSelector(f *testing.F) {
 			}
 		}
 		terms, err := ParseSelector("id=" + escaper.Replace(s))
-		if err != nil || len(terms) != 1 || len(terms[0].pattern) != 1 || terms[0].pattern[0] != strings.TrimSpace(s) {
-			t.Errorf("the escaped value %q is parsed as %+v, %v", s, terms, err)
-		}
+		require.NoError(t, err, "the escaped value %q", s)
+		require.Len(t, terms, 1, "the escaped value %q", s)
+		require.Len(t, terms[0].pattern, 1, "the escaped value %q", s)
+		assert.Equal(t, strings.TrimSpace(s), terms[0].pattern[0])
 	})
 }
 
@@ -136,8 +140,12 @@ func TestSelectorDoubtsEmptyAndImpossibleValues(t *testing.T) {
 		}
 		column, _ := layout.Find(terms[0].Name)
 		condition, err := layout.Condition(column, terms[0])
-		if got := layout.Doubt(condition); err != nil || !strings.Contains(got, want) || (want == "" && got != "") {
-			t.Errorf("Doubt(%s) = %q, %v; want %q", selector, got, err, want)
+		got := layout.Doubt(condition)
+		assert.NoError(t, err, selector)
+		if want == "" {
+			assert.Empty(t, got, "Doubt(%s)", selector)
+		} else {
+			assert.Contains(t, got, want, "Doubt(%s)", selector)
 		}
 	}
 }

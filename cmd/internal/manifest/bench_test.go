@@ -50,7 +50,7 @@ func BenchmarkRead(b *testing.B) {
 			for b.Loop() {
 				docs, err := Read(&cli.Env{}, []string{filepath.Join(dir, name)}, Limits{})
 				if err != nil || len(docs) != count {
-					b.Fatal(len(docs), err)
+					b.Fatalf("Read() = %d documents, %v; want %d", len(docs), err, count)
 				}
 			}
 			b.ReportMetric(float64(count), "documents")

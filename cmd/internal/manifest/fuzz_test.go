@@ -11,6 +11,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -98,7 +100,7 @@ func wantTheSame(t *testing.T, doc []byte) {
 
 	var other yaml.Node
 	if err := yaml.Unmarshal(text, &other); err != nil {
-		t.Errorf("%q: %v", text, err)
+		t.Errorf("yaml.Unmarshal(%q) = %v, want no error", text, err)
 	}
 	wantNoOldWords(t, &other)
 }
@@ -120,9 +122,9 @@ func wantNoOldWords(t *testing.T, n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode && n.Style == 0 && n.ShortTag() == "!!str" {
 		first := strings.ContainsAny(n.Value[:min(1, len(n.Value))], "+-.=~<") || oldNumber.MatchString(n.Value)
 		word := strings.Contains(" y n yes no on off true false null ", " "+strings.ToLower(n.Value)+" ")
-		if n.Value == "" || first || word {
-			t.Errorf("%q stands without quotes", n.Value)
-		}
+		assert.NotEmpty(t, n.Value, "an empty string needs quotes")
+		assert.False(t, first, "%q needs quotes: it starts like a number or a special value", n.Value)
+		assert.False(t, word, "%q needs quotes: it is a keyword", n.Value)
 	}
 	for _, part := range n.Content {
 		wantNoOldWords(t, part)
@@ -138,7 +140,7 @@ func sameJSON(t *testing.T, a, b []byte) bool {
 		dec := json.NewDecoder(bytes.NewReader(doc))
 		dec.UseNumber()
 		if err := dec.Decode(&values[i]); err != nil {
-			t.Fatalf("%q: %v", doc, err)
+			t.Fatalf("cannot decode %q: %v", doc, err)
 		}
 	}
 	return reflect.DeepEqual(values[0], values[1])
@@ -162,12 +164,15 @@ func FuzzDocuments(f *testing.F) {
 		docs, faults := file.documents()
 		for _, fault := range faults {
 			printed := fault.String()
-			if fault.Message == "" || strings.ContainsRune(printed, '\x00') {
-				t.Fatalf("%q: %q", src, printed)
-			}
+			require.NotEmpty(t, fault.Message, "source %q", src)
+			require.NotContains(t, printed, "\x00", "source %q", src)
 			maybeSecret := fault.Excerpt == nil && strings.HasPrefix(fault.Message, "the document ") // a bare value is not quoted
-			if fault.Line > 0 && (fault.Column < 1 || fault.Line > bytes.Count(src, []byte("\n"))+1 || (!maybeSecret && fault.Excerpt() == "")) {
-				t.Fatalf("%q: no place: %s", src, printed)
+			if fault.Line > 0 {
+				require.Positive(t, fault.Column, "source %q: %s", src, printed)
+				require.LessOrEqual(t, fault.Line, bytes.Count(src, []byte("\n"))+1, "source %q: %s", src, printed)
+				if !maybeSecret {
+					require.NotEmpty(t, fault.Excerpt(), "no excerpt of %q: %s", src, printed)
+				}
 			}
 		}
 

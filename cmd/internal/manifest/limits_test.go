@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/growth"
@@ -61,9 +64,10 @@ func TestParseAcceptsOrdinaryAliasesAndTags(t *testing.T) {
 	text := "%TAG !y! tag:yaml.org,2002:\n---\n- &base {kind: scope, name: !y!str 1, description: " + strings.Repeat("x", 1000) + "}\n" +
 		numbered(4000, "- {<<: *base, name: s%d}\n")
 	docs, err := Parse("body", []byte(text))
-	if err != nil || len(docs) != 4001 || docs[0].Ref.Name != "1" || docs[4000].Ref.Name != "s3999" {
-		t.Errorf("%d documents, %v", len(docs), err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, 4001, len(docs), "documents")
+	assert.Equal(t, "1", docs[0].Ref.Name)
+	assert.Equal(t, "s3999", docs[4000].Ref.Name)
 }
 
 func TestValuesThatExpandTooMuchAreRejected(t *testing.T) {
@@ -102,8 +106,10 @@ func TestSecretFilesThatExpandTooMuchAreRejected(t *testing.T) {
 	for references, rejected := range map[int]bool{8: false, 9: true} {
 		settings := "{" + numbered(references, `"k%d":{"secret_file":"`+path+`"},`) + `"a":1}`
 		_, err := ReadSettingSecret(&cli.Env{}, json.RawMessage(settings))
-		if (err != nil) != rejected || rejected && !strings.Contains(err.Error(), "exceed 64 KiB") {
-			t.Errorf("%d references: %v", references, err)
+		if rejected {
+			assert.ErrorContains(t, err, "exceed 64 KiB", "%d references", references)
+		} else {
+			assert.NoError(t, err, "%d references", references)
 		}
 	}
 }
@@ -114,8 +120,8 @@ func TestErrorsOfOneDocumentAreCapped(t *testing.T) {
 	_, _, missing := filled(t, `{"a":"`+numbered(1000, "${B%d}")+`"}`, "A: 1")
 	for _, err := range []error{aliased, unclosed, missing} {
 		var list *cli.FaultList
-		if !errors.As(err, &list) || len(list.Faults) != maxErrors+1 || list.Faults[maxErrors].Message != "stopped after 100 errors" {
-			t.Errorf("got %v", err)
+		if assert.ErrorAs(t, err, &list) && assert.Len(t, list.Faults, maxErrors+1) {
+			assert.Equal(t, "stopped after 100 errors", list.Faults[maxErrors].Message)
 		}
 	}
 }

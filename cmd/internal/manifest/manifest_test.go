@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/tempdir"
@@ -123,9 +126,9 @@ func TestReadFindsManifestsInADirectory(t *testing.T) {
 	}
 
 	docs, err = Read(&cli.Env{}, []string{filepath.Join(dir, "tenants"), filepath.Join(dir, "all.jsonl")}, Limits{})
-	if err != nil || len(docs) != 5 || docs[4].Where() != filepath.Join(dir, "all.jsonl")+", document 2" {
-		t.Errorf("of two: %q, %v", documents(docs), err)
-	}
+	require.NoError(t, err)
+	require.Len(t, documents(docs), 5)
+	assert.Equal(t, filepath.Join(dir, "all.jsonl")+", document 2", docs[4].Where())
 }
 
 // Links must be followed, because "apply --prune" deletes the objects of skipped
@@ -168,9 +171,9 @@ func TestReadReportsSkippedManifests(t *testing.T) {
 	var notes strings.Builder
 	docs, err := Read(&cli.Env{Err: &notes}, []string{dir}, Limits{})
 	want := "skipped .d.yaml, .off, a.yaml.txt, b.yaml.bak, c.json5 and 1 more (in a directory, only non-hidden files ending in .yaml, .yml, .json, .jsonl are read)\n"
-	if got := strings.ReplaceAll(notes.String(), dir+"/", ""); len(docs) != 1 || err != nil || got != want {
-		t.Errorf("%d documents, %v\n%s", len(docs), err, got)
-	}
+	assert.NoError(t, err)
+	assert.Len(t, docs, 1)
+	assert.Equal(t, want, strings.ReplaceAll(notes.String(), dir+"/", ""))
 
 	if err := os.Symlink("/dev/null", filepath.Join(dir, "web.yaml")); err != nil {
 		t.Fatal(err)
@@ -248,8 +251,10 @@ func TestReadEnforcesSizeAndCountLimits(t *testing.T) {
 		{Limits{Documents: 3, Bytes: 28}, ""},
 	} {
 		_, err := Read(&cli.Env{}, []string{dir}, c.limits)
-		if c.want == "" && err != nil || c.want != "" && report(err) != c.want {
-			t.Errorf("%+v: %v", c.limits, err)
+		if c.want == "" {
+			assert.NoError(t, err, "%+v", c.limits)
+		} else {
+			assert.Equal(t, c.want, report(err), "%+v", c.limits)
 		}
 	}
 }
@@ -264,9 +269,7 @@ func TestReadRejectsAliasBombs(t *testing.T) {
 	}
 	for _, text := range []string{bomb, merges} {
 		_, err := Read(&cli.Env{In: strings.NewReader(text)}, []string{"-"}, Limits{})
-		if err == nil || !strings.Contains(err.Error(), "the aliases expand to more than") {
-			t.Errorf("%v", err)
-		}
+		assert.ErrorContains(t, err, "the aliases expand to more than")
 	}
 }
 
@@ -318,9 +321,8 @@ func TestOnlyTheFirstTwentyErrorsArePrinted(t *testing.T) {
 	}
 	_, err := Read(&cli.Env{In: strings.NewReader(text.String())}, []string{"-"}, Limits{})
 	got := report(err)
-	if strings.Count(got, "already defined") != 20 || !strings.HasSuffix(got, "\nand 5 more errors\n") {
-		t.Error(got)
-	}
+	assert.Equal(t, 20, strings.Count(got, "already defined"), got)
+	assert.Regexp(t, `\nand 5 more errors\n$`, got)
 	var list *cli.FaultList
 	if !errors.As(err, &list) || len(list.Faults) != 25 {
 		t.Errorf("a program gets %v", err)

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
@@ -18,17 +21,18 @@ func TestClientSecretIsReadFromAFileOrVariable(t *testing.T) {
 	})
 	env := &cli.Env{Getenv: func(name string) string { return map[string]string{"SHOP_SECRET": "from outside"}[name] }}
 	docs, err := Read(env, []string{dir + "/clients"}, Limits{})
-	if err != nil || len(docs) != 2 {
-		t.Fatal(docs, report(err))
+	if err != nil {
+		t.Fatal(report(err))
 	}
+	require.Len(t, docs, 2)
 	for i, want := range []struct{ doc, secret string }{
 		{`{"client_id":"shop"}`, "from outside"},
 		{`{"client_id":"web","enabled":true}`, "correct horse battery"},
 	} {
 		secret, err := docs[i].Secret.Read(env)
-		if err != nil || secret != want.secret || string(docs[i].JSON) != want.doc {
-			t.Errorf("got %q, %v of %s", secret, err, docs[i].JSON)
-		}
+		assert.NoError(t, err, want.doc)
+		assert.Equal(t, want.secret, secret, want.doc)
+		assert.Equal(t, want.doc, string(docs[i].JSON))
 	}
 
 	for _, c := range []struct {
@@ -40,9 +44,9 @@ func TestClientSecretIsReadFromAFileOrVariable(t *testing.T) {
 		{Secret{File: dir + "/none"}, dir + "/none: no such file or directory"},
 		{Secret{Env: "NONE"}, "environment variable NONE is empty or not set; it must contain the client secret"},
 	} {
-		if got, err := c.secret.Read(env); err == nil || err.Error() != c.want || got != "" {
-			t.Errorf("%v: %q, %v", &c.secret, got, err)
-		}
+		got, err := c.secret.Read(env)
+		assert.EqualError(t, err, c.want)
+		assert.Empty(t, got, c.want)
 	}
 }
 
@@ -52,9 +56,9 @@ func TestSecretPathOnStdinIsRelativeToTheWorkingDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(report(err))
 	}
-	if secret, err := docs[0].Secret.Read(&cli.Env{In: strings.NewReader("from stdin")}); err != nil || secret != "correct horse battery" {
-		t.Errorf("%q, %v", secret, err)
-	}
+	secret, err := docs[0].Secret.Read(&cli.Env{In: strings.NewReader("from stdin")})
+	require.NoError(t, err)
+	assert.Equal(t, "correct horse battery", secret)
 }
 
 // Error messages must not reveal a secret, however it is written and whatever syntax
@@ -107,9 +111,7 @@ func TestPlaintextSecretIsRejectedAndNeverShown(t *testing.T) {
 >  2 | client_secret: [hidden]
                       ^
 `
-	if got := report(err); got != want {
-		t.Error(got)
-	}
+	assert.Equal(t, want, report(err))
 }
 
 func TestErrorExcerptCaretPointsAtTheColumn(t *testing.T) {
@@ -125,9 +127,9 @@ func TestErrorExcerptCaretPointsAtTheColumn(t *testing.T) {
 	} {
 		lines := strings.Split((&source{text: []byte("kind: scope\n" + c.line)}).excerpt(position{2, c.column}), "\n")
 		at := strings.Index(lines[1], "^")
-		if got := string([]rune(lines[0])[at:][:1]); got != c.want || len(lines[0]) > 400 {
-			t.Errorf("%s\n%s", lines[0], lines[1])
-		}
+		got := string([]rune(lines[0])[at:][:1])
+		assert.Equal(t, c.want, got, "the character above the caret in\n%s\n%s", lines[0], lines[1])
+		assert.LessOrEqual(t, len(lines[0]), 400, "length of %q", lines[0])
 	}
 }
 

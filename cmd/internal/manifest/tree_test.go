@@ -3,9 +3,10 @@ package manifest
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -44,11 +45,12 @@ func TestExportTreeLeavesAnEquivalentFileUnchanged(t *testing.T) {
 			return c.same
 		})
 		got, readErr := os.ReadFile(path)
-		if err != nil || readErr != nil || changed != c.changed || string(got) != c.want {
-			t.Errorf("changed %t, %v, %v:\n%s", changed, err, readErr, got)
-		}
-		if want := `{"client_name":"Shop","kind":"client"}`; asked != want && (c.same || c.changed) {
-			t.Errorf("asked about %q", asked)
+		assert.NoError(t, err)
+		assert.NoError(t, readErr)
+		assert.Equal(t, c.changed, changed, "changed")
+		assert.Equal(t, c.want, string(got))
+		if c.same || c.changed {
+			assert.Equal(t, `{"client_name":"Shop","kind":"client"}`, asked, "the document that was compared")
 		}
 	}
 }
@@ -61,9 +63,10 @@ func TestExportTreeKeepsTheSecretReferenceInAFile(t *testing.T) {
 	} {
 		dir := files(t, map[string]string{"tenants/acme/clients/web.yaml": "client_secret: {file: ../web.secret}\n"})
 		_, err := put(&Tree{Dir: dir}, ref, `{"token_endpoint_auth_method":"`+method+`"}`, never)
-		if got, readErr := os.ReadFile(dir + "/tenants/acme/clients/web.yaml"); err != nil || readErr != nil || string(got) != want {
-			t.Errorf("%v, %v\n%s", err, readErr, got)
-		}
+		got, readErr := os.ReadFile(dir + "/tenants/acme/clients/web.yaml")
+		assert.NoError(t, err, method)
+		assert.NoError(t, readErr, method)
+		assert.Equal(t, want, string(got), method)
 	}
 }
 
@@ -78,9 +81,8 @@ func TestOnlyObjectManifestsCountAsStrayFiles(t *testing.T) {
 	for i := range strays {
 		strays[i] = strings.TrimPrefix(strays[i], dir+"/tenants/acme/")
 	}
-	if err != nil || !slices.Equal(strays, want) {
-		t.Errorf("%q, %v", strays, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, want, strays)
 
 	if err := tree.Remove(filepath.Join(dir, "tenants/acme/scopes/a%3Ab.yaml")); err != nil {
 		t.Error(err)

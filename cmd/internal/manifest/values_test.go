@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -61,9 +64,11 @@ func TestPlaceholdersAreFilled(t *testing.T) {
 		}
 	}
 
-	if got, notes, err := filled(t, "a: ${A}${B}", "A: 1\nB: 2\nOLD: 3", "B: 4"); got != `{"a":"14"}` || err != nil || strings.Count(notes, "\n") != 1 || !strings.Contains(notes, "no manifest uses OLD") {
-		t.Errorf("a later file does not win: %s, %v, notes %q", got, err, notes)
-	}
+	got, notes, err := filled(t, "a: ${A}${B}", "A: 1\nB: 2\nOLD: 3", "B: 4")
+	require.NoError(t, err)
+	assert.Equal(t, `{"a":"14"}`, got, "a later file takes precedence")
+	assert.Equal(t, 1, strings.Count(notes, "\n"), "lines in %q", notes)
+	assert.Contains(t, notes, "no manifest uses OLD")
 	if got, _, err := filled(t, "a: [ '${A}', ${B} ]\nb: $${C}"); got != `{"a":["${A}","${B}"],"b":"$${C}"}` || err != nil {
 		t.Errorf("without values: %s, %v", got, err)
 	}
@@ -85,8 +90,10 @@ func TestPlaceholderErrorsHaveFilePositions(t *testing.T) {
 		{"a: 1", "X: [", "values.yaml:1:"},
 	} {
 		_, _, err := filled(t, c.manifest, c.values)
-		if stderr := report(err); !strings.Contains(stderr, c.want) || strings.Contains(stderr, "looks like") && strings.Contains(stderr, "cpctl: hunter2") {
-			t.Errorf("%s with %s\ngot  %s\nwant %s", c.manifest, c.values, stderr, c.want)
+		stderr := report(err)
+		assert.Contains(t, stderr, c.want, "%s with %s", c.manifest, c.values)
+		if strings.Contains(stderr, "looks like") {
+			assert.NotContains(t, stderr, "cpctl: hunter2", "%s with %s", c.manifest, c.values)
 		}
 	}
 }
@@ -138,8 +145,8 @@ func checkFilling(t *testing.T, before, text, behind string) {
 	f := &expander{values: v}
 	got := f.text(before)
 	wrong := f.errs
-	if len(wrong) == 0 && !strings.Contains(before, "${") && got != before {
-		t.Fatalf("%q becomes %q", before, got)
+	if len(wrong) == 0 && !strings.Contains(before, "${") {
+		require.Equal(t, before, got, "a text without variables must not change")
 	}
 }
 
@@ -205,8 +212,7 @@ func TestValuesFileWithAnInvalidClusterKeywordIsRejected(t *testing.T) {
 		"$clutser: a":              "only $cluster starts with $",
 		"$cluster: a\n$cluster: b": "defined twice",
 	} {
-		if _, _, err := filled(t, "a: 1", values); !strings.Contains(report(err), want) {
-			t.Errorf("%q: %s", values, report(err))
-		}
+		_, _, err := filled(t, "a: 1", values)
+		assert.Contains(t, report(err), want, "values %q", values)
 	}
 }

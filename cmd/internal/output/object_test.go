@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -64,8 +65,9 @@ func membersByToken(doc []byte) (all []Member, valid bool) {
 func TestTextAcceptsOnlyCompleteJSONStrings(t *testing.T) {
 	for value, want := range map[string]string{`"a b"`: "a b", `"\u00e9\n"`: "é\n", `""`: "", `"`: "-", `"a`: "-", `a"`: "-", `"\"`: "-", `1`: "-", ``: "-"} {
 		got, isText := Text(json.RawMessage(value))
-		if isText != (want != "-") || isText && got != want {
-			t.Errorf("%s is %q (a text: %t), want %q", value, got, isText, want)
+		assert.Equal(t, want != "-", isText, "whether %s is a string", value)
+		if isText {
+			assert.Equal(t, want, got, "Text(%s)", value)
 		}
 	}
 }

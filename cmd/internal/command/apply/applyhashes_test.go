@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -45,9 +48,8 @@ func manySecrets(t *testing.T, clients int) (w *clitest.World, file string) {
 // Computing thousands of slow hashes in one request would exceed the request timeout.
 func TestApplyHashesSecretsInBatches(t *testing.T) {
 	w, file := manySecrets(t, 2*secretsAtOnce+20)
-	if r := w.Run("apply", "-f", file); r.Code != 0 {
-		t.Fatalf("%+v", r)
-	}
+	r := w.Run("apply", "-f", file)
+	require.Equal(t, 0, r.Code, r.Err)
 	var steps []string
 	for i, a := range w.Applies {
 		steps = append(steps, fmt.Sprintf("%d dry=%v hash=%v", w.Sizes[i], a.DryRun, a.HashSecrets))
@@ -107,10 +109,9 @@ func TestApplyShrinksBatchesForASlowLeader(t *testing.T) {
 			leader := &slowLeader{Fake: w.Fake, limit: c.limit, hashed: map[string]bool{}}
 			dial := func(env *cli.Env) { env.Dial = func(rpc.Options) cli.Cluster { return leader } }
 			r := w.With(dial, append([]string{"apply", "-f", file}, c.flags...)...)
-			if r.Code != c.exit || len(leader.hashed) != c.hashed || leader.timeouts != c.timeouts {
-				t.Errorf("exit %d after %d hashes and %d timeouts, want %d, %d and %d\n%s",
-					r.Code, len(leader.hashed), leader.timeouts, c.exit, c.hashed, c.timeouts, r.Err)
-			}
+			assert.Equal(t, c.exit, r.Code, r.Err)
+			assert.Equal(t, c.hashed, len(leader.hashed), "hashes")
+			assert.Equal(t, c.timeouts, leader.timeouts, "timeouts")
 		})
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
@@ -27,9 +29,8 @@ func TestExportToADirectoryFetchesOnlyTheLabeledObjects(t *testing.T) {
 	export := func(team string) (unfiltered bool) {
 		t.Helper()
 		w.States = nil
-		if r := w.Run("export", "-l", "team="+team, "--out", dir, "--prune"); r.Code != 0 {
-			t.Fatalf("%+v", r)
-		}
+		r := w.Run("export", "-l", "team="+team, "--out", dir, "--prune")
+		require.Equal(t, 0, r.Code, r.Err)
 		return slices.ContainsFunc(w.States, func(req cluster.StateRequest) bool { return req.Labels == nil })
 	}
 	wantFiles := func(want ...string) {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/plan"
 )
@@ -22,9 +24,10 @@ func TestLintGroupsFindingsOnATerminal(t *testing.T) {
 	}
 	w.Terminal, w.Columns = true, 80
 	r := w.Run("lint", "-f", file, "--exit-code")
-	if r.Code != 20 || strings.Count(r.Out, "Set require_pkce") != 1 || !strings.Contains(r.Out, "(12 findings)") || !strings.Contains(r.Out, "and 2 more") {
-		t.Errorf("on a terminal: %+v", r)
-	}
+	assert.Equal(t, 20, r.Code, r.Err)
+	assert.Equal(t, 1, strings.Count(r.Out, "Set require_pkce"), "a terminal shows the advice once:\n%s", r.Out)
+	assert.Contains(t, r.Out, "(12 findings)")
+	assert.Contains(t, r.Out, "and 2 more")
 	if r := w.Run("lint", "-f", file, "-o", "wide"); !strings.Contains(r.Out, "client/acme/app11") {
 		t.Errorf("-o wide: %+v", r)
 	}
@@ -60,13 +63,13 @@ func TestApplySummarizesManyChangesOnATerminal(t *testing.T) {
 		t.Errorf("in a pipe: %+v", r)
 	}
 	w.Terminal, w.Columns = true, 80
-	if r := w.Run("apply", "-f", file); strings.Contains(r.Out, "client/") || !strings.Contains(r.Out, "client     101         0         0         0\n") || !strings.Contains(r.Out, "101 added") {
-		t.Errorf("on a terminal: %+v", r)
-	}
+	r := w.Run("apply", "-f", file)
+	assert.NotContains(t, r.Out, "client/", "on a terminal")
+	assert.Contains(t, r.Out, "client     101         0         0         0\n")
+	assert.Contains(t, r.Out, "101 added")
 	for _, args := range [][]string{{"apply", "-o", "wide"}, {"diff"}} {
-		if r := w.Run(append(args, "-f", file)...); strings.Count(r.Out, "+ client/") != 101 {
-			t.Errorf("%s: %+v", args, r)
-		}
+		r := w.Run(append(args, "-f", file)...)
+		assert.Equal(t, 101, strings.Count(r.Out, "+ client/"), "clients listed by %s: %+v", args, r)
 	}
 }
 
@@ -78,9 +81,9 @@ func TestStrictDiffFailsIfDriftWasNotChecked(t *testing.T) {
 		t.Errorf("without --strict: %+v", r)
 	}
 	r := w.Run("diff", "-f", file, "--exit-code", "--strict")
-	if r.Code != 8 || r.Out != "" || !strings.Contains(r.Err, "cannot check for drift") {
-		t.Errorf("with --strict: %+v", r)
-	}
+	assert.Equal(t, 8, r.Code, "with --strict")
+	assert.Empty(t, r.Out)
+	assert.Contains(t, r.Err, "cannot check for drift")
 }
 
 func TestLintLocatesAValueOfTheWrongType(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
@@ -35,9 +37,8 @@ func TestArchiveIsVerifiedWhileItIsWritten(t *testing.T) {
 	whole := func(when string, r *growingArchive) {
 		t.Helper()
 		c, err := r.verified()
-		if err != nil || c.Size != int64(len(good)) {
-			t.Fatalf("%s: %+v, %v", when, c, err)
-		}
+		require.NoError(t, err, when)
+		require.Equal(t, int64(len(good)), c.Size, when)
 		r.abandon() // has no effect after verification
 	}
 	for _, step := range []int{1, 100, len(good)} {

@@ -1,12 +1,13 @@
 package archive
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -43,9 +44,9 @@ func TestSnapshotSave(t *testing.T) {
 	t.Run("not to a terminal", func(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Terminal = true
-		if r := w.Run("snapshot", "save", "-"); r.Code != 2 || r.Out != "" {
-			t.Errorf("%+v", r)
-		}
+		r := w.Run("snapshot", "save", "-")
+		assert.Equal(t, 2, r.Code, r.Err)
+		assert.Empty(t, r.Out)
 	})
 	t.Run("a damaged download keeps the old file", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "b.tgz")
@@ -54,9 +55,10 @@ func TestSnapshotSave(t *testing.T) {
 		}
 		w := clitest.NewWorld()
 		w.Fake.Archive = good[:len(good)-1]
-		if r := w.Run("snapshot", "save", path); r.Code != 11 || r.Out != "" || !strings.Contains(r.Err, "is incomplete or damaged") {
-			t.Errorf("%+v", r)
-		}
+		r := w.Run("snapshot", "save", path)
+		assert.Equal(t, 11, r.Code, r.Err)
+		assert.Empty(t, r.Out)
+		assert.Contains(t, r.Err, "is incomplete or damaged")
 		clitest.WantFile(t, path, "old")
 	})
 	t.Run("no leader: no file", func(t *testing.T) {
@@ -82,9 +84,8 @@ func TestSnapshotSave(t *testing.T) {
 	t.Run("to a device", func(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Fake.Archive = good
-		if r := w.Run("snapshot", "save", os.DevNull); r.Code != 0 {
-			t.Errorf("%+v", r)
-		}
+		r := w.Run("snapshot", "save", os.DevNull)
+		assert.Equal(t, 0, r.Code, r.Err)
 		if st, err := os.Stat(os.DevNull); err != nil || st.Mode().IsRegular() {
 			t.Errorf("the device is gone: %v, %v", st, err)
 		}
@@ -110,9 +111,10 @@ func TestSnapshotInspect(t *testing.T) {
 	for _, verb := range []string{"inspect", "verify"} {
 		w := clitest.NewWorld()
 		w.Stdin = "a text file"
-		if r := w.Run("snapshot", verb, "-"); r.Code != 11 || r.Out != "" || !strings.HasPrefix(r.Err, "cpctl: -: not a cpctl archive\n") {
-			t.Errorf("%s of a text file: %+v", verb, r)
-		}
+		r := w.Run("snapshot", verb, "-")
+		assert.Equal(t, 11, r.Code, verb)
+		assert.Empty(t, r.Out, verb)
+		assert.Regexp(t, `^cpctl: -: not a cpctl archive\n`, r.Err, verb)
 	}
 }
 
@@ -126,22 +128,23 @@ func TestRestore(t *testing.T) {
 	const counts = "          BEFORE   AFTER\ntenants        1      12\nclients        3    1904\nscopes         0       0\nkeys           0       0\n"
 	w := clitest.NewWorld()
 	w.Run("restore", path, "-y", "--request-id", "r1").Want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)
-	if !bytes.Equal(w.Restored, good) || w.LastRestore.RequestID != "r1" || w.LastRestore.DryRun {
-		t.Errorf("sent %d bytes, %+v", len(w.Restored), w.LastRestore)
-	}
+	assert.Equal(t, good, w.Restored)
+	assert.Equal(t, "r1", w.LastRestore.RequestID)
+	assert.False(t, w.LastRestore.DryRun, "DryRun")
 	w.Run("snapshot", "restore", path, "--dry-run").Want(t, 0,
 		"+ client/acme/web\n- scope/acme/admin\n"+path+" would be restored: 1 added, 0 changed, 1 removed (dry run)\n"+counts,
 		"the archive was compared with revision 4711; to restore only if the state has not changed since, pass --expect-revision 4711\n"+label)
-	if !w.LastRestore.DryRun || w.LastRestore.RequestID == "" || w.LastRestore.ExpectRevision != nil {
-		t.Errorf("%+v", w.LastRestore)
-	}
+	assert.True(t, w.LastRestore.DryRun, "DryRun")
+	assert.NotEmpty(t, w.LastRestore.RequestID, "RequestID")
+	assert.Nil(t, w.LastRestore.ExpectRevision, "ExpectRevision")
 	w.RestoreAnswer = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true, SideEffects: clitest.Checked}
 	w.Run("restore", path, "-y").Want(t, 0, path+" unchanged: the state already matches the archive\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
 	w.RestoreAnswer = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true, SideEffects: clitest.Checked}
 	w.Run("restore", path, "-y").Want(t, 0, path+" was already restored by an earlier attempt, at revision 4711: 7 objects changed\n", label)
-	if r := w.Run("restore", path, "-y", "-o", "json"); strings.Contains(r.Out, "before") || strings.Contains(r.Out, "added") || !strings.Contains(r.Out, `"changed_total": 7`) {
-		t.Errorf("what an earlier attempt did: %s", r.Out)
-	}
+	replayed := w.Run("restore", path, "-y", "-o", "json").Out // of an earlier attempt, only the total is known
+	assert.NotContains(t, replayed, "before")
+	assert.NotContains(t, replayed, "added")
+	assert.Contains(t, replayed, `"changed_total": 7`)
 	w.RestoreAnswer = nil
 	for _, n := range []uint64{0, 4711} {
 		w.Run("restore", path, "-y", "--expect-revision", fmt.Sprint(n)).Want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)

@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -222,9 +225,9 @@ func TestAuditAcceptsCommonTimeFormats(t *testing.T) {
 		"9999999999":                {time.Unix(9999999999, 0), time.Unix(9999999999, 0)},
 	} {
 		from, to, err := cli.ParseTime("since", s, now)
-		if err != nil || !from.Equal(want[0]) || !to.Equal(want[1]) {
-			t.Errorf("%s: %s to %s, %v, want %s to %s", s, from, to, err, want[0], want[1])
-		}
+		assert.NoError(t, err, s)
+		assert.True(t, from.Equal(want[0]), "%s starts at %s, want %s", s, from, want[0])
+		assert.True(t, to.Equal(want[1]), "%s ends at %s, want %s", s, to, want[1])
 	}
 }
 
@@ -284,9 +287,9 @@ func TestAuditFollowRunsUntilInterrupted(t *testing.T) {
 		return r, nil
 	}
 	r := w.Run("audit", "--follow", "-o", "json")
-	if got := strings.Split(strings.TrimSpace(r.Out), "\n"); r.Code != 130 || len(got) != 2 || !slices.Contains(got, one[2]) || !slices.Contains(got, two[1]) {
-		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
-	}
+	got := strings.Split(strings.TrimSpace(r.Out), "\n")
+	assert.Equal(t, 130, r.Code, r.Err)
+	assert.ElementsMatch(t, []string{one[2], two[1]}, got)
 	if strings.Count(r.Err, `cannot read the audit log of node "n2"`) != 1 {
 		t.Errorf("stderr: %q", r.Err)
 	}
@@ -362,9 +365,12 @@ func TestAuditVerifyNamesTheNodeWithABrokenHashChain(t *testing.T) {
 			audit.Report
 		}
 	}
-	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "audit_check" || len(doc.Logs) != 3 || doc.Logs[2].Fault.Line != 5 || doc.Logs[0].Fault != nil {
-		t.Errorf("got %v, %s", err, r.Out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), r.Out)
+	assert.Equal(t, "audit_check", doc.Kind)
+	require.Len(t, doc.Logs, 3)
+	assert.Nil(t, doc.Logs[0].Fault)
+	require.NotNil(t, doc.Logs[2].Fault)
+	assert.Equal(t, 5, doc.Logs[2].Fault.Line)
 }
 
 func TestAuditVerifyChecksFilesWithoutANode(t *testing.T) {
@@ -428,10 +434,9 @@ func TestAuditStopOnWarningReportsSilentMembers(t *testing.T) {
 
 		w.Env["CPCTL_STOP_ON_WARNING"] = "true"
 		r := w.Run(args...)
-		namesBoth := strings.Contains(strings.ReplaceAll(r.Err, `\"`, `"`), `records of node "n2" and node "n3"`)
-		if r.Code != 10 || r.Out != lenient.Out || !namesBoth {
-			t.Errorf("%s = %+v, want the same records, and exit code 10 for n2 and n3", line, r)
-		}
+		assert.Equal(t, 10, r.Code, line)
+		assert.Equal(t, lenient.Out, r.Out, line)
+		assert.Contains(t, strings.ReplaceAll(r.Err, `\"`, `"`), `records of node "n2" and node "n3"`, line)
 
 		withMembers(w, "id-1")
 		w.Run(args...).Want(t, 0, lenient.Out, "")

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/internal/activity/history"
@@ -24,8 +26,9 @@ func TestUndoRejectsAConcurrentChange(t *testing.T) {
 		w.Applied.Updated = 1
 		w.Applied.Objects = []plan.Object{{Action: plan.Update, Name: "client/acme/web", Revision: c.revision}}
 		r := w.Run("undo", "7", "--yes")
-		if r.Code != c.exit || c.exit != 0 && !strings.Contains(r.Err, "client/acme/web was modified concurrently, at revision 8") {
-			t.Errorf("at revision %d: exit %d, want %d: %s", c.revision, r.Code, c.exit, r.Err)
+		assert.Equal(t, c.exit, r.Code, "at revision %d: %s", c.revision, r.Err)
+		if c.exit != 0 {
+			assert.Contains(t, r.Err, "client/acme/web was modified concurrently, at revision 8")
 		}
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -43,14 +46,15 @@ func TestBench(t *testing.T) {
 	w, there := benchWorld(func(*mutation.Request) error { return nil })
 	r := w.Run("bench", "--clients", "1,4", "--count", "20", "-o", "json")
 	var doc benchDoc
-	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || r.Code != 0 {
-		t.Fatalf("%v, %+v", err, r)
-	}
+	require.Equal(t, 0, r.Code, r.Err)
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), r.Out)
 	var got []string
 	for _, run := range doc.Runs {
-		if run.Count != 20 || run.Errors != 0 || run.PerSecond <= 0 || run.P50MS > run.P99MS || run.P99MS > run.MaxMS {
-			t.Errorf("%+v", run)
-		}
+		assert.Equal(t, 20, run.Count, "Count of %+v", run)
+		assert.Zero(t, run.Errors, "Errors of %+v", run)
+		assert.Positive(t, run.PerSecond, "PerSecond of %+v", run)
+		assert.LessOrEqual(t, run.P50MS, run.P99MS, "P50MS of %+v", run)
+		assert.LessOrEqual(t, run.P99MS, run.MaxMS, "P99MS of %+v", run)
 		got = append(got, run.Operation+" "+strings.Repeat("x", run.Clients))
 	}
 	if want := "write x,read x,write xxxx,read xxxx"; strings.Join(got, ",") != want {
@@ -75,9 +79,9 @@ func TestBenchCountsErrors(t *testing.T) {
 		return nil
 	})
 	r := w.Run("bench", "--clients", "2", "--count", "8")
-	if r.Code != 8 || !strings.HasPrefix(r.Err, "cpctl: 4 requests failed; first error: quota\n") { // two writes fail, and so do the reads of those clients
-		t.Errorf("%+v", r)
-	}
+	assert.Equal(t, 8, r.Code, r.Err)
+	// Two writes fail, and so do the reads of those clients.
+	assert.Regexp(t, `^cpctl: 4 requests failed; first error: quota\n`, r.Err)
 	if !strings.Contains(r.Out, "write             2       8        2") || there() {
 		t.Errorf("left behind: %v\n%s", there(), r.Out)
 	}

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -48,9 +51,8 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 	})
 	t.Run("in JSON", func(t *testing.T) {
 		r := withSecret().Run(append(create, "-o", "json")...)
-		if !strings.Contains(r.Out, `"client_secret": "cps_SECRET"`) || r.Err != "" {
-			t.Errorf("%+v", r)
-		}
+		assert.Contains(t, r.Out, `"client_secret": "cps_SECRET"`)
+		assert.Empty(t, r.Err)
 	})
 	t.Run("not as a name", func(t *testing.T) {
 		withSecret().Run(append(create, "-o", "name", "-q")...).Want(t, 0, "client/acme/web\n",
@@ -65,9 +67,8 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := withSecret().Run(append(create, "-o", "json", "--secret-out", path)...)
-		if r.Code != 0 || strings.Contains(r.Out+r.Err, "SECRET") {
-			t.Errorf("%+v", r)
-		}
+		assert.Equal(t, 0, r.Code, r.Err)
+		assert.NotContains(t, r.Out+r.Err, "SECRET")
 		clitest.WantFile(t, path, "cps_SECRET\n")
 	})
 	t.Run("no file without a secret", func(t *testing.T) {
@@ -86,9 +87,9 @@ func TestSecretLostWithinOneCommandIsAnError(t *testing.T) {
 	}
 	r := w.Run("client", "secret", "rotate", "acme/batch", "--secret-out", "-")
 	// This cluster has no history, so the advice must not guess which secret to revoke.
-	if r.Code != 1 || r.Out != "" || !strings.HasSuffix(r.Err, "replace it:\n  cpctl client secret rotate client/acme/batch --secret-out -\n") {
-		t.Errorf("%+v", r)
-	}
+	assert.Regexp(t, `replace it:\n  cpctl client secret rotate client/acme/batch --secret-out -\n$`, r.Err)
+	assert.Equal(t, 1, r.Code, r.Err)
+	assert.Empty(t, r.Out)
 }
 
 func TestImportedSecret(t *testing.T) {
@@ -112,9 +113,10 @@ func TestImportedSecret(t *testing.T) {
 				r.Want(t, 2, "", tt.err)
 				return
 			}
-			if r.Code != 0 || w.Requests[0].Secret == nil || *w.Requests[0].Secret != tt.want || strings.Contains(r.Out+r.Err, "s3cret") {
-				t.Errorf("%+v, request %+v", r, w.Requests)
-			}
+			require.Equal(t, 0, r.Code, r.Err)
+			require.NotNil(t, w.Requests[0].Secret)
+			assert.Equal(t, tt.want, *w.Requests[0].Secret)
+			assert.NotContains(t, r.Out+r.Err, "s3cret")
 		})
 	}
 }
@@ -131,7 +133,8 @@ func TestSecretIdentifyReportsAnIncompleteSearch(t *testing.T) {
 			Matches: []cluster.SecretMatch{{Tenant: "acme", ClientID: "batch", ID: "s1", State: "active"}}}, nil
 	}
 	r := w.Run("client", "secret", "identify")
-	if r.Code == 0 || r.Code == 3 || !strings.Contains(r.Out, "client/acme/batch") || !strings.Contains(r.Err, "7 slow secrets") {
-		t.Errorf("got %+v, want the match and an error that counts the unchecked secrets", r)
-	}
+	assert.NotZero(t, r.Code, "exit code")
+	assert.NotEqual(t, 3, r.Code, "exit code")
+	assert.Contains(t, r.Out, "client/acme/batch")
+	assert.Contains(t, r.Err, "7 slow secrets", "the error counts the unchecked secrets")
 }

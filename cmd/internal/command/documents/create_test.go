@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -40,9 +43,7 @@ func TestCreateAcceptsCommonFileEncodings(t *testing.T) {
 func TestAnnotationsAndSettingsKeepNewlines(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Run("client", "create", "web", "-t", "acme", "-f", clitest.SaveFile(t, "web.yaml", "annotations:\n  note: |\n    two\n    lines\nsettings: {a: {b: 1}}\n"))
-	if got := w.Written(); len(got) != 1 || got[0] != `web {"annotations":{"note":"two\nlines\n"},"settings":{"a":{"b":1}}}` {
-		t.Errorf("%q", got)
-	}
+	assert.Equal(t, []string{`web {"annotations":{"note":"two\nlines\n"},"settings":{"a":{"b":1}}}`}, w.Written())
 }
 
 func TestCreateAndUpdateAcceptMultipleDocuments(t *testing.T) {
@@ -142,9 +143,9 @@ func TestCreateValidatesAllDocumentsBeforeWriting(t *testing.T) {
 			for _, s := range w.Written() {
 				names = append(names, s[:1])
 			}
-			if r.Code != tt.code || strings.Join(names, " ") != tt.written || r.Err != tt.err {
-				t.Errorf("exit %d, written %v\n%s", r.Code, names, r.Err)
-			}
+			assert.Equal(t, tt.code, r.Code, r.Err)
+			assert.Equal(t, tt.written, strings.Join(names, " "))
+			assert.Equal(t, tt.err, r.Err)
 		})
 	}
 }
@@ -169,7 +170,7 @@ func TestRFC7591ScopeStringBecomesAList(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Run("client", "create", "-t", "acme", "-f", clitest.SaveFile(t, "a.json", `{"client_id":"a","scope":"openid  offline"}`))
 	var patch struct{ Scopes []string }
-	if len(w.Requests) != 1 || json.Unmarshal(w.Requests[0].Patch, &patch) != nil || strings.Join(patch.Scopes, " ") != "openid offline" {
-		t.Errorf("%s", w.Written())
-	}
+	require.Len(t, w.Requests, 1)
+	require.NoError(t, json.Unmarshal(w.Requests[0].Patch, &patch))
+	assert.Equal(t, []string{"openid", "offline"}, patch.Scopes)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
@@ -58,9 +60,11 @@ func TestClientEdit(t *testing.T) {
 				t.Errorf("left %v", kept)
 			}
 			for _, path := range kept {
-				if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || !strings.Contains(r.Err, path) {
-					t.Errorf("%s: %v, %v, not as it should be in %s", path, info, err, r.Err)
+				info, err := os.Stat(path)
+				if assert.NoError(t, err) {
+					assert.Equal(t, os.FileMode(0o600), info.Mode().Perm(), path)
 				}
+				assert.Contains(t, r.Err, path)
 			}
 		})
 	}

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -32,9 +35,9 @@ func TestExplain(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			w := clitest.NewWorld()
 			r := w.Run(clitest.Words(c.args)...)
-			if r.Code != 0 || !strings.Contains(r.Out, c.want) || r.Err != "" {
-				t.Errorf("exit %d\n%s%s", r.Code, r.Out, r.Err)
-			}
+			assert.Equal(t, 0, r.Code)
+			assert.Contains(t, r.Out, c.want)
+			assert.Empty(t, r.Err)
 			if len(w.Dialed) > 0 {
 				t.Error("a server was contacted")
 			}
@@ -50,9 +53,10 @@ func TestExplainSuggestsCorrections(t *testing.T) {
 		"nothing_of_that_sort":  "see: cpctl explain",
 		"client.nothing_of_it.": "see: cpctl explain",
 	} {
-		if r := clitest.NewWorld().Run("explain", mistyped); r.Code != 2 || !strings.Contains(r.Err, want) || r.Out != "" {
-			t.Errorf("%s: exit %d, %s", mistyped, r.Code, r.Err)
-		}
+		r := clitest.NewWorld().Run("explain", mistyped)
+		assert.Equal(t, 2, r.Code, mistyped)
+		assert.Contains(t, r.Err, want, mistyped)
+		assert.Empty(t, r.Out, mistyped)
 	}
 }
 
@@ -70,14 +74,15 @@ func TestExplainWrapsAtTheTerminalWidth(t *testing.T) {
 func TestExplanationsAsJSON(t *testing.T) {
 	var list fieldList
 	r := clitest.NewWorld().Run("explain", "client.token_endpoint_auth_method", "-o", "json")
-	if err := json.Unmarshal([]byte(r.Out), &list); err != nil || list.Kind != "field_list" || len(list.Items) != 1 {
-		t.Fatalf("%v\n%s", err, r.Out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &list), r.Out)
+	require.Equal(t, "field_list", list.Kind)
+	require.Len(t, list.Items, 1)
 	got := list.Items[0]
-	if got.Of != "client" || got.Type != "string" || string(got.Default) != `"client_secret_basic"` || len(got.Values) != 6 ||
-		strings.Join(got.Flags, " ") != "--token-endpoint-auth-method --public --confidential" {
-		t.Errorf("%+v", got)
-	}
+	assert.Equal(t, "client", got.Of)
+	assert.Equal(t, "string", got.Type)
+	assert.Equal(t, `"client_secret_basic"`, string(got.Default))
+	assert.Len(t, got.Values, 6)
+	assert.Equal(t, "--token-endpoint-auth-method --public --confidential", strings.Join(got.Flags, " "))
 }
 
 func TestErrorsAboutFieldsNameTheirFlags(t *testing.T) {
@@ -106,9 +111,9 @@ func TestSchemaIsPrintedForEachWritableKind(t *testing.T) {
 	for _, n := range nouns {
 		var schema struct{ Title string }
 		r := clitest.NewWorld().Run("schema", n.plural)
-		if err := json.Unmarshal([]byte(r.Out), &schema); err != nil || schema.Title != "cpctl "+n.kind || r.Code != 0 {
-			t.Errorf("%s: exit %d, %v, %q", n.kind, r.Code, err, schema.Title)
-		}
+		assert.Equal(t, 0, r.Code, "%s: %s", n.kind, r.Err)
+		assert.NoError(t, json.Unmarshal([]byte(r.Out), &schema), n.kind)
+		assert.Equal(t, "cpctl "+n.kind, schema.Title)
 	}
 	clitest.NewWorld().Run("schema", "cleint").Want(t, 2, "", "cpctl: no schema for kind \"cleint\"\n  did you mean \"client\"?\n")
 }

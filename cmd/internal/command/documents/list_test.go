@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
@@ -30,8 +32,10 @@ func TestListRejectsInvalidFlagsBeforeConnecting(t *testing.T) {
 		t.Run(tt.args, func(t *testing.T) {
 			w := clitest.NewWorld()
 			got := w.Run(strings.Fields(tt.args)...)
-			if got.Code != 2 || got.Out != "" || !strings.HasPrefix(got.Err, "cpctl: "+tt.err) {
-				t.Errorf("got exit %d and\n%s%swant exit 2 and\ncpctl: %s", got.Code, got.Out, got.Err, tt.err)
+			assert.Equal(t, 2, got.Code, got.Err)
+			assert.Empty(t, got.Out)
+			if want := "cpctl: " + tt.err; !strings.HasPrefix(got.Err, want) {
+				t.Errorf("stderr = %q, want the prefix %q", got.Err, want)
 			}
 			if len(w.Dialed) > 0 {
 				t.Error("a server was contacted")
@@ -57,9 +61,10 @@ func TestListFiltersAreAppliedByBothNodeAndCLI(t *testing.T) {
 
 	w.Run("client", "list", "-A", "-l", "team=b", "--limit", "1", "-o", "name").Want(t, 0, "client/acme/web\n", "1 more not shown; to see them, raise --limit\n")
 	w.Run("export", "-l", "team=a", "-o", "name").Want(t, 0, "client/acme/api\n", "")
-	if list, export := w.States[0], w.States[1]; list.Limit != 1 || list.Labels["team"] != "b" || export.Labels["team"] != "a" {
-		t.Errorf("the requests were %+v", w.States)
-	}
+	list, export := w.States[0], w.States[1]
+	assert.Equal(t, 1, list.Limit, "Limit")
+	assert.Equal(t, "b", list.Labels["team"])
+	assert.Equal(t, "a", export.Labels["team"])
 
 	if got := w.Run("__complete", "client", "get", "acme/we"); !strings.HasPrefix(got.Out, "acme/web\n:") {
 		t.Errorf("the completions are %q", got.Out)
@@ -67,7 +72,8 @@ func TestListFiltersAreAppliedByBothNodeAndCLI(t *testing.T) {
 	if got := w.Run("client", "get", "-t", "acme", "wikki"); !strings.Contains(got.Err, `did you mean "wiki"?`) {
 		t.Errorf("the error is %q", got.Err)
 	}
-	if complete, suggest := w.Lists[0], w.Lists[1]; !complete.NamesOnly || complete.Prefix != "we" || suggest.SimilarTo != "wikki" {
-		t.Errorf("the requests were %+v", w.Lists)
-	}
+	complete, suggest := w.Lists[0], w.Lists[1]
+	assert.True(t, complete.NamesOnly, "NamesOnly")
+	assert.Equal(t, "we", complete.Prefix)
+	assert.Equal(t, "wikki", suggest.SimilarTo)
 }

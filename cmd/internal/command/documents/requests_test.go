@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -168,9 +171,9 @@ func TestDocumentErrors(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Stdin = "client_id: web\nscopes: [a\n"
 		r := w.Run("client", "update", "web", "-t", "acme", "-f", "-")
-		if r.Code != 2 || !strings.HasPrefix(r.Err, "cpctl: stdin:2:") || !strings.Contains(r.Err, ">  2 | scopes: [a\n") {
-			t.Errorf("exit %d: %s", r.Code, r.Err)
-		}
+		assert.Equal(t, 2, r.Code, r.Err)
+		assert.Regexp(t, `^cpctl: stdin:2:`, r.Err)
+		assert.Contains(t, r.Err, ">  2 | scopes: [a\n")
 	})
 	t.Run("as JSON all fields are there", func(t *testing.T) {
 		w := clitest.NewWorld()
@@ -183,8 +186,8 @@ func TestDocumentErrors(t *testing.T) {
 			}
 		}
 		r := w.Run("client", "update", "web", "-t", "acme", "-f", "-", "-o", "json")
-		if err := json.Unmarshal([]byte(r.Err), &doc); err != nil || doc.Error.Code != "invalid" || len(doc.Error.Fields) != 3 {
-			t.Errorf("%v: %s", err, r.Err)
-		}
+		require.NoError(t, json.Unmarshal([]byte(r.Err), &doc), r.Err)
+		assert.Equal(t, "invalid", doc.Error.Code)
+		assert.Len(t, doc.Error.Fields, 3)
 	})
 }

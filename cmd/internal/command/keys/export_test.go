@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -44,9 +46,10 @@ func TestKeyExportWritesAPrivateFile(t *testing.T) {
 	}
 	b, err := os.ReadFile(file)
 	st, statErr := os.Stat(file)
-	if err != nil || statErr != nil || string(b) != clitest.PrivateKey || st.Mode().Perm() != 0o600 {
-		t.Errorf("%q with mode %v; %v, %v", b, st.Mode(), err, statErr)
-	}
+	require.NoError(t, err)
+	require.NoError(t, statErr)
+	assert.Equal(t, clitest.PrivateKey, string(b))
+	assert.Equal(t, os.FileMode(0o600), st.Mode().Perm())
 	w.Run("key", "export", "--global", "--out", file, "--kid", "k2", "-o", "json").Want(t, 0,
 		"{\n  \"format_version\": \"1.0\",\n  \"kind\": \"key_export\",\n  \"tenant\": \"global\",\n  \"kid\": \"k2\",\n  \"index\": 12,\n  \"out\": \""+file+"\"\n}\n", "")
 	w.Fail = store.Errorf(store.CodeRefused, "no")
@@ -92,9 +95,9 @@ func TestKeyExportWritesToADescriptor(t *testing.T) {
 	fd := inherit(t, pw)
 	pw.Close()
 	clitest.NewWorld().Run("key", "export", "-t", "acme", "--fd", fd).Want(t, 0, "key/acme/k1 exported\n", "")
-	if b, err := io.ReadAll(r); err != nil || string(b) != clitest.PrivateKey { // reaches EOF because the command closed the descriptor
-		t.Errorf("%q, %v", b, err)
-	}
+	b, err := io.ReadAll(r) // reaches EOF because the command closed the descriptor
+	assert.NoError(t, err)
+	assert.Equal(t, clitest.PrivateKey, string(b))
 }
 
 // If other users could read the destination, the command fails before it requests the key, so
@@ -163,9 +166,10 @@ func TestKeyExportRejectsUnsafeDestinations(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			w := clitest.NewWorld()
 			r := w.Run(append([]string{"key", "export", "-t", "acme"}, c.to...)...)
-			if r.Code != c.code || r.Out != "" || !strings.Contains(r.Err, c.says) || len(w.Exports) > 0 {
-				t.Errorf("exit %d, %d exports\n%s%s", r.Code, len(w.Exports), r.Out, r.Err)
-			}
+			assert.Equal(t, c.code, r.Code, r.Err)
+			assert.Empty(t, r.Out)
+			assert.Contains(t, r.Err, c.says)
+			assert.Empty(t, w.Exports)
 		})
 	}
 	if _, err := os.Lstat(filepath.Join(dir, "target")); err == nil {

@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
@@ -21,14 +24,16 @@ func TestImportSkipsUnusableKeysInAJWKS(t *testing.T) {
 	}
 
 	w, r := run(unusable + "," + usable)
-	if len(w.Requests) != 1 || w.Requests[0].KID != "good" || strings.Count(r.Err, "skipped key ") != 6 || strings.Contains(r.Err, "c2VjcmV0") {
-		t.Errorf("%d requests, exit code %d: %s", len(w.Requests), r.Code, r.Err)
-	}
+	require.Len(t, w.Requests, 1, r.Err)
+	assert.Equal(t, "good", w.Requests[0].KID)
+	assert.Equal(t, 6, strings.Count(r.Err, "skipped key "), r.Err)
+	assert.NotContains(t, r.Err, "c2VjcmV0")
 
 	// The remaining key must not be imported under the kid of a skipped one.
-	if w, r = run(unusable+","+usable, "--kid", "enc"); len(w.Requests) != 0 || r.Code != 2 || !strings.Contains(r.Err, "encryption key") {
-		t.Errorf("--kid enc: %d requests, exit code %d: %s", len(w.Requests), r.Code, r.Err)
-	}
+	w, r = run(unusable+","+usable, "--kid", "enc")
+	assert.Empty(t, w.Requests)
+	assert.Equal(t, 2, r.Code, r.Err)
+	assert.Contains(t, r.Err, "encryption key")
 	if _, r = run(unusable); r.Code != 2 || !strings.Contains(r.Err, "no signing key found") {
 		t.Errorf("no usable key: exit code %d: %s", r.Code, r.Err)
 	}

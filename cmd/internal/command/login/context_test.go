@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
@@ -52,8 +55,9 @@ func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 			}
 			w.Docs["tenant/globex"] = w.Docs["tenant/acme"]
 			r := w.Run(strings.Fields(c.args)...)
-			if r.Code != 0 || c.says != "" && r.Err != c.says {
-				t.Fatalf("exit %d, %s", r.Code, r.Err)
+			require.Equal(t, 0, r.Code, r.Err)
+			if c.says != "" {
+				require.Equal(t, c.says, r.Err)
 			}
 			if got := strings.Join(w.Dialed[0], ","); got != c.servers {
 				t.Errorf("dialed %s, want %s", got, c.servers)
@@ -71,8 +75,12 @@ func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 			switch {
 			case c.as == nil && w.As != nil:
 				t.Errorf("a client certificate was presented")
-			case c.as != nil && (w.As == nil || string(w.As.CertPEM) != c.as.Certificate || string(w.As.KeyPEM) != string(c.as.Key) || string(w.As.CAPEM) != c.as.CA):
+			case c.as != nil && w.As == nil:
 				t.Errorf("the certificate of %s was not presented", c.as.Name)
+			case c.as != nil:
+				assert.Equal(t, c.as.Certificate, string(w.As.CertPEM), "the certificate of %s", c.as.Name)
+				assert.Equal(t, string(c.as.Key), string(w.As.KeyPEM), "the key of %s", c.as.Name)
+				assert.Equal(t, c.as.CA, string(w.As.CAPEM), "the CA of %s", c.as.Name)
 			}
 		})
 	}
@@ -109,9 +117,8 @@ func TestOfflineCommandsDoNotReadTheConfigFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range []string{"version", "help roles", "tenant --help", "completion bash", "snapshot inspect none.tgz", "tenant list -s unix:/s"} {
-		if r := w.Run(strings.Fields(args)...); strings.Contains(r.Err, "mode") {
-			t.Errorf("%s: %s", args, r.Err)
-		}
+		r := w.Run(strings.Fields(args)...)
+		assert.NotContains(t, r.Err, "mode", args)
 	}
 	for _, args := range []string{"tenant list", "client list -s h:1 -t acme", "context list", "context show", "context use prod", "context delete prod --yes"} {
 		if r := w.Run(strings.Fields(args)...); r.Code != 8 || !strings.Contains(r.Err, "chmod 600 "+w.Config()) {
@@ -143,10 +150,13 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 			Identity *struct{ Role, Name, Tenant, Serial string }
 		}
 	}
-	if err := json.Unmarshal([]byte(r.Out), &list); err != nil || list.Kind != "context_list" || len(list.Items) != 3 ||
-		!list.Items[2].Current || list.Items[0].Servers == nil || list.Items[1].Identity.Tenant != "acme" || strings.Contains(r.Out, "PRIVATE") {
-		t.Errorf("%v\n%s", err, r.Out)
-	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &list), r.Out)
+	assert.Equal(t, "context_list", list.Kind)
+	require.Len(t, list.Items, 3)
+	assert.NotNil(t, list.Items[0].Servers, "Servers")
+	assert.Equal(t, "acme", list.Items[1].Identity.Tenant)
+	assert.True(t, list.Items[2].Current, "Current")
+	assert.NotContains(t, r.Out, "PRIVATE")
 
 	w.Run("context", "use", "old").Want(t, 0, "context/old is current\n", "")
 	w.Run("context", "use", "context/prod", "-o", "name").Want(t, 0, "context/prod\n", "")
@@ -193,9 +203,9 @@ func TestContextShowReportsTheSourceOfEachSetting(t *testing.T) {
 			Kind, Name string
 			Settings   []cli.Setting
 		}
-		if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || r.Code != 0 || doc.Kind != "context" {
-			t.Fatalf("exit %d, %v, %s%s", r.Code, err, r.Out, r.Err)
-		}
+		require.Equal(t, 0, r.Code, r.Err)
+		require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), r.Out)
+		require.Equal(t, "context", doc.Kind)
 		if strings.Contains(r.Out, "PRIVATE KEY") {
 			t.Error("the output contains the key")
 		}
@@ -249,9 +259,10 @@ func TestCertAndKeyFlagsMustBeUsedTogether(t *testing.T) {
 	w.Run("tenant", "list", "--cert", crt, "--key", "none").Want(t, 2, "", "cpctl: none: no such file or directory\n")
 	w.Env["CPCTL_KEY"] = key
 	r := w.Run("tenant", "list", "--cert", crt)
-	if r.Code != 0 || string(w.As.CertPEM) != own.Certificate || string(w.As.KeyPEM) != string(own.Key) || string(w.As.CAPEM) != prod.CA {
-		t.Errorf("exit %d, as %v", r.Code, w.As)
-	}
+	require.Equal(t, 0, r.Code, r.Err)
+	assert.Equal(t, own.Certificate, string(w.As.CertPEM))
+	assert.Equal(t, string(own.Key), string(w.As.KeyPEM))
+	assert.Equal(t, prod.CA, string(w.As.CAPEM))
 	if want := "the certificate in " + crt + " expires in 22d; only certificates in a context are renewed automatically; to create a context, run: cpctl login\n"; r.Err != want {
 		t.Errorf("got %q, want %q", r.Err, want)
 	}
@@ -277,9 +288,10 @@ func TestCredentialFilesAcceptCommonEncodings(t *testing.T) {
 	crt := clitest.SaveFile(t, "a.crt", "\xFF\xFE"+clitest.UTF16LE(own.Certificate))
 	key, caFile := clitest.SaveFile(t, "a.key", mark+string(own.Key)), clitest.SaveFile(t, "ca.crt", mark+own.CA)
 	r := w.Run("tenant", "list", "-s", "h:1", "--cert", crt, "--key", key, "--ca", caFile, "-o", "name")
-	if r.Code != 0 || string(w.As.CertPEM) != own.Certificate || string(w.As.KeyPEM) != string(own.Key) || string(w.As.CAPEM) != own.CA {
-		t.Errorf("exit %d, %s, as %v", r.Code, r.Err, w.As)
-	}
+	require.Equal(t, 0, r.Code, r.Err)
+	assert.Equal(t, own.Certificate, string(w.As.CertPEM))
+	assert.Equal(t, string(own.Key), string(w.As.KeyPEM))
+	assert.Equal(t, own.CA, string(w.As.CAPEM))
 }
 
 func TestContextNameCompletion(t *testing.T) {
@@ -307,9 +319,10 @@ func TestInvalidConfigFileIsReported(t *testing.T) {
 		if err := os.WriteFile(w.Config(), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if r := w.Run("tenant", "list"); r.Code != 2 || !strings.Contains(r.Err, want) || len(w.Dialed) > 0 {
-			t.Errorf("exit %d, %s, want it to contain %q", r.Code, r.Err, want)
-		}
+		r := w.Run("tenant", "list")
+		assert.Equal(t, 2, r.Code, want)
+		assert.Contains(t, r.Err, want)
+		assert.Empty(t, w.Dialed, want)
 	}
 	w := clitest.NewWorld().At(t)
 	if err := os.MkdirAll(strings.TrimSuffix(w.Config(), "/config.yaml"), 0o700); err != nil {

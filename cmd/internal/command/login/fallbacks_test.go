@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
@@ -98,9 +100,10 @@ func TestContextSet(t *testing.T) {
 	w.Run("context", "set", "-t", "acme").Want(t, 0, "context/prod updated\n", "")
 	w.Run("context", "set", "prod", "-t", "acme").Want(t, 0, "context/prod unchanged\n", "")
 	w.Run("context", "set", "context/prod", "-s", "h:8,h:9").Want(t, 0, "context/prod updated\n", "")
-	if c := w.Kept(t).Find("prod"); c.Tenant != "acme" || strings.Join(c.Servers, ",") != "h:8,h:9" || c.Key != before.Key {
-		t.Errorf("saved %+v", c)
-	}
+	c := w.Kept(t).Find("prod")
+	assert.Equal(t, "acme", c.Tenant)
+	assert.Equal(t, []string{"h:8", "h:9"}, c.Servers)
+	assert.Equal(t, before.Key, c.Key)
 
 	w.Env["CPCTL_SERVER"] = "other:1"
 	w.Run("context", "set", "-t", "")

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
@@ -55,8 +57,9 @@ func TestJWTIsFetchedFromGitHubActions(t *testing.T) {
 		{strings.Replace(github.URL, "127.0.0.1", "localhost", 1), "job-secret", "does not use https", 2},
 	} {
 		_, err := request(tt.url, tt.bearer)
-		if err == nil || cli.ExitCode(err) != tt.exit || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "-secret") {
-			t.Errorf("%q: %v, want %q", tt.url, err, tt.want)
+		if assert.ErrorContains(t, err, tt.want, tt.url) {
+			assert.Equal(t, tt.exit, cli.ExitCode(err), tt.url)
+			assert.NotContains(t, err.Error(), "-secret", tt.url)
 		}
 	}
 }
@@ -114,15 +117,14 @@ func TestJWTIsObtainedWithTheDeviceFlow(t *testing.T) {
 			cli.HoldStderr(env) // which must not delay the prompt
 			jwt, err := deviceJWT(t.Context(), env, startSSO(t, tt.device, tt.token), "")
 			if tt.exit != 0 {
-				if err == nil || cli.ExitCode(err) != tt.exit || !strings.Contains(err.Error(), tt.want) {
-					t.Errorf("got %v, want exit %d with %q", err, tt.exit, tt.want)
-				}
+				assert.ErrorContains(t, err, tt.want)
+				assert.Equal(t, tt.exit, cli.ExitCode(err), "exit code")
 				return
 			}
 			const prompt = "to log in, open this page and enter the code AB\uFFFD[2JCD:\n  https://sso.example/d\n"
-			if jwt != "the.id.token" || err != nil || stderr.String() != prompt {
-				t.Errorf("got %q, %v, and printed %q", jwt, err, &stderr)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, "the.id.token", jwt)
+			assert.Equal(t, prompt, stderr.String())
 		})
 	}
 }
@@ -170,9 +172,9 @@ func TestDeviceFlowWorksWithAStrictAndFlakyIssuer(t *testing.T) {
 				}
 			}
 			jwt, err := l.requestJWT(t.Context(), &cluster.TrustInfo{Issuer: sso.URL, ClientID: "cpctl"})
-			if jwt != "the.id.token" || err != nil || !strings.Contains(stderr.String(), "retrying") {
-				t.Errorf("got %q, %v, and printed %q", jwt, err, &stderr)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, "the.id.token", jwt)
+			assert.Contains(t, stderr.String(), "retrying")
 		})
 	}
 }

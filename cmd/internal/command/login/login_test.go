@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -105,9 +108,11 @@ func TestLoginSetsTheCurrentContext(t *testing.T) {
 		"the current context is now \"prod\", saved in "+l.Config()+"\nthe previous context was \"other\"; to switch back: cpctl context use other\n")
 	f := l.Kept(t)
 	c := f.Find("prod")
-	if f.Current != "prod" || c == nil || f.Find("other") == nil || strings.Join(c.Servers, ",") != "h:1,h:2" || c.Tenant != "acme" {
-		t.Fatalf("kept: current %s, %+v", f.Current, c)
-	}
+	require.Equal(t, "prod", f.Current)
+	require.NotNil(t, f.Find("other"), "the previous context")
+	require.NotNil(t, c, "the new context")
+	require.Equal(t, []string{"h:1", "h:2"}, c.Servers)
+	require.Equal(t, "acme", c.Tenant)
 	own := pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
 	if id, _, err := own.Check(); err != nil || id.String() != "operator/ana@acme" {
 		t.Errorf("its credentials: %v, %v", id, err)
@@ -130,10 +135,13 @@ func TestLoginSetsTheCurrentContext(t *testing.T) {
 			NotAfter   string `json:"not_after"`
 		}
 	}
-	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "context" || doc.Name != "prod" || !doc.Current ||
-		doc.Tenant != "globex" || doc.Identity.Name != "ana" || strings.Contains(r.Out, "KEY") {
-		t.Errorf("exit %d, %v, %s%s", r.Code, err, r.Out, r.Err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), "%+v", r)
+	assert.Equal(t, "context", doc.Kind)
+	assert.Equal(t, "prod", doc.Name)
+	assert.True(t, doc.Current, "Current")
+	assert.Equal(t, "globex", doc.Tenant)
+	assert.Equal(t, "ana", doc.Identity.Name)
+	assert.NotContains(t, r.Out, "KEY")
 	l.Env["CPCTL_SERVER"], l.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
 	fresh := newLoginWorld(t)
 	fresh.Env["CPCTL_SERVER"], fresh.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
@@ -157,9 +165,10 @@ func TestLoginDoesNotOverwriteAContext(t *testing.T) {
 	if l.Kept(t).Find("prod").Key != old.Key {
 		t.Error("the context changed")
 	}
-	if r := l.login("--replace"); r.Code != 0 || l.Kept(t).Find("prod").Key == old.Key || !strings.Contains(r.Err, "cpctl cert revoke "+cli.ContextHolder(&old).Serial+"\n") {
-		t.Errorf("with --replace: exit %d, %s", r.Code, r.Err)
-	}
+	r := l.login("--replace")
+	require.Equal(t, 0, r.Code, r.Err)
+	assert.NotEqual(t, old.Key, l.Kept(t).Find("prod").Key, "--replace must replace the key")
+	assert.Contains(t, r.Err, "cpctl cert revoke "+cli.ContextHolder(&old).Serial+"\n")
 }
 
 func TestLoginCanBeRetriedAfterALostResponse(t *testing.T) {
@@ -208,9 +217,10 @@ func TestLoginCanBeRetriedAfterALostResponse(t *testing.T) {
 func TestLoginKeepsTheTokenIfTheConfigIsUnwritable(t *testing.T) {
 	l := newLoginWorld(t)
 	blocked := l.World.File(t, "blocked", "")
-	if r := l.login("--config", filepath.Join(blocked, "config.yaml")); r.Code != 2 || !strings.Contains(r.Err, "cannot ") || !strings.Contains(r.Err, "--config FILE") {
-		t.Errorf("below a file: exit %d, %s", r.Code, r.Err)
-	}
+	r := l.login("--config", filepath.Join(blocked, "config.yaml"))
+	assert.Equal(t, 2, r.Code, "below a file: %s", r.Err)
+	assert.Contains(t, r.Err, "cannot ")
+	assert.Contains(t, r.Err, "--config FILE")
 	l.Env["HOME"] = ""
 	if r := l.login(); r.Code != 2 || !strings.Contains(r.Err, "set HOME") {
 		t.Errorf("nowhere: exit %d, %s", r.Code, r.Err)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
@@ -34,9 +36,10 @@ func TestCertificateFromOIDCLoginIsNotRenewed(t *testing.T) {
 	if w.Renewals != 0 {
 		t.Errorf("renewed %d times", w.Renewals)
 	}
-	if r := w.Run("logout", "--yes"); r.Code != 0 || strings.Contains(r.Err, "cert revoke") || !strings.Contains(r.Err, `deleting the trust "staff"`) {
-		t.Errorf("logout: exit %d, %s", r.Code, r.Err)
-	}
+	r := w.Run("logout", "--yes")
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.NotContains(t, r.Err, "cert revoke")
+	assert.Contains(t, r.Err, `deleting the trust "staff"`)
 }
 
 func TestExpiredOIDCLoginSuggestsTheLoginCommand(t *testing.T) {
@@ -46,9 +49,9 @@ func TestExpiredOIDCLoginSuggestsTheLoginCommand(t *testing.T) {
 		realClient := func(e *cli.Env) { e.Dial = func(o rpc.Options) cli.Cluster { return rpc.NewClient(o) } }
 		r := w.With(realClient, append([]string{"tenant", "list"}, args...)...)
 		hint := "  " + advice + ":\n  cpctl login 127.0.0.1:1 --trust staff --ca-fingerprint " + fingerprint + flags + "\n"
-		if r.Code != 7 || !strings.Contains(r.Err, " expired on ") || !strings.HasSuffix(r.Err, hint) {
-			t.Errorf("exit %d, %s\nwant %s", r.Code, r.Err, hint)
-		}
+		assert.Equal(t, 7, r.Code, r.Err)
+		assert.Contains(t, r.Err, " expired on ")
+		assert.True(t, strings.HasSuffix(r.Err, hint), "stderr = %q, want the suffix %q", r.Err, hint)
 	}
 
 	want("log in again", " --name prod")
@@ -90,7 +93,7 @@ func TestOIDCLoginDoesNotOverwriteUnrelatedContexts(t *testing.T) {
 	} {
 		l := &login{name: tt.name, clusterID: tt.clusterID}
 		if err := l.checkNameFree(f); (err == nil) != tt.free {
-			t.Errorf("%+v: %v", tt, err)
+			t.Errorf("checkNameFree(%q, cluster %q) = %v, want free: %t", tt.name, tt.clusterID, err, tt.free)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -29,8 +31,10 @@ func TestCertificateIsRenewedInTheLastThirdOfItsLifetime(t *testing.T) {
 			t.Errorf("after %v: another certificate is kept: %v", age, c.Certificate != old.Certificate)
 		}
 		own := pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
-		if _, _, err := own.Check(); err != nil || want == 1 && c.Key == old.Key {
-			t.Errorf("after %v: %v, the same key: %v", age, err, c.Key == old.Key)
+		_, _, err := own.Check()
+		assert.NoError(t, err, "after %v", age)
+		if want == 1 {
+			assert.NotEqual(t, old.Key, c.Key, "after %v, the renewal must replace the key", age)
 		}
 		w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
 		if w.Renewals != want {
@@ -126,9 +130,10 @@ func TestCertificateRenewalFailureDoesNotFailTheCommand(t *testing.T) {
 			w, old := clitest.DueWorld(t, clitest.Quarter-time.Hour)
 			w.OnRenew = func(csr []byte) (*cluster.Enrolment, error) { return renew(other, csr) }
 			w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
-			if r := w.Run("tenant", "list", "-o", "name", "-v"); r.Code != 0 || !strings.Contains(r.Err, "could not renew the certificate of context \"prod\": ") || strings.Contains(r.Err, "KEY") {
-				t.Errorf("-v: exit %d, %s", r.Code, r.Err)
-			}
+			r := w.Run("tenant", "list", "-o", "name", "-v")
+			assert.Equal(t, 0, r.Code, r.Err)
+			assert.Contains(t, r.Err, `could not renew the certificate of context "prod": `)
+			assert.NotContains(t, r.Err, "KEY")
 			if w.Renewals != 2 || w.Kept(t).Find("prod").Certificate != old.Certificate {
 				t.Errorf("%d renewals; the context changed: %v", w.Renewals, w.Kept(t).Find("prod").Certificate != old.Certificate)
 			}
@@ -190,9 +195,9 @@ func TestCertificateIsNotRenewedAgainAfterAnotherProcess(t *testing.T) {
 			return w.Fake
 		}
 	}, "tenant", "list", "-v", "-o", "name")
-	if r.Code != 0 || w.Renewals != 0 || w.Kept(t).Find("prod").Certificate != fresh.Certificate {
-		t.Errorf("exit %d, renewed %d times, %s", r.Code, w.Renewals, r.Err)
-	}
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.Zero(t, w.Renewals, "renewals")
+	assert.Equal(t, fresh.Certificate, w.Kept(t).Find("prod").Certificate)
 }
 
 // slowList is a cluster whose List calls wait first.
@@ -238,9 +243,10 @@ func TestRenewalFailureWarnsInALongCommand(t *testing.T) {
 			w, _ := clitest.DueWorld(t, clitest.Quarter*3/4)
 			w.OnRenew = func([]byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") }
 			c := &slowList{Fake: w.Fake, wait: func() { time.Sleep(10 * time.Minute) }}
-			if r := c.run(w, flags...); r.Code != 0 || w.Renewals != 1 || strings.Count(r.Err, "22d left): no leader") != 1 {
-				t.Errorf("%q: exit %d after %d attempts, want one attempt and one warning\n%s", flags, r.Code, w.Renewals, r.Err)
-			}
+			r := c.run(w, flags...)
+			assert.Equal(t, 0, r.Code, "%q: %s", flags, r.Err)
+			assert.Equal(t, 1, w.Renewals, "attempts with %q", flags)
+			assert.Equal(t, 1, strings.Count(r.Err, "22d left): no leader"), "warnings with %q: %s", flags, r.Err)
 		})
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -99,9 +102,11 @@ func TestErrorsNameTheEnvironmentVariableInEffect(t *testing.T) {
 		name, value, _ := strings.Cut(tt.env, "=")
 		w.Env[name], w.Fail = value, tt.fail
 		r := w.Run(strings.Fields(tt.args)...)
-		if got := strings.Contains(r.Err, " is set by CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
-			t.Errorf("%s cpctl %s: exit %d, %q, want %q", tt.env, tt.args, r.Code, r.Err, tt.want)
-		}
+		line := tt.env + " cpctl " + tt.args
+		assert.NotZero(t, r.Code, line)
+		assert.Contains(t, r.Err, tt.want, line)
+		named := strings.Contains(r.Err, " is set by CPCTL_")
+		assert.Equal(t, tt.want != "", named, "%s names the variable: %q", line, r.Err)
 		delete(w.Env, name)
 	}
 
@@ -117,9 +122,7 @@ func TestErrorAfterLogoutSuggestsARemainingContext(t *testing.T) {
 	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter))
 	w.Run("logout", "--yes")
 	w.Fail = store.Errorf(store.CodeUnavailable, "cannot connect")
-	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "\n  or use another cluster: cpctl context use test\n") {
-		t.Errorf("%q", r.Err)
-	}
+	assert.Contains(t, w.Run("tenant", "list").Err, "\n  or use another cluster: cpctl context use test\n")
 }
 
 func TestWhoami(t *testing.T) {
@@ -131,9 +134,12 @@ func TestWhoami(t *testing.T) {
 		Current   bool
 		Identity  struct{ Role string }
 	}
-	if r := w.Run("whoami", "-o", "json"); json.Unmarshal([]byte(r.Out), &doc) != nil || doc.Name != "production" || doc.Who != "operator/ana" || !doc.Current || doc.Identity.Role != "operator" {
-		t.Errorf("as JSON: %s%s", r.Out, r.Err)
-	}
+	r := w.Run("whoami", "-o", "json")
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), "%+v", r)
+	assert.Equal(t, "production", doc.Name)
+	assert.Equal(t, "operator/ana", doc.Who)
+	assert.True(t, doc.Current, "Current")
+	assert.Equal(t, "operator", doc.Identity.Role)
 
 	w = clitest.NewWorld()
 	w.Run("whoami", "-t", "acme").Want(t, 0, "who       unix/"+strconv.Itoa(os.Getuid())+
@@ -147,9 +153,11 @@ func TestLogout(t *testing.T) {
 	ca := clitest.NewIssuer(t)
 	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter))
 	w.Run("logout").Want(t, 2, "", "cpctl: refusing to delete context \"production\" without confirmation; pass --yes\n")
-	if r := w.Run("logout", "--yes"); r.Code != 0 || r.Out != "context/production deleted\n" || !strings.Contains(r.Err, "cpctl cert revoke ") || w.Kept(t).Find("production") != nil {
-		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
-	}
+	r := w.Run("logout", "--yes")
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.Equal(t, "context/production deleted\n", r.Out)
+	assert.Contains(t, r.Err, "cpctl cert revoke ")
+	assert.Nil(t, w.Kept(t).Find("production"))
 	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: there is no current context to log out of\n  see: cpctl context list\n")
 	if r := w.Run("logout", "test", "--yes"); r.Code != 0 || len(w.Kept(t).Contexts) != 0 {
 		t.Errorf("by name: exit %d, %s", r.Code, r.Err)
@@ -184,7 +192,8 @@ func TestWhoamiShowsNoRoleWithoutANode(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Fail = store.Errorf(store.CodeUnavailable, "cannot connect").WithHint("start a node")
 	r := w.Run("whoami")
-	if r.Code != 0 || strings.Contains(r.Out, "admin") || !strings.Contains(r.Out, "role      unknown") || !strings.Contains(r.Err, "start a node") {
-		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
-	}
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.NotContains(t, r.Out, "admin")
+	assert.Contains(t, r.Out, "role      unknown")
+	assert.Contains(t, r.Err, "start a node")
 }

@@ -7,6 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -102,9 +105,9 @@ func TestRotateCAReportsProgressAndWaits(t *testing.T) {
 		w.Authorities = []cluster.Authorities{announced, announced, switched}
 		w.Rotated = nil
 		w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "CA bbbbbbbbbbbb now issues certificates; the previous CA aaaaaaaaaaaa is still trusted\n", "")
-		if len(w.Rotated) != 3 || w.Rotated[0].Look || !w.Rotated[1].Look {
-			t.Errorf("requested %+v; only the first request may start a rotation", w.Rotated)
-		}
+		require.Len(t, w.Rotated, 3)
+		assert.False(t, w.Rotated[0].Look, "the first request starts the rotation")
+		assert.True(t, w.Rotated[1].Look, "only the first request may start a rotation")
 		w.Authorities = []cluster.Authorities{announced}
 		w.Run("cluster", "rotate-ca", "--wait", "--timeout", "300ms").Want(t, 10, "",
 			"cpctl: the new CA is not issuing certificates yet: waiting for n2 to trust both CAs\n  the rotation continues automatically; check it with: cpctl cluster rotate-ca\n  to allow more than 300ms, increase --timeout\n")

@@ -1,10 +1,11 @@
 package members
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -65,9 +66,7 @@ func TestRefusedMembershipChangeExitCode(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Fail = store.Errorf(store.CodeRefused, "node %q cannot have a vote yet: it is 312 entries behind (at 9 of 321), and may be 64", "n4").WithHint("nothing was changed; see: cpctl cluster status")
 	w.Run("cluster", "promote", "n4").Want(t, 8, "", "cpctl: node \"n4\" cannot have a vote yet: it is 312 entries behind (at 9 of 321), and may be 64\n  nothing was changed; see: cpctl cluster status\n")
-	if !errors.Is(w.Fail, store.ErrRefused) {
-		t.Fatal(w.Fail)
-	}
+	require.ErrorIs(t, w.Fail, store.ErrRefused)
 }
 
 func TestClusterStatusShowsAutoremove(t *testing.T) {

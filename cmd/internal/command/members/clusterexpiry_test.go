@@ -2,8 +2,9 @@ package members
 
 import (
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -35,8 +36,9 @@ func TestStatusNamesTheNextStepForWhatExpires(t *testing.T) {
 	} {
 		w := clitest.NewWorld()
 		w.StatusAnswer = &c.status
-		if r := w.Run("cluster", "status"); r.Code != 0 || r.Err != "" || !strings.Contains(r.Out, c.want+"\n") {
-			t.Errorf("exit %d, want 0 and %q\n%s%s", r.Code, c.want, r.Out, r.Err)
-		}
+		r := w.Run("cluster", "status")
+		assert.Equal(t, 0, r.Code, c.want)
+		assert.Empty(t, r.Err, c.want)
+		assert.Contains(t, r.Out, c.want+"\n")
 	}
 }

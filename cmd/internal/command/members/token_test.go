@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -56,9 +59,9 @@ func TestTokenCreatePrintsOnlyTheTokenOnStdout(t *testing.T) {
 	w.Env["CPCTL_TENANT"] = "acme" // only -t restricts a token to a tenant
 	r := w.Run("token", "create", "--role", "node", "--name", "n2")
 	token, err := pki.ParseToken([]byte(r.Out))
-	if r.Code != 0 || err != nil || token.CA != print {
-		t.Fatalf("exit %d, %q, %v; %s", r.Code, r.Out, err, r.Err)
-	}
+	require.Equal(t, 0, r.Code, r.Err)
+	require.NoError(t, err, r.Out)
+	require.Equal(t, print, token.CA)
 	want := cluster.TokenRequest{ID: token.ID, Hash: token.Hash(), Role: "node", Name: "n2", TTL: store.Duration(time.Hour)}
 	if len(w.Tokens) != 1 || w.Tokens[0] != want {
 		t.Errorf("requested %+v, want %+v", w.Tokens, want)
@@ -68,12 +71,14 @@ func TestTokenCreatePrintsOnlyTheTokenOnStdout(t *testing.T) {
 	}
 	r = w.Run("token", "create", "--role", "reader", "--name", "ci", "-t", "acme", "--ttl", "15m", "-o", "json")
 	var doc struct{ Kind, ID, State, Token string }
-	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "token" || doc.State != "open" {
-		t.Fatalf("%s, %v", r.Out, err)
-	}
-	if token, err = pki.ParseToken([]byte(doc.Token)); err != nil || w.Tokens[1].Tenant != "acme" || w.Tokens[1].TTL != store.Duration(15*time.Minute) || w.Tokens[1].Hash != token.Hash() {
-		t.Errorf("requested %+v, %v", w.Tokens[1], err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &doc), r.Out)
+	require.Equal(t, "token", doc.Kind)
+	require.Equal(t, "open", doc.State)
+	token, err = pki.ParseToken([]byte(doc.Token))
+	require.NoError(t, err)
+	assert.Equal(t, "acme", w.Tokens[1].Tenant)
+	assert.Equal(t, store.Duration(15*time.Minute), w.Tokens[1].TTL)
+	assert.Equal(t, token.Hash(), w.Tokens[1].Hash)
 	if !strings.Contains(r.Err, "on ci's machine: cpctl login ") {
 		t.Errorf("got %q", r.Err)
 	}
@@ -86,20 +91,20 @@ func TestTokenCreateWritesAPrivateFile(t *testing.T) {
 	r := w.Run("token", "create", "--role", "node", "--name", "n2", "--out", file)
 	b, err := os.ReadFile(file)
 	st, statErr := os.Stat(file)
-	if err != nil || statErr != nil || st.Mode().Perm() != 0o600 {
-		t.Fatalf("mode %v, %v, %v", st.Mode(), err, statErr)
-	}
+	require.NoError(t, err)
+	require.NoError(t, statErr)
+	require.Equal(t, os.FileMode(0o600), st.Mode().Perm())
 	token, err := pki.ParseToken(b)
-	if err != nil || token.CA != print {
-		t.Fatalf("%q: %v", b, err)
-	}
-	if r.Code != 0 || r.Out != "token/"+token.ID+" created, in "+file+"\n" || !strings.Contains(r.Err, "--token-file "+file) {
-		t.Errorf("exit %d, %q, %q", r.Code, r.Out, r.Err)
-	}
+	require.NoError(t, err, "%q", b)
+	require.Equal(t, print, token.CA)
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.Equal(t, "token/"+token.ID+" created, in "+file+"\n", r.Out)
+	assert.Contains(t, r.Err, "--token-file "+file)
 	more := filepath.Join(dir, "more.token")
-	if r = w.Run("token", "create", "--role", "node", "--name", "n2", "--out", more, "-o", "json"); r.Code != 0 || strings.Contains(r.Out, "cpctl-token") || !strings.Contains(r.Out, `"file": "`+more) {
-		t.Errorf("exit %d, %s", r.Code, r.Out)
-	}
+	r = w.Run("token", "create", "--role", "node", "--name", "n2", "--out", more, "-o", "json")
+	assert.Equal(t, 0, r.Code, r.Err)
+	assert.NotContains(t, r.Out, "cpctl-token")
+	assert.Contains(t, r.Out, `"file": "`+more)
 	w.Fail = store.Errorf(store.CodeExists, "taken")
 	if r = w.Run("token", "create", "--role", "node", "--name", "n2", "--out", filepath.Join(dir, "none.token")); r.Code != 4 {
 		t.Errorf("exit %d", r.Code)
@@ -122,9 +127,10 @@ func TestTokenCreateDoesNotOverwriteAFile(t *testing.T) {
 		w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at).Want(t, 4, "",
 			"cpctl: "+at+" already exists\n  choose another path, or remove the file first\n")
 	}
-	if b, err := os.ReadFile(file); err != nil || string(b) != "before" || len(w.Tokens) > 0 {
-		t.Errorf("%q, %v; requested %v", b, err, w.Tokens)
-	}
+	b, err := os.ReadFile(file)
+	assert.NoError(t, err)
+	assert.Equal(t, "before", string(b))
+	assert.Empty(t, w.Tokens)
 }
 
 func TestTokenCreateUsageErrors(t *testing.T) {
@@ -137,9 +143,11 @@ func TestTokenCreateUsageErrors(t *testing.T) {
 		"n2":                               "cpctl: ",
 	} {
 		w, _ := tokenWorld(t)
-		if r := w.Run(append([]string{"token", "create"}, strings.Fields(args)...)...); r.Code != 2 || !strings.HasPrefix(r.Err, says) || r.Out != "" || len(w.Tokens) > 0 {
-			t.Errorf("%s: exit %d, %q, %q", args, r.Code, r.Out, r.Err)
-		}
+		r := w.Run(append([]string{"token", "create"}, strings.Fields(args)...)...)
+		assert.Equal(t, 2, r.Code, args)
+		assert.True(t, strings.HasPrefix(r.Err, says), "%s: stderr = %q, want the prefix %q", args, r.Err, says)
+		assert.Empty(t, r.Out, args)
+		assert.Empty(t, w.Tokens, args)
 	}
 }
 
@@ -154,10 +162,15 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 		Kind  string
 		Items []map[string]any
 	}
-	if r := w.Run("token", "list", "-o", "json"); json.Unmarshal([]byte(r.Out), &l) != nil || l.Kind != "token_list" || len(l.Items) != 2 ||
-		l.Items[1]["state"] != "used" || l.Items[1]["tenant"] != "acme" || l.Items[0]["kind"] != "token" || l.Items[0]["expires_at"] != "2026-02-11T01:00:00Z" || l.Items[0]["used_at"] != nil {
-		t.Errorf("listed as %s", r.Out)
-	}
+	r := w.Run("token", "list", "-o", "json")
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &l), r.Out)
+	assert.Equal(t, "token_list", l.Kind)
+	require.Len(t, l.Items, 2)
+	assert.Equal(t, "token", l.Items[0]["kind"])
+	assert.Equal(t, "2026-02-11T01:00:00Z", l.Items[0]["expires_at"])
+	assert.Nil(t, l.Items[0]["used_at"])
+	assert.Equal(t, "used", l.Items[1]["state"])
+	assert.Equal(t, "acme", l.Items[1]["tenant"])
 	w.Run("token", "revoke", "00112233445566ff").Want(t, 2, "", "cpctl: refusing to revoke token \"00112233445566ff\" without confirmation; pass --yes\n")
 	w.Token.State = "revoked"
 	w.Run("token", "revoke", "token/00112233445566ff", "--yes").Want(t, 0, "token/00112233445566ff revoked\n", "")

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/node"
 )
@@ -49,8 +51,10 @@ func TestRecoveryChoosesADataDirectory(t *testing.T) {
 		{"no other than what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "n2", nil, 8, "finish it first"},
 	} {
 		got, err := choose(&tt.outlook, tt.name)
-		if got != tt.want || cli.ExitCode(err) != tt.exit || err != nil && !strings.Contains(err.Error(), tt.says) {
-			t.Errorf("%s: %v, exit %d (%v), want %v, %d, %q", tt.fact, got, cli.ExitCode(err), err, tt.want, tt.exit, tt.says)
+		assert.Same(t, tt.want, got, tt.fact)
+		assert.Equal(t, tt.exit, cli.ExitCode(err), "%s: %v", tt.fact, err)
+		if err != nil {
+			assert.ErrorContains(t, err, tt.says, tt.fact)
 		}
 	}
 }

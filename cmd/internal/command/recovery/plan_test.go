@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node"
@@ -172,8 +174,10 @@ n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 				}
 			}
 			var doc planDocument
-			if err := json.Unmarshal(out.Bytes(), &doc); err != nil || doc.Kind != "recovery_plan" || strings.Contains(out.String(), "null,") && !strings.Contains(out.String(), `"last_command_at": null`) {
-				t.Errorf("%v\n%s", err, out.String())
+			assert.NoError(t, json.Unmarshal(out.Bytes(), &doc), out.String())
+			assert.Equal(t, "recovery_plan", doc.Kind)
+			if strings.Contains(out.String(), "null,") {
+				assert.Contains(t, out.String(), `"last_command_at": null`, "no other field may be null")
 			}
 		})
 	}

@@ -1,9 +1,9 @@
 package recovery
 
 import (
-	"errors"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -35,8 +35,10 @@ func TestRecoveryIsRefusedWhileAMemberIsRunning(t *testing.T) {
 	} {
 		err := checkNoneRunning(&node.Outlook{All: []*node.Survivor{s}, Best: s, Voters: tt.voters, Answers: tt.answers}, s)
 		var e *store.Error
-		if cli.ExitCode(err) != 8 || !errors.As(err, &e) || !strings.Contains(err.Error(), tt.says) || !strings.Contains(e.Hint, tt.hint) {
-			t.Errorf("%s: exit %d, %v, hint %v; want %q, %q", tt.fact, cli.ExitCode(err), err, e, tt.says, tt.hint)
+		assert.Equal(t, 8, cli.ExitCode(err), tt.fact)
+		assert.ErrorContains(t, err, tt.says, tt.fact)
+		if assert.ErrorAs(t, err, &e, tt.fact) {
+			assert.Contains(t, e.Hint, tt.hint, tt.fact)
 		}
 	}
 	if err := checkNoneRunning(&node.Outlook{All: []*node.Survivor{s}, Best: s, Voters: 3}, s); err != nil {

@@ -15,6 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/privilege"
@@ -68,8 +71,9 @@ func save(t *testing.T, k *Keeper, clock *time.Time) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info, err := snapshot.Verify(path); err != nil || info.Revision != k.Node.(*node).revision {
-		t.Errorf("%s: %+v, %v", path, info, err)
+	info, err := snapshot.Verify(path)
+	if assert.NoError(t, err, path) {
+		assert.Equal(t, k.Node.(*node).revision, info.Revision, "revision of %s", path)
 	}
 	return filepath.Base(path)
 }
@@ -222,8 +226,9 @@ func TestBackupFailsIfTheCopyCommandFails(t *testing.T) {
 	for range 3 {
 		clock = clock.Add(time.Hour)
 		_, err := k.Save(t.Context())
-		if err == nil || !strings.HasSuffix(err.Error(), "the disk is on fire") || len(err.Error()) > 2*keptOutput {
-			t.Errorf("the command fails: %.3000v", err)
+		if assert.Error(t, err, "the command fails") {
+			assert.Regexp(t, `the disk is on fire$`, err.Error())
+			assert.LessOrEqual(t, len(err.Error()), 2*keptOutput, "length of the error")
 		}
 		if !k.Last().Equal(last) {
 			t.Errorf("the last backup is from %s, want %s", k.Last(), last)
@@ -255,9 +260,8 @@ func TestFailedBackupKeepsExistingBackups(t *testing.T) {
 	kept := save(t, k, &clock)
 	fails := func(why, want string) {
 		t.Helper()
-		if _, err := k.Save(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", why, err)
-		}
+		_, err := k.Save(t.Context())
+		assert.ErrorContains(t, err, want, why)
 		expectFiles(t, why, dir, kept)
 	}
 
@@ -354,8 +358,11 @@ func TestFirstBackupFollowsTheFirstChange(t *testing.T) {
 
 		n.changes.Add(1)
 		time.Sleep(time.Minute)
-		if saved := k.listBackups(); len(saved) != 2 || saved[1].Revision != 1 || !k.CoveredUntil().Equal(k.Last()) {
-			t.Errorf("a minute after the first change: %+v, covered until %s", saved, k.CoveredUntil())
+		saved := k.listBackups()
+		require.Len(t, saved, 2, "a minute after the first change")
+		assert.Equal(t, uint64(1), saved[1].Revision)
+		if covered, last := k.CoveredUntil(), k.Last(); !covered.Equal(last) {
+			t.Errorf("CoveredUntil() = %s, want %s", covered, last)
 		}
 	})
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -58,8 +60,10 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 
 	// /livez succeeds before the node has joined its cluster.
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/metrics": 200} {
-		if code, body := get(t, s, path); code != want || path == "/metrics" && !strings.Contains(body, "\ncpctl_up 0\n") {
-			t.Errorf("%s while the node starts: %d, want %d\n%s", path, code, want, body)
+		code, body := get(t, s, path)
+		assert.Equal(t, want, code, "%s while the node starts: %s", path, body)
+		if path == "/metrics" {
+			assert.Contains(t, body, "\ncpctl_up 0\n")
 		}
 	}
 
@@ -82,9 +86,10 @@ func TestHealthAndMetricsEndpoints(t *testing.T) {
 	}
 
 	n.health.Files = "write tenants/globex/tenant.json: permission denied"
-	if code, body := get(t, s, "/readyz"); code != 200 || !strings.Contains(body, "out of date") || strings.Contains(body, "globex") {
-		t.Errorf("/readyz with outdated files: %d %q, want it to say so without a path", code, body)
-	}
+	code, body = get(t, s, "/readyz")
+	assert.Equal(t, 200, code, "/readyz with outdated files")
+	assert.Contains(t, body, "out of date")
+	assert.NotContains(t, body, "globex", "/readyz must not reveal a path")
 
 	// /livez must succeed without a quorum, or an orchestrator would restart all
 	// nodes.

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/dataset"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -113,9 +116,7 @@ func TestManifestRecreatesDataSetDocuments(t *testing.T) {
 			continue
 		}
 		doc, err := shownDocument(t, item.Ref, item.Document)
-		if err != nil {
-			t.Fatal(item.Ref, err)
-		}
+		require.NoError(t, err, item.Ref)
 		wantManifest(t, item.Ref, doc)
 		seen[item.Ref.Kind]++
 	}
@@ -191,9 +192,9 @@ func TestUnmodifiedSystemScopeNeedsNoManifest(t *testing.T) {
 		if IsGiven(store.Encode(scope)) {
 			t.Errorf("%s without its title needs none", scope.Name)
 		}
-		if got, err := Of(store.Encode(scope)); err != nil || !strings.Contains(string(got), `"display_name": ""`) {
-			t.Errorf("%s, %v", got, err)
-		}
+		got, err := Of(store.Encode(scope))
+		assert.NoError(t, err, scope.Name)
+		assert.Contains(t, string(got), `"display_name": ""`, scope.Name)
 
 		scope.System = false
 		if IsGiven(store.Encode(scope)) {
@@ -205,9 +206,10 @@ func TestUnmodifiedSystemScopeNeedsNoManifest(t *testing.T) {
 func TestManifestKeepsUnknownFields(t *testing.T) {
 	const doc = `{"kind":"tenant","slug":"acme","state":"active","token_policy":{"access_token_ttl":"5m","grace":"1m"},"region":"eu","revision":7}`
 	got, err := Of([]byte(doc))
-	if err != nil || !strings.Contains(string(got), `"region": "eu"`) || !strings.Contains(string(got), `"grace":"1m"`) || strings.Contains(string(got), "revision") {
-		t.Errorf("%s, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, string(got), `"region": "eu"`)
+	assert.Contains(t, string(got), `"grace":"1m"`)
+	assert.NotContains(t, string(got), "revision")
 }
 
 func TestManifestTakesTheFastPathOnlyForCanonicalClients(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -140,9 +142,7 @@ func published(t *testing.T, document string) (client *reader.Client, tenant *re
 		t.Fatal(err)
 	}
 	storedClient, err := store.CompleteClient(nil, "acme", "a", r.byName["client/acme/a"].Manifest)
-	if err != nil {
-		t.Fatal(document, err)
-	}
+	require.NoError(t, err, document)
 	if err := json.Unmarshal(store.Encode(storedTenant), &tenant); err != nil {
 		t.Fatal(err)
 	}
@@ -234,9 +234,7 @@ func TestPlaceholdersAreNotImportedLiterallyOrDroppedSilently(t *testing.T) {
 			files := []File{{Documents: []json.RawMessage{json.RawMessage(input)}}}
 
 			r, err := Convert(files, Options{Tenant: "acme", Now: now})
-			if err != nil {
-				t.Fatal(input, err)
-			}
+			require.NoError(t, err, input)
 			wantParts(t, input, strings.Join(r.Report(false), "\n"), "HOST", "is a placeholder")
 			for _, o := range r.Objects {
 				wantParts(t, input, strings.ToUpper(strings.ReplaceAll(string(o.Manifest), "localhost", "")), "!HOST")

@@ -3,13 +3,15 @@ package importing
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -81,8 +83,8 @@ func TestAllClientsInAListGetTheSameFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, o := range r.Objects {
-		if o.Ref.Kind == "client" && !strings.Contains(string(o.Manifest), "groups") { // Authelia adds the groups scope by default
-			t.Errorf("%s", o.Manifest)
+		if o.Ref.Kind == "client" {
+			assert.Contains(t, string(o.Manifest), "groups", "Authelia adds the groups scope by default")
 		}
 	}
 }
@@ -279,9 +281,8 @@ func TestIncompleteExportErrorShowsTheExportCommand(t *testing.T) {
 		`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`: "/oauth/clients?count=",
 	} {
 		var invalid *store.Error
-		if _, err := convert("", document); !errors.As(err, &invalid) {
-			t.Fatalf("%s: %v", document, err)
-		}
+		_, err := convert("", document)
+		require.ErrorAs(t, err, &invalid, document)
 		_, command, _ := strings.Cut(invalid.Hint, "\n  ")
 		if !strings.Contains(command, begins) || !strings.Contains(string(docs), command) {
 			t.Errorf("the hint is %q, want a command with %q that the docs have", invalid.Hint, begins)
@@ -316,9 +317,11 @@ func TestValidateDropsWhatApplyWouldReject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if totals := r.Totals(); totals.Clients != 5 || totals.Imported != 2 || totals.Noted != 2 || totals.Rejected != 3 {
-		t.Errorf("%+v", totals)
-	}
+	totals := r.Totals()
+	assert.Equal(t, 5, totals.Clients, "Clients")
+	assert.Equal(t, 2, totals.Imported, "Imported")
+	assert.Equal(t, 2, totals.Noted, "Noted")
+	assert.Equal(t, 3, totals.Rejected, "Rejected")
 	good := r.Objects[slices.IndexFunc(r.Objects, func(o *Object) bool { return o.Ref.Name == "good" })]
 	if uris := fmt.Sprint(good.target["post_logout_redirect_uris"]); uris != "[http://a.example/bye]" {
 		t.Errorf("after a logout: %s", uris)
@@ -399,9 +402,7 @@ func TestRealmSettingsApplyInAnyFileOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if tenant := string(r.Objects[0].Manifest); !strings.Contains(tenant, `"display_name":"Acme"`) {
-		t.Error(tenant)
-	}
+	assert.Contains(t, string(r.Objects[0].Manifest), `"display_name":"Acme"`)
 }
 
 func TestLifetimeOfZeroUsesTheServersDefault(t *testing.T) {

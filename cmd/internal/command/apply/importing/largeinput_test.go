@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/growth"
 )
 
@@ -41,8 +43,11 @@ func TestConvertDropsInvalidFieldsInEveryBatchOfClients(t *testing.T) {
 	}
 	for i := range clients {
 		o := r.byName[fmt.Sprint("client/acme/c", i)]
-		if manifest := string(o.Manifest); o.Rejected != "" || strings.Contains(manifest, "xxx") || strings.Contains(manifest, "ftp:") {
-			t.Fatalf("%s: %q, %.200s", o.Name, o.Rejected, manifest)
+		require.Empty(t, o.Rejected, o.Name)
+		for _, unwanted := range []string{"xxx", "ftp:"} {
+			if strings.Contains(string(o.Manifest), unwanted) {
+				t.Fatalf("the manifest of %s contains %q: %.200s", o.Name, unwanted, o.Manifest)
+			}
 		}
 	}
 }

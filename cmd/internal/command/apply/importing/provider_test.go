@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -37,9 +39,8 @@ func TestReportPrintsWorkingRestrictions(t *testing.T) {
 		}
 		stored, err := store.CompleteTenant(nil, []byte(`{"slug":"acme","login":{"upstream":"corp","allow":[{"iss":"sso"}],"restrict":[`+entries[0][1]+`]}}`))
 		var tenant reader.Tenant
-		if err != nil || json.Unmarshal(store.Encode(stored), &tenant) != nil {
-			t.Fatalf("%s: %v", entries[0][1], err)
-		}
+		require.NoError(t, err, entries[0][1])
+		require.NoError(t, json.Unmarshal(store.Encode(stored), &tenant), entries[0][1])
 		for user, want := range users {
 			set, _ := claims.Parse([]byte(user))
 			set["iss"] = "sso"

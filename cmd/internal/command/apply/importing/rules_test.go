@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -416,9 +418,10 @@ func TestRulesReportAPlaceholder(t *testing.T) {
 		o.writeManifest()
 		reported := o.Rejected != "" || strings.Contains(strings.Join(result.Report(false), "\n"), "UNSET")
 		isSecret := slices.Contains(r.To, "client_secret") // becomes an environment variable, if the client needs it
-		if (!reported && !isSecret) || strings.Contains(string(o.Manifest)+o.Secret, "UNSET") {
-			t.Errorf("%s: reported: %t, manifest: %s", r, reported, o.Manifest)
+		if !isSecret {
+			assert.True(t, reported, "%s: the unset variable is not reported", r)
 		}
+		assert.NotContains(t, string(o.Manifest)+o.Secret, "UNSET", "%s", r)
 	}
 }
 

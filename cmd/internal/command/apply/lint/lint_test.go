@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -149,9 +152,9 @@ func TestManifestLintSkipsRulesThatNeedTheFullState(t *testing.T) {
 	docs.Manifests = true
 
 	got := Check(docs, now)
-	if len(got) != 1 || got[0].Rule != "unused-scope" || got[0].Object != "scope/b/s" {
-		t.Errorf("got %v, want only the unused scope beside clients", got)
-	}
+	require.Len(t, got, 1, "only the unused scope beside clients")
+	assert.Equal(t, "unused-scope", got[0].Rule)
+	assert.Equal(t, "scope/b/s", got[0].Object)
 }
 
 // A document that predates a validation rule stays stored, so lint must report the
@@ -176,10 +179,13 @@ func TestStoredValuesThatAreNowInvalidAreReported(t *testing.T) {
 	client.IDTokenEncryptedResponseEnc = "A256GCM"
 	tenant.Settings["token"] = json.RawMessage(`"abc"`)
 	got := Check(docs, now)
-	if len(got) != 2 || got[0].Rule != "refused-value" || got[0].Object != "client/a/c" || !strings.Contains(got[0].Message, "id_token_encrypted_response_enc") ||
-		got[1].Object != "tenant/a" || !strings.Contains(got[1].Message, "settings.token") || strings.Contains(got[1].Message, "abc") {
-		t.Errorf("got %+v", got)
-	}
+	require.Len(t, got, 2)
+	assert.Equal(t, "refused-value", got[0].Rule)
+	assert.Equal(t, "client/a/c", got[0].Object)
+	assert.Contains(t, got[0].Message, "id_token_encrypted_response_enc")
+	assert.Equal(t, "tenant/a", got[1].Object)
+	assert.Contains(t, got[1].Message, "settings.token")
+	assert.NotContains(t, got[1].Message, "abc")
 }
 
 func TestSecretsInManifestsAreReported(t *testing.T) {
@@ -196,8 +202,10 @@ func TestSecretsInManifestsAreReported(t *testing.T) {
 				got = append(got, f)
 			}
 		}
-		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
-			t.Errorf("%s: %v, want one about %q", line, got, want)
+		if want == "" {
+			assert.Empty(t, got, line)
+		} else if assert.Len(t, got, 1, line) {
+			assert.Contains(t, got[0].Message, want, line)
 		}
 	}
 }
@@ -208,9 +216,10 @@ func TestIssuerCollisionIsAWarning(t *testing.T) {
 		OtherTenants: []*store.Tenant{{Slug: "a", Issuer: "https://id.example"}, {Slug: "other", Issuer: "https://id.example/"}},
 	}
 	warnings := slices.DeleteFunc(Check(docs, now), func(f Finding) bool { return !f.Warning })
-	if len(warnings) != 1 || warnings[0].Rule != "issuer-collision" || warnings[0].Object != "tenant/a" || !strings.Contains(warnings[0].Message, `"other"`) {
-		t.Errorf("got %+v, want one collision of a with other", warnings)
-	}
+	require.Len(t, warnings, 1)
+	assert.Equal(t, "issuer-collision", warnings[0].Rule)
+	assert.Equal(t, "tenant/a", warnings[0].Object)
+	assert.Contains(t, warnings[0].Message, `"other"`)
 }
 
 // This list must not grow: add new rules to warningRules instead.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -17,15 +18,29 @@ import (
 // and tokens.
 func wordsWorld() *clitest.World {
 	w := clitest.NewWorld()
-	w.Docs["keyset/acme"] = strings.NewReplacer(`"k1"`, `"vTVHaaaa1"`, `"k0"`, `"vTXXbbbb2"`).Replace(w.Docs["keyset/acme"])
-	w.Docs["client/globex/shop"] = strings.NewReplacer(`"acme"`, `"globex"`, `"web"`, `"shop"`).Replace(w.Docs["client/acme/web"])
+	longKIDs := strings.NewReplacer(`"k1"`, `"vTVHaaaa1"`, `"k0"`, `"vTXXbbbb2"`)
+	w.Docs["keyset/acme"] = longKIDs.Replace(w.Docs["keyset/acme"])
+	toGlobex := strings.NewReplacer(`"acme"`, `"globex"`, `"web"`, `"shop"`)
+	w.Docs["client/globex/shop"] = toGlobex.Replace(w.Docs["client/acme/web"])
 	w.CertInfos = []cluster.CertInfo{
-		{Serial: "aa11000000000001", Role: "operator", Name: "bob", Tenant: "acme", State: cluster.CertRenewed, Line: "aa11000000000001"},
-		{Serial: "aa22000000000002", Role: "operator", Name: "bob", Tenant: "acme", State: cluster.CertGood, Line: "aa11000000000001"},
+		{
+			Serial: "aa11000000000001", Role: "operator", Name: "bob", Tenant: "acme",
+			State: cluster.CertRenewed, Line: "aa11000000000001",
+		},
+		{
+			Serial: "aa22000000000002", Role: "operator", Name: "bob", Tenant: "acme",
+			State: cluster.CertGood, Line: "aa11000000000001",
+		},
 		{Serial: "bb33000000000003", Role: "admin", Name: "eve", State: cluster.CertGood, Line: "bb33000000000003"},
 		{Serial: "bb44000000000004", Role: "reader", Name: "eve", State: cluster.CertGood, Line: "bb44000000000004"},
-		{Serial: "cc55000000000005", Role: "operator", Name: "max", State: cluster.CertRevoked, Line: "cc55000000000005"},
-		{Serial: "cc66000000000006", Role: "operator", Name: "max", Tenant: "acme", State: cluster.CertGood, Line: "cc66000000000006"},
+		{
+			Serial: "cc55000000000005", Role: "operator", Name: "max",
+			State: cluster.CertRevoked, Line: "cc55000000000005",
+		},
+		{
+			Serial: "cc66000000000006", Role: "operator", Name: "max", Tenant: "acme",
+			State: cluster.CertGood, Line: "cc66000000000006",
+		},
 	}
 	w.Listed = []cluster.Token{
 		{ID: "0011223344556677", Role: "operator", Name: "bob", Tenant: "acme", State: "open"},
@@ -112,7 +127,8 @@ func TestCommandAliasesAndSuggestions(t *testing.T) {
 		{"cert revoke bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked (issued to operator/ana)"},
 		{"cert revoke operator/bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke bob@acme --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
-		{"cert revoke operator/max --yes", 3, "operator/max has no certificate or token to revoke"}, // does not match operator/max@acme
+		// This does not match operator/max@acme.
+		{"cert revoke operator/max --yes", 3, "operator/max has no certificate or token to revoke"},
 		{"cert revoke max --yes", 2, "\"max\" is ambiguous: it matches 2 identities"},
 		{"cert revoke eve --yes", 2, "\"eve\" is ambiguous: it matches 2 identities\n  pass the full name of each identity that you want to revoke: cpctl cert revoke admin/eve reader/eve"},
 
@@ -174,12 +190,13 @@ func TestSuggestionsForLikelyGuesses(t *testing.T) {
 		"help environment":      "cpctl help flags",
 	} {
 		w := clitest.NewWorld()
-		if r := w.Run(strings.Fields(typed)...); r.Code != 2 || !strings.Contains(r.Err, want) || len(w.Dialed) > 0 {
-			t.Errorf("%s: exit %d, dialed %v, want a hint with %q:\n%s", typed, r.Code, w.Dialed, want, r.Err)
-		}
+		r := w.Run(strings.Fields(typed)...)
+		assert.Equal(t, 2, r.Code, typed)
+		assert.Contains(t, r.Err, want, typed)
+		assert.Empty(t, w.Dialed, typed)
 		for _, args := range cpctlInvocations(want) {
 			if err := parseCommandLine(args, false); err != nil {
-				t.Errorf("%s: %v", want, err)
+				t.Errorf("the hint %q is not a valid command line: %v", want, err)
 			}
 		}
 	}
@@ -195,9 +212,8 @@ func TestSuggestionsExcludeDestructiveCommands(t *testing.T) {
 			if c.Flags().Lookup("yes") == nil || c.Name() == "apply" {
 				continue
 			}
-			if err := cli.UnknownCommand(cmd, "x"+c.Name()); strings.Contains(err.(*store.Error).Hint, "did you mean") {
-				t.Errorf("%s: %v", c.CommandPath(), err.(*store.Error).Hint)
-			}
+			err := cli.UnknownCommand(cmd, "x"+c.Name())
+			assert.NotContains(t, err.(*store.Error).Hint, "did you mean", c.CommandPath())
 		}
 	}
 	walk(newRoot(&cli.Env{}))
@@ -227,8 +243,9 @@ func TestSetParsesValuesByFieldType(t *testing.T) {
 func TestCertRevokeByNameRequiresConfirmation(t *testing.T) {
 	w := wordsWorld()
 	w.Terminal, w.Stdin, w.Env["NO_COLOR"] = true, "n\n", "1"
-	w.Run("cert", "revoke", "bob").Want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder will be disconnected immediately\n"+
-		"on the local node (cluster of 2 nodes): revoke 1 certificate and 1 token of operator/bob@acme? [y/N] cpctl: not confirmed; nothing was changed\n")
+	w.Run("cert", "revoke", "bob").Want(t, 2, "",
+		"cert/aa22000000000002\ntoken/0011223344556677\nthe holder will be disconnected immediately\n"+
+			"on the local node (cluster of 2 nodes): revoke 1 certificate and 1 token of operator/bob@acme? [y/N] cpctl: not confirmed; nothing was changed\n")
 	if w.CertRevoked != "" || len(w.Revoked) != 0 {
 		t.Error("revoked without confirmation")
 	}

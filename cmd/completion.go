@@ -17,7 +17,8 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 func newCompletion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "completion SHELL", Short: "Generate a shell completion script",
-		Long: "Generate the script that completes commands, flags and names for " + strings.Join(shells, ", ") + ".\n\n" +
+		Long: "Generate the script that completes commands, flags and names for " +
+			strings.Join(shells, ", ") + ".\n\n" +
 			"Bash also needs the package bash-completion.",
 		Example: `  source <(cpctl completion bash)
   cpctl completion zsh > "${fpath[1]}/_cpctl"
@@ -63,9 +64,10 @@ func unquoteUsages(cmd *cobra.Command) {
 }
 
 func completeGlobals(env *cli.Env, root *cobra.Command) {
-	cli.CompleteFlag(root, "output", func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	completeFormats := func(cmd *cobra.Command, args []string, to string) ([]string, cobra.ShellCompDirective) {
 		return cli.CompleteWords(cli.FormatsOf(cmd)...)(cmd, args, to)
-	})
+	}
+	cli.CompleteFlag(root, "output", completeFormats)
 	cli.CompleteFlag(root, "color", cli.CompleteWords(cli.Colors...))
 	cli.CompleteFlag(root, "tenant", cli.CompleteNames(env, kinds.Tenant, 0))
 	cli.CompleteFlag(root, "context", login.CompleteContexts(env, 0))

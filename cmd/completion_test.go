@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -32,10 +34,13 @@ func TestCompletion(t *testing.T) {
 		{"members", "cluster remove ", "n1 n3"},
 		{"shells", "completion ", "bash zsh fish powershell"},
 		{"help", "help clu", "cluster"},
-		{"fields", "client update web --set req", "require_pkce= request_object_signing_alg= request_object_encryption_alg= request_object_encryption_enc= require_auth_time= request_uris= require_signed_request_object= require_pushed_authorization_requests="},
+		{"fields", "client update web --set req",
+			"require_pkce= request_object_signing_alg= request_object_encryption_alg= request_object_encryption_enc= require_auth_time= request_uris= require_signed_request_object= require_pushed_authorization_requests="},
 		{"fields of an object", "tenant update acme --set quo", "quotas."},
-		{"fields below it", "tenant update acme --set quotas.", "quotas.max_clients= quotas.max_scopes= quotas.max_registered_clients="},
-		{"allowed values", "client create web --set token_endpoint_auth_method=client", "token_endpoint_auth_method=client_secret_basic token_endpoint_auth_method=client_secret_post"},
+		{"fields below it", "tenant update acme --set quotas.",
+			"quotas.max_clients= quotas.max_scopes= quotas.max_registered_clients="},
+		{"allowed values", "client create web --set token_endpoint_auth_method=client",
+			"token_endpoint_auth_method=client_secret_basic token_endpoint_auth_method=client_secret_post"},
 		{"true or false", "client create web --set require_pkce=", "require_pkce=true require_pkce=false"},
 		{"lists alone to add to", "scope update orders:read --add ", "claims= depends_on="},
 		{"lists below an object", "tenant update acme --remove oauth", "oauth_policy."},
@@ -75,9 +80,10 @@ func TestCompletion(t *testing.T) {
 func TestCompletionFailsSilentlyAndQuickly(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Fail = store.Errorf(store.CodeUnavailable, "no leader")
-	if r := w.Run("__complete", "tenant", "get", ""); r.Code != 0 || !strings.HasPrefix(r.Out, ":4\n") || strings.Contains(r.Err, "leader") {
-		t.Errorf("%+v", r)
-	}
+	r := w.Run("__complete", "tenant", "get", "")
+	assert.Equal(t, 0, r.Code)
+	assert.Regexp(t, `^:4\n`, r.Out)
+	assert.NotContains(t, r.Err, "leader")
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		out := completeWithDelay(clitest.NewWorld(), time.Hour)
@@ -119,9 +125,10 @@ func (d delayed) List(ctx context.Context, req cluster.ListRequest) (*cluster.Li
 func TestCompletionScripts(t *testing.T) {
 	for _, shell := range shells {
 		w := clitest.NewWorld()
-		if r := w.Run("completion", shell); r.Code != 0 || !strings.Contains(r.Out, "cpctl") || r.Err != "" {
-			t.Errorf("%s: exit %d, %d bytes, %s", shell, r.Code, len(r.Out), r.Err)
-		}
+		r := w.Run("completion", shell)
+		assert.Equal(t, 0, r.Code, shell)
+		assert.Contains(t, r.Out, "cpctl", shell)
+		assert.Empty(t, r.Err, shell)
 	}
 }
 

@@ -21,7 +21,10 @@ import (
 // newDocs returns the hidden command that generates completions/, man/ and the reference pages in docs/.
 func newDocs(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "docs DIR", Short: "Generate completions, manual pages and reference docs in a directory", Hidden: true, Args: cli.ExactArgs("DIR"),
+		Use:    "docs DIR",
+		Short:  "Generate completions, manual pages and reference docs in a directory",
+		Hidden: true,
+		Args:   cli.ExactArgs("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			files, err := generated()
 			if err != nil {
@@ -72,7 +75,8 @@ func generated() ([]generatedFile, error) {
 	root := newRoot(new(cli.Env))
 	root.DisableAutoGenTag = true
 	root.InitDefaultHelpCmd()
-	files = append(files, generatedFile{"docs/reference/commands.md", commandsPage(root)}) // before manPages changes the commands
+	// This page comes first, because manPages changes the commands.
+	files = append(files, generatedFile{"docs/reference/commands.md", commandsPage(root)})
 	pages, err := manPages(root)
 	if err != nil {
 		return nil, err
@@ -143,7 +147,8 @@ func manual() string {
 			"Commands lock config.yaml.lock while they write it. An unfinished login is stored in config.yaml.login-ID.") + "\n")
 	b.WriteString(".TP\n\\fI/usr/share/doc/cpctl/docs/guide/\\fP\nThe guide for new users.\n")
 	b.WriteString(rolesManual())
-	b.WriteString(".SH REQUEST IDS\n" + roff("Every change has a request ID, which is either set with --request-id or generated. Repeating a change "+
+	b.WriteString(".SH REQUEST IDS\n")
+	b.WriteString(roff("Every change has a request ID, which is either set with --request-id or generated. Repeating a change "+
 		"with the same ID within ten minutes returns the original response and has no further effect. "+
 		"However, a generated secret is not shown again. Reusing the ID for a different change is an error. "+
 		"A UUIDv7 contains its creation time, so the cluster rejects one that is older than its record of requests. "+
@@ -163,7 +168,9 @@ func variables() []variableDoc {
 		vars = append(vars, variableDoc{cli.EnvVariable(flag), "same as --" + flag})
 	}
 
-	vars = append(vars, variableDoc{"CPCTL_*", "set any flag of cpctl node, mirror or gate: use its name in upper case, with _ instead of -"})
+	vars = append(vars, variableDoc{
+		"CPCTL_*", "set any flag of cpctl node, mirror or gate: use its name in upper case, with _ instead of -",
+	})
 	slices.SortFunc(vars, func(a, b variableDoc) int { return strings.Compare(a.name, b.name) })
 	return vars
 }

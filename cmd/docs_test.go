@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
@@ -61,9 +63,11 @@ func TestDocsGeneratorIsDeterministic(t *testing.T) {
 func TestDocsGeneratorWritesBelowItsOutputDirectory(t *testing.T) {
 	dir := t.TempDir()
 	clitest.NewWorld().Run("docs", dir, "-q").Want(t, 0, "", "")
-	for _, name := range []string{"completions/cpctl.bash", "completions/_cpctl", "man/cpctl.1", "man/cpctl-client-secret-rotate.1"} {
-		if st, err := os.Stat(filepath.Join(dir, name)); err != nil || st.Size() == 0 {
-			t.Errorf("%s: %v", name, err)
+	for _, name := range []string{
+		"completions/cpctl.bash", "completions/_cpctl", "man/cpctl.1", "man/cpctl-client-secret-rotate.1",
+	} {
+		if st, err := os.Stat(filepath.Join(dir, name)); assert.NoError(t, err) {
+			assert.NotZero(t, st.Size(), "size of %s", name)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -68,7 +70,8 @@ func TestServerErrorsReachTheUser(t *testing.T) {
 			Want(t, 4, "", "cpctl: tenant \"acme\" already exists\n")
 	})
 	t.Run("all errors of a document", func(t *testing.T) {
-		answers(store.Invalid(`client "web"`, []store.Field{{Path: "redirect_uris[1]", Message: "must be absolute"}, {Message: "too large"}})).
+		fields := []store.Field{{Path: "redirect_uris[1]", Message: "must be absolute"}, {Message: "too large"}}
+		answers(store.Invalid(`client "web"`, fields)).
 			Run("client", "create", "web", "-t", "acme").
 			Want(t, 2, "", "cpctl: client \"web\" is not valid\n  redirect_uris[1]: must be absolute (--redirect-uri)\n  too large\n")
 	})
@@ -77,13 +80,16 @@ func TestServerErrorsReachTheUser(t *testing.T) {
 		w := answers(store.Errorf(store.CodeUnknown, "no answer"))
 		w.Run("tenant", "create", "acme", "--display-name", "Acme & Söhne").
 			Want(t, 9, "", settle+"  cpctl tenant create acme --display-name 'Acme & Söhne' --request-id id-1\n")
-		w.Run("tenant", "create", "acme", "--request-id", "r1").Want(t, 9, "", settle+"  cpctl tenant create acme --request-id r1\n")
-		w.Run("tenant", "create", "--request-id=r1", "--", "acme").Want(t, 9, "", settle+"  cpctl tenant create --request-id r1 -- acme\n")
+		w.Run("tenant", "create", "acme", "--request-id", "r1").
+			Want(t, 9, "", settle+"  cpctl tenant create acme --request-id r1\n")
+		w.Run("tenant", "create", "--request-id=r1", "--", "acme").
+			Want(t, 9, "", settle+"  cpctl tenant create --request-id r1 -- acme\n")
 		one := settle + "  the same command for this object only, with --request-id id-1\n"
 		w.Run("tenant", "delete", "a", "b", "-y").Want(t, 9, "", one+one)
 	})
 	t.Run("as JSON", func(t *testing.T) {
-		answers(store.Errorf(store.CodeUnavailable, "no leader").WithHint("see: x")).Run("tenant", "create", "acme", "-o", "json").
+		answers(store.Errorf(store.CodeUnavailable, "no leader").WithHint("see: x")).
+			Run("tenant", "create", "acme", "-o", "json").
 			Want(t, 10, "", "{\n  \"error\": {\n    \"code\": \"unavailable\",\n    \"message\": \"no leader\",\n    \"hint\": \"see: x\",\n    \"retryable\": true\n  }\n}\n")
 	})
 	t.Run("control characters of a message", func(t *testing.T) {
@@ -141,7 +147,9 @@ type failing struct{ err error }
 func (f failing) Write([]byte) (int, error) { return 0, f.err }
 
 func TestBrokenPipeIsSilent(t *testing.T) {
-	for _, args := range [][]string{{"tenant", "list"}, {"tenant", "get", "acme"}, {"--help"}, {"version"}, {"tenant", "list", "-o", "json"}} {
+	for _, args := range [][]string{
+		{"tenant", "list"}, {"tenant", "get", "acme"}, {"--help"}, {"version"}, {"tenant", "list", "-o", "json"},
+	} {
 		w := clitest.NewWorld()
 		w.Out = failing{&os.PathError{Op: "write", Path: "|1", Err: syscall.EPIPE}}
 		w.Run(args...).Want(t, 0, "", "")
@@ -179,9 +187,10 @@ func TestHelpNeverConnectsToAServer(t *testing.T) {
 	for _, path := range paths {
 		w := clitest.NewWorld()
 		r := w.Run(append(path, "--help")...)
-		if r.Code != 0 || r.Out == "" || r.Err != "" || len(w.Dialed) != 0 {
-			t.Errorf("%v --help: exit %d, stderr %q, dialled %v", path, r.Code, r.Err, w.Dialed)
-		}
+		assert.Equal(t, 0, r.Code, "%v --help", path)
+		assert.NotEmpty(t, r.Out, "%v --help", path)
+		assert.Empty(t, r.Err, "%v --help", path)
+		assert.Empty(t, w.Dialed, "%v --help", path)
 	}
 }
 
@@ -300,12 +309,14 @@ func TestUsageErrors(t *testing.T) {
 		})
 	}
 	t.Run("an empty name", func(t *testing.T) {
-		clitest.NewWorld().Run("tenant", "delete", "", "-y").Want(t, 2, "", "cpctl: argument 1 is empty\n  see: cpctl tenant delete --help\n")
+		clitest.NewWorld().Run("tenant", "delete", "", "-y").
+			Want(t, 2, "", "cpctl: argument 1 is empty\n  see: cpctl tenant delete --help\n")
 	})
 	t.Run("a variable of the environment", func(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Env["CPCTL_TIMEOUT"] = "x"
-		w.Run("tenant", "list").Want(t, 2, "", "cpctl: invalid CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
+		w.Run("tenant", "list").
+			Want(t, 2, "", "cpctl: invalid CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
 	})
 	t.Run("as JSON, before the flags could be read", func(t *testing.T) {
 		clitest.NewWorld().Run("tenant", "list", "--nope", "-o", "json").Want(t, 2, "",

@@ -145,7 +145,8 @@ func helpFlags(e *cli.Env) error {
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	details := fmt.Sprintf(globalFlagsDetails, commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults), commandsWith(misuse.TenantIgnored))
+	details := fmt.Sprintf(globalFlagsDetails,
+		commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults), commandsWith(misuse.TenantIgnored))
 	wrap := func(text string) string { return output.Paragraphs(text, cmp.Or(width, pipeWidth)) }
 	_, err := fmt.Fprintf(e.Out, "%s\n\n%s\n%s\n", wrap(globalFlagsIntro), flagsText(flags, width), wrap(details))
 	return err
@@ -205,7 +206,8 @@ terminal, to --verbose, to prompts, or to commands that run until they are inter
 func helpExitCodes(e *cli.Env) error {
 	e.Skimmable = true
 	width := cmp.Or(e.ReadingWidth(), pipeWidth)
-	_, err := io.WriteString(e.Out, output.Columns(exitCodes(), len("130"), width, nil)+"\n"+output.Paragraphs(exitCodesNote, width)+"\n")
+	table := output.Columns(exitCodes(), len("130"), width, nil)
+	_, err := io.WriteString(e.Out, table+"\n"+output.Paragraphs(exitCodesNote, width)+"\n")
 	return err
 }
 
@@ -237,7 +239,9 @@ func newHelp(env *cli.Env) *cobra.Command {
 			for _, word := range args {
 				next := cli.Subcommand(at, word)
 				if next == nil && at == cmd.Root() && store.Suggest(word, topicNames()) != "" {
-					return cli.Usagef("unknown help topic %q", word).WithHint("did you mean %q? see: cpctl help %[1]s", store.ShellWord(store.Suggest(word, topicNames())))
+					topic := store.ShellWord(store.Suggest(word, topicNames()))
+					return cli.Usagef("unknown help topic %q", word).
+						WithHint("did you mean %q? see: cpctl help %[1]s", topic)
 				}
 				if next == nil {
 					return cli.UnknownCommand(at, word)
@@ -248,7 +252,7 @@ func newHelp(env *cli.Env) *cobra.Command {
 			at.InitDefaultHelpFlag()
 			return at.Help()
 		},
-		ValidArgsFunction: func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, to string) ([]string, cobra.ShellCompDirective) {
 			at := cmd.Root()
 			for _, word := range args {
 				at = cli.Subcommand(at, word)

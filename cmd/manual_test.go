@@ -137,7 +137,8 @@ func cpctlInvocations(script string) (invocations [][]string) {
 			continue
 		}
 
-		i := slices.IndexFunc(words, func(word string) bool { return word == "cpctl" || word == "/cpctl" || word == "./cpctl" })
+		isCpctl := func(word string) bool { return word == "cpctl" || word == "/cpctl" || word == "./cpctl" }
+		i := slices.IndexFunc(words, isCpctl)
 		if i >= 0 && runsNextWord(words[:i]) {
 			args := words[i+1:]
 			if words[0] == "xargs" {
@@ -154,7 +155,8 @@ func cpctlInvocations(script string) (invocations [][]string) {
 // false for "sudo systemctl restart".
 func runsNextWord(prefix []string) bool {
 	takesName := slices.ContainsFunc(prefix, func(word string) bool {
-		return slices.Contains([]string{"systemctl", "journalctl", "install", "useradd", "usermod", "chown", "apt", "dnf"}, word)
+		programs := []string{"systemctl", "journalctl", "install", "useradd", "usermod", "chown", "apt", "dnf"}
+		return slices.Contains(programs, word)
 	})
 	return !takesName && commandPrefix.MatchString(strings.Join(prefix, " "))
 }
@@ -199,7 +201,11 @@ func parseCommandLine(args []string, complete bool) error {
 	if !complete || flags.Changed("help") {
 		return nil
 	}
-	return errors.Join(command.ValidateArgs(positional), command.ValidateFlagGroups(), misuse.CheckSwitches(command, args, len(positional)))
+	return errors.Join(
+		command.ValidateArgs(positional),
+		command.ValidateFlagGroups(),
+		misuse.CheckSwitches(command, args, len(positional)),
+	)
 }
 
 func TestManualCheckFindsBrokenCommandLines(t *testing.T) {

@@ -20,8 +20,9 @@ import (
 
 var (
 	namedCommand = regexp.MustCompile(`(?:^|[^/\w])cpctl((?: [a-z][a-z-]*)+)`)
-	keyLabel     = regexp.MustCompile(`^cpctl [a-z0-9 \x00]+$`) // matches key derivation labels and titles, which are not commands
-	namedFlag    = regexp.MustCompile(`(?:^|[\s("'\[` + "`" + `])(--[a-z][a-z0-9-]+)`)
+	// keyLabel matches key derivation labels and titles, which are not commands.
+	keyLabel  = regexp.MustCompile(`^cpctl [a-z0-9 \x00]+$`)
+	namedFlag = regexp.MustCompile(`(?:^|[\s("'\[` + "`" + `])(--[a-z][a-z0-9-]+)`)
 )
 
 // Every command and flag that a message mentions must exist. A flag that follows a
@@ -90,8 +91,8 @@ var exportCommand = regexp.MustCompile(`^a0deploy export |^t= n=1; while hydra l
 
 // prose lists words that can follow "cpctl" in a sentence and are not subcommands.
 var prose = []string{
-	"runs", "is", "was", "and", "of", "has", "or", "the", "needs", "does", "can", "works", "on", "in", "to", "at", "that", "writes",
-	"as", "if", "reads", "supports", "generates", "prints", "encrypts", "renews",
+	"runs", "is", "was", "and", "of", "has", "or", "the", "needs", "does", "can", "works", "on", "in", "to", "at",
+	"that", "writes", "as", "if", "reads", "supports", "generates", "prints", "encrypts", "renews",
 }
 
 // proseNoun matches the program's name where it modifies a noun, as in "not a cpctl archive".
@@ -117,7 +118,10 @@ func misnamed(root *cobra.Command, text string) (faults []string) {
 	}
 	for _, m := range namedFlag.FindAllStringSubmatchIndex(text, -1) {
 		line := text[strings.LastIndexByte(text[:m[2]], '\n')+1 : m[2]]
-		if pipe := strings.LastIndex(line, "| "); pipe >= 0 && !strings.Contains(line[pipe:], "cpctl") || strings.HasSuffix(line, "curl ") || strings.HasSuffix(strings.TrimSuffix(line, "--pull never "), "docker run ") {
+		pipe := strings.LastIndex(line, "| ")
+		pipedElsewhere := pipe >= 0 && !strings.Contains(line[pipe:], "cpctl")
+		afterDocker := strings.HasSuffix(strings.TrimSuffix(line, "--pull never "), "docker run ")
+		if pipedElsewhere || afterDocker || strings.HasSuffix(line, "curl ") {
 			continue // the flag belongs to another program
 		}
 		name := text[m[2]+2 : m[3]]

@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -64,21 +66,39 @@ acme     batch   confidential           0        3   no        41d
 acme     web     public                 2        5   yes        3h
 globex   app     public                 0        0   yes         -
 `},
-		{name: "names of all tenants", args: "client list --all-tenants -o name", change: twoTenants, out: "client/acme/batch\nclient/acme/web\nclient/globex/app\n"},
-		{name: "the tenant of the environment is not asked for with all", args: "client list -A -o name --sort scopes", change: twoTenants,
-			env: map[string]string{"CPCTL_TENANT": "acme"}, out: "client/globex/app\nclient/acme/batch\nclient/acme/web\n"},
+		{
+			name:   "names of all tenants",
+			args:   "client list --all-tenants -o name",
+			change: twoTenants,
+			out:    "client/acme/batch\nclient/acme/web\nclient/globex/app\n",
+		},
+		{
+			name:   "the tenant of the environment is not asked for with all",
+			args:   "client list -A -o name --sort scopes",
+			change: twoTenants,
+			env:    map[string]string{"CPCTL_TENANT": "acme"},
+			out:    "client/globex/app\nclient/acme/batch\nclient/acme/web\n",
+		},
 		{name: "the first ones of an order", args: "client list -t acme --sort -scopes --limit 1 -o name",
 			out: "client/acme/web\n", err: "1 more not shown; to see them, raise --limit\n"},
-		{name: "chosen columns", args: "client list -t acme --columns id,SCOPES,scopes,token_endpoint_auth_method", out: `
+		{
+			name: "chosen columns",
+			args: "client list -t acme --columns id,SCOPES,scopes,token_endpoint_auth_method",
+			out: `
 ID      SCOPES   SCOPES      TOKEN_ENDPOINT_AUTH_METHOD
 batch        3   a,b,c       client_secret_basic
 web          5   a,b,c,d,e   none
-`},
-		{name: "tenants by a nested field", args: "tenant list --columns slug,token_policy.access_token_ttl,labels.env --sort -slug", out: `
+`,
+		},
+		{
+			name: "tenants by a nested field",
+			args: "tenant list --columns slug,token_policy.access_token_ttl,labels.env --sort -slug",
+			out: `
 SLUG     TOKEN_POLICY.ACCESS_TOKEN_TTL   LABELS.ENV
 globex   -                               -
 acme     15m                             prod
-`},
+`,
+		},
 		{name: "keys of all tenants and of the platform", args: "key list -A --sort age", change: twoTenants, out: `
 TENANT   KID   ALG     STATE      AGE   VERIFIES
 acme     k1    EdDSA   active      3h   -
@@ -94,31 +114,69 @@ acme     batch    s1   active     ...k1Aa    1d   -         unknown
 globex   app      s1   retiring   ...aaaa    1d   in 1d     unknown
 globex   app      s2   retiring   ...bbbb    1d   1h        unknown
 `},
-		{name: "a secret that expires, with the arguments that revoke it", args: "client secret list -A --expiring 30d -o name", change: twoTenants,
-			out: "client/globex/app s1\n"},
-		{name: "certificates that expire and still count", args: "cert list --expiring 30d --sort expires --columns serial,state", change: someCerts, out: `
+		{
+			name:   "a secret that expires, with the arguments that revoke it",
+			args:   "client secret list -A --expiring 30d -o name",
+			change: twoTenants,
+			out:    "client/globex/app s1\n",
+		},
+		{
+			name:   "certificates that expire and still count",
+			args:   "cert list --expiring 30d --sort expires --columns serial,state",
+			change: someCerts,
+			out: `
 SERIAL   STATE
 c2       renewed
 c1       good
-`},
+`,
+		},
 		{name: "names", args: "client list -t acme -o name", out: "client/acme/batch\nclient/acme/web\n"},
-		{name: "the tenant from the environment", args: "scope list", env: map[string]string{"CPCTL_TENANT": "acme"}, out: `
+		{
+			name: "the tenant from the environment",
+			args: "scope list",
+			env:  map[string]string{"CPCTL_TENANT": "acme"},
+			out: `
 NAME          SYSTEM   DEFAULT   CONSENT    CLAIMS   AGE
 orders:read   no       yes       required        1    3h
-`},
+`,
+		},
 		{name: "nothing is a note", args: "scope list -t globex", err: "no scopes\n"},
 		{name: "nothing, quietly", args: "scope list -t globex -q"},
 		{name: "nothing as JSON", args: "scope list -t globex -o json",
 			out: "{\n  \"format_version\": \"1.0\",\n  \"kind\": \"scope_list\",\n  \"index\": 12,\n  \"items\": []\n}\n"},
-		{name: "the format from the environment", args: "scope list -t globex", env: map[string]string{"CPCTL_OUTPUT": "yaml"},
-			out: "format_version: \"1.0\"\nkind: scope_list\nindex: 12\nitems: []\n"},
-		{name: "a flag goes before its variable", args: "scope list -t globex -o name", env: map[string]string{"CPCTL_OUTPUT": "json"}, err: "no scopes\n"},
-		{name: "a page announces the rest", args: "client list -t acme --limit 2 -o name", change: func(w *clitest.World) { w.Next = "web b" },
-			out: "client/acme/batch\nclient/acme/web\n", err: "to get the next page, pass --continue 'web b'\n"},
-		{name: "stale says how old", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = 1500 },
-			out: "client/acme/batch\nclient/acme/web\n", err: "stale read at index 12; n1 last heard from a leader 1.5s ago\n"},
-		{name: "stale without any leader", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = -1 },
-			out: "client/acme/batch\nclient/acme/web\n", err: "stale read at index 12; n1 has not heard from a leader since it started\n"},
+		{
+			name: "the format from the environment",
+			args: "scope list -t globex",
+			env:  map[string]string{"CPCTL_OUTPUT": "yaml"},
+			out:  "format_version: \"1.0\"\nkind: scope_list\nindex: 12\nitems: []\n",
+		},
+		{
+			name: "a flag goes before its variable",
+			args: "scope list -t globex -o name",
+			env:  map[string]string{"CPCTL_OUTPUT": "json"},
+			err:  "no scopes\n",
+		},
+		{
+			name:   "a page announces the rest",
+			args:   "client list -t acme --limit 2 -o name",
+			change: func(w *clitest.World) { w.Next = "web b" },
+			out:    "client/acme/batch\nclient/acme/web\n",
+			err:    "to get the next page, pass --continue 'web b'\n",
+		},
+		{
+			name:   "stale says how old",
+			args:   "client list -t acme --stale -o name",
+			change: func(w *clitest.World) { w.AgeMS = 1500 },
+			out:    "client/acme/batch\nclient/acme/web\n",
+			err:    "stale read at index 12; n1 last heard from a leader 1.5s ago\n",
+		},
+		{
+			name:   "stale without any leader",
+			args:   "client list -t acme --stale -o name",
+			change: func(w *clitest.World) { w.AgeMS = -1 },
+			out:    "client/acme/batch\nclient/acme/web\n",
+			err:    "stale read at index 12; n1 has not heard from a leader since it started\n",
+		},
 		{name: "one tenant", args: "tenant get acme", out: `
 slug                            acme
 display_name                    Acme
@@ -133,7 +191,10 @@ updated_at                      40d ago
 updated_by                      unix/0
 `},
 		{name: "by its full name", args: "client get client/acme/web -o name", out: "client/acme/web\n"},
-		{name: "several, as a stream of YAML", args: "scope get orders:read scope/acme/orders:read -t acme -o yaml", out: strings.Repeat(`---
+		{
+			name: "several, as a stream of YAML",
+			args: "scope get orders:read scope/acme/orders:read -t acme -o yaml",
+			out: strings.Repeat(`---
 format_version: "1.0"
 kind: scope
 tenant: acme
@@ -144,7 +205,8 @@ system: false
 default: true
 consent: required
 created_at: "2026-02-10T21:00:00Z"
-`, 2)[4:]},
+`, 2)[4:],
+		},
 		{name: "keys", args: "key list -t acme", out: `
 KID   ALG     STATE      AGE   VERIFIES
 k1    EdDSA   active      3h   -
@@ -153,7 +215,11 @@ k0    EdDSA   retiring   41d   in 1d
 		{name: "names of keys", args: "key list -t acme -o name", out: "key/acme/k1\nkey/acme/k0\n"},
 		{name: "a tenant without keys", args: "key list -t globex", err: "no keys\n"},
 		{name: "a platform without keys", args: "key list --global", err: "no keys\n"},
-		{name: "the public set is itself", args: "key jwks -t acme", out: "{\n  \"keys\": [\n    {\n      \"kty\": \"OKP\",\n      \"kid\": \"k1\"\n    }\n  ]\n}\n"},
+		{
+			name: "the public set is itself",
+			args: "key jwks -t acme",
+			out:  "{\n  \"keys\": [\n    {\n      \"kty\": \"OKP\",\n      \"kid\": \"k1\"\n    }\n  ]\n}\n",
+		},
 		{name: "secrets", args: "client secret list batch -t acme", out: `
 ID   STATE    HINT      AGE   EXPIRES   LAST REPORTED USE
 s1   active   ...k1Aa    1d   -         unknown
@@ -176,7 +242,11 @@ s1   active   ...k1Aa    1d   -         unknown
   ]
 }
 `},
-		{name: "the status in a pipe", args: "cluster status", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
+		{
+			name:   "the status in a pipe",
+			args:   "cluster status",
+			change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes },
+			out: `
 leader     n1 10.0.0.1:7700
 term       4
 applied    10482 of 10482
@@ -188,12 +258,17 @@ keys       256
 NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
-`},
-		{name: "the status of a roll-over that is not at its end", args: "cluster status", change: func(w *clitest.World) {
-			st := *clitest.ThreeNodes
-			st.Rekey, st.Nodes = "switched", st.Nodes[:1]
-			w.StatusAnswer = &st
-		}, out: `
+`,
+		},
+		{
+			name: "the status of a roll-over that is not at its end",
+			args: "cluster status",
+			change: func(w *clitest.World) {
+				st := *clitest.ThreeNodes
+				st.Rekey, st.Nodes = "switched", st.Nodes[:1]
+				w.StatusAnswer = &st
+			},
+			out: `
 leader        n1 10.0.0.1:7700
 term          4
 applied       10482 of 10482
@@ -205,12 +280,16 @@ scopes        700
 keys          256
 NODE   ROLE     STATE     LAG   CONTACT
 n1     leader   ● alive     0       0ms
-`},
+`,
+		},
 		{name: "the status of a cluster that lacks something", args: "cluster status", change: func(w *clitest.World) {
 			st := *clitest.ThreeNodes
 			st.NoBackup, st.Nodes = true, st.Nodes[:1]
 			in := func(days int) store.Time { return store.TimeOf(clitest.Noon.AddDate(0, 0, days)) }
-			st.Ending = []cluster.CertInfo{{Role: "operator", Name: "ana", NotAfter: in(9)}, {Role: "operator", Name: "ci", NotAfter: in(2)}}
+			st.Ending = []cluster.CertInfo{
+				{Role: "operator", Name: "ana", NotAfter: in(9)},
+				{Role: "operator", Name: "ci", NotAfter: in(2)},
+			}
 			w.StatusAnswer = &st
 		}, out: `
 leader        n1 10.0.0.1:7700
@@ -229,7 +308,8 @@ n1     leader   ● alive     0       0ms
 		{name: "the status in a minority", args: "cluster status", change: func(w *clitest.World) {
 			st := *clitest.ThreeNodes
 			st.Leader, st.CanLose = "", 0
-			st.Nodes = []cluster.NodeStatus{st.Nodes[0], st.Nodes[1], {Name: "n4", Role: "follower", State: "lost", LastContactMS: -1}}
+			lost := cluster.NodeStatus{Name: "n4", Role: "follower", State: "lost", LastContactMS: -1}
+			st.Nodes = []cluster.NodeStatus{st.Nodes[0], st.Nodes[1], lost}
 			st.Nodes[0].Role = "follower"
 			w.StatusAnswer = &st
 		}, out: `
@@ -246,18 +326,32 @@ n1     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 n4     follower   ✗ lost      -         -   does not respond
 `, err: "if a majority of the voters is permanently lost, see: cpctl recover plan --help\n"},
-		{name: "the members", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
+		{
+			name:   "the members",
+			args:   "cluster members",
+			change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes },
+			out: `
 NODE   ROLE       STATE     ADDRESS         ID
 n1     leader     ● alive   10.0.0.1:7700   id1
 n3     follower   ✗ lost    10.0.0.3:7700   id3
-`},
-		{name: "the members in the middle of an upgrade", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = upgraded() }, out: `
+`,
+		},
+		{
+			name:   "the members in the middle of an upgrade",
+			args:   "cluster members",
+			change: func(w *clitest.World) { w.StatusAnswer = upgraded() },
+			out: `
 NODE   ROLE       STATE     ADDRESS         ID    VERSION   LEVEL
 n1     leader     ● alive   10.0.0.1:7700   id1   v2.0.0        2
 n2     follower   ● alive   -               id2   v1.0.0        1
 n3     follower   ✗ lost    10.0.0.3:7700   id3   -             -
-`},
-		{name: "the status in the middle of an upgrade", args: "cluster status", change: func(w *clitest.World) { w.StatusAnswer = upgraded() }, out: `
+`,
+		},
+		{
+			name:   "the status in the middle of an upgrade",
+			args:   "cluster status",
+			change: func(w *clitest.World) { w.StatusAnswer = upgraded() },
+			out: `
 leader     n1 10.0.0.1:7700
 term       4
 applied    10482 of 10482
@@ -271,16 +365,38 @@ NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
 n2     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
-`},
-		{name: "the status at a joining node", args: "cluster status -o name -q", change: joining, out: "cluster/c1\n", err: stillJoining},
-		{name: "the members at a joining node", args: "cluster members -o name", change: joining, out: "node/n1\n", err: stillJoining},
+`,
+		},
+		{
+			name:   "the status at a joining node",
+			args:   "cluster status -o name -q",
+			change: joining,
+			out:    "cluster/c1\n",
+			err:    stillJoining,
+		},
+		{
+			name:   "the members at a joining node",
+			args:   "cluster members -o name",
+			change: joining,
+			out:    "node/n1\n",
+			err:    stillJoining,
+		},
 		{name: "ready", args: "cluster health", change: func(w *clitest.World) {
 			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true}
 		},
 			out: "node n1 is ready: leader n2, index 9\n"},
-		{name: "ready, without its files", args: "cluster health", change: func(w *clitest.World) {
-			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "published files cannot be written: disk quota exceeded"}
-		}, out: "node n1 is ready: leader n2, index 9\n", err: "the published files of node n1 are out of date: published files cannot be written: disk quota exceeded\n"},
+		{
+			name: "ready, without its files",
+			args: "cluster health",
+			change: func(w *clitest.World) {
+				w.HealthAnswer = &cluster.HealthAnswer{
+					Node: "n1", Leader: "n2", Index: 9, Ready: true,
+					Files: "published files cannot be written: disk quota exceeded",
+				}
+			},
+			out: "node n1 is ready: leader n2, index 9\n",
+			err: "the published files of node n1 are out of date: published files cannot be written: disk quota exceeded\n",
+		},
 		{name: "a leader that has followed", args: "cluster transfer", change: func(w *clitest.World) {
 			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
 		}, out: "transferred leadership from node/n1 to node/n2 (term 7)\n"},
@@ -318,11 +434,20 @@ n1     leader     ! degraded     0       0ms   clock_skew, 3m ahead
 n2     follower   ● alive        0       0ms   clock_skew, 1h behind
 n3     follower   ● alive        0       0ms   -
 `},
-		{name: "a removed member", args: "cluster remove n3 -y", change: func(w *clitest.World) { w.CanLose = 1 }, out: "node/n3 removed, 2 voters left\n",
-			err: "warning: stop the servers that read the files of node \"n3\": they get no more revocations, and --wait-all no longer covers them\n"},
+		{
+			name:   "a removed member",
+			args:   "cluster remove n3 -y",
+			change: func(w *clitest.World) { w.CanLose = 1 },
+			out:    "node/n3 removed, 2 voters left\n",
+			err:    "warning: stop the servers that read the files of node \"n3\": they get no more revocations, and --wait-all no longer covers them\n",
+		},
 		{name: "a write", args: "tenant update acme --issuer https://a", out: "tenant/acme updated\n"},
 		{name: "a write as a name", args: "tenant update acme --issuer https://a -o name", out: "tenant/acme\n"},
-		{name: "a dry run", args: "tenant update acme --issuer https://a --dry-run", out: "tenant/acme would be updated (dry run)\n"},
+		{
+			name: "a dry run",
+			args: "tenant update acme --issuer https://a --dry-run",
+			out:  "tenant/acme would be updated (dry run)\n",
+		},
 		{name: "a rotation", args: "key rotate -t acme", out: "keyset/acme rotated\n", err: "key k1 is now active\n"},
 		{name: "a delete", args: "client delete web -t acme --yes", out: "client/acme/web deleted\n"},
 		{name: "a delete as JSON", args: "client delete web -t acme --yes -o json", out: `{
@@ -336,7 +461,10 @@ n3     follower   ● alive        0       0ms   -
   "replayed": false
 }
 `},
-		{name: "a write as JSON is the document and the write", args: "scope update orders:read -t acme --consent never -o json", out: `{
+		{
+			name: "a write as JSON is the document and the write",
+			args: "scope update orders:read -t acme --consent never -o json",
+			out: `{
   "format_version": "1.0",
   "kind": "scope",
   "tenant": "acme",
@@ -352,8 +480,12 @@ n3     follower   ● alive        0       0ms   -
   "replayed": false,
   "published": true
 }
-`},
-		{name: "a write of a document that has gone since", args: "scope update gone -t acme --consent never -o json", out: `{
+`,
+		},
+		{
+			name: "a write of a document that has gone since",
+			args: "scope update gone -t acme --consent never -o json",
+			out: `{
   "format_version": "1.0",
   "kind": "scope",
   "tenant": "acme",
@@ -363,7 +495,8 @@ n3     follower   ● alive        0       0ms   -
   "replayed": false,
   "published": true
 }
-`},
+`,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := clitest.NewWorld()
@@ -402,11 +535,15 @@ func TestClusterHealthFailsIfTheNodeIsNotReady(t *testing.T) {
 
 // The private part of a key is never printed, even if a server sends it.
 func TestKeyOutputOmitsThePrivateKey(t *testing.T) {
-	for _, args := range []string{"key list -t acme -o json", "key list -t acme -o wide", "key get k1 -t acme", "key get k1 -t acme -o yaml", "key get key/acme/k1 -o wide"} {
+	for _, args := range []string{
+		"key list -t acme -o json", "key list -t acme -o wide",
+		"key get k1 -t acme", "key get k1 -t acme -o yaml", "key get key/acme/k1 -o wide",
+	} {
 		r := clitest.NewWorld().Run(strings.Fields(args)...)
-		if r.Code != 0 || r.Out == "" || strings.Contains(r.Out, "SEALED") || strings.Contains(r.Out, "private") {
-			t.Errorf("%s: exit %d\n%s%s", args, r.Code, r.Out, r.Err)
-		}
+		assert.Equal(t, 0, r.Code, "%s: %s", args, r.Err)
+		assert.NotEmpty(t, r.Out, args)
+		assert.NotContains(t, r.Out, "SEALED", args)
+		assert.NotContains(t, r.Out, "private", args)
 	}
 }
 
@@ -419,8 +556,13 @@ func commandsTerminal(s string) bool {
 func TestControlCharactersInDocumentsAreEscaped(t *testing.T) {
 	const evil = "a\u009b31m\u202eb"
 	w := clitest.NewWorld()
-	w.Docs = map[string]string{"tenant/acme": `{"format_version":"1.0","kind":"tenant","slug":"acme","display_name":"` + evil + `\u001b[2J\n"}`}
-	for _, args := range []string{"tenant list", "tenant get acme", "tenant get acme -o wide", "tenant get acme -o json", "tenant list -o json", "tenant list -o yaml"} {
+	w.Docs = map[string]string{
+		"tenant/acme": `{"format_version":"1.0","kind":"tenant","slug":"acme","display_name":"` + evil + `\u001b[2J\n"}`,
+	}
+	for _, args := range []string{
+		"tenant list", "tenant get acme", "tenant get acme -o wide",
+		"tenant get acme -o json", "tenant list -o json", "tenant list -o yaml",
+	} {
 		r := w.Run(strings.Fields(args)...)
 		if r.Code != 0 || commandsTerminal(r.Out) {
 			t.Errorf("%s: exit %d, %q", args, r.Code, r.Out)
@@ -429,7 +571,8 @@ func TestControlCharactersInDocumentsAreEscaped(t *testing.T) {
 	var doc struct {
 		Name string `json:"display_name"`
 	}
-	if err := json.Unmarshal([]byte(w.Run("tenant", "get", "acme", "-o", "json").Out), &doc); err != nil || doc.Name != evil+"\x1b[2J\n" {
+	printed := w.Run("tenant", "get", "acme", "-o", "json").Out
+	if err := json.Unmarshal([]byte(printed), &doc); err != nil || doc.Name != evil+"\x1b[2J\n" {
 		t.Errorf("JSON has %q (%v), want the value as it is", doc.Name, err)
 	}
 }
@@ -453,7 +596,12 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 }
 
 func TestStatusStacksBoxesOnANarrowTerminal(t *testing.T) {
-	for columns, want := range map[int]string{48: "╭─────────────────────────────╮", 49: "╭─────────────────────────────╮", 60: "╭─────────────────────────────╮ ╭────────────────╮", 63: "╭─────────────────────────────╮ ╭─────────────────────────────╮"} {
+	for columns, want := range map[int]string{
+		48: "╭─────────────────────────────╮",
+		49: "╭─────────────────────────────╮",
+		60: "╭─────────────────────────────╮ ╭────────────────╮",
+		63: "╭─────────────────────────────╮ ╭─────────────────────────────╮",
+	} {
 		w := clitest.NewWorld()
 		w.StatusAnswer, w.Terminal = clitest.ThreeNodes, true
 		w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"
@@ -486,7 +634,8 @@ func TestColor(t *testing.T) {
 		{"an empty NO_COLOR", true, map[string]string{"NO_COLOR": ""}, "", true},
 		{"the flag against NO_COLOR", false, map[string]string{"NO_COLOR": "1"}, "--color always", true},
 		{"CLICOLOR_FORCE in a pipe", false, map[string]string{"CLICOLOR_FORCE": "1"}, "", true},
-		{"NO_COLOR against CLICOLOR_FORCE", false, map[string]string{"CLICOLOR_FORCE": "1", "NO_COLOR": "1"}, "", false},
+		{"NO_COLOR against CLICOLOR_FORCE", false,
+			map[string]string{"CLICOLOR_FORCE": "1", "NO_COLOR": "1"}, "", false},
 		{"CI", true, map[string]string{"CI": "true"}, "", false},
 		{"a dumb terminal", true, map[string]string{"TERM": "dumb"}, "", false},
 		{"never in JSON", true, map[string]string{"CLICOLOR_FORCE": "1"}, "-o json", false},
@@ -557,6 +706,7 @@ func someCerts(w *clitest.World) {
 		{"c5", cluster.CertExpired, -time.Hour},
 		{"c6", cluster.CertGood, 31 * 24 * time.Hour},
 	} {
-		w.CertInfos = append(w.CertInfos, cluster.CertInfo{Serial: c.serial, State: c.state, NotAfter: store.TimeOf(clitest.Noon.Add(c.left))})
+		notAfter := store.TimeOf(clitest.Noon.Add(c.left))
+		w.CertInfos = append(w.CertInfos, cluster.CertInfo{Serial: c.serial, State: c.state, NotAfter: notAfter})
 	}
 }

@@ -34,6 +34,9 @@ func TestHelpShowsWhatEachRoleMayDo(t *testing.T) {
 			t.Errorf("the manual lacks %q", row.Words)
 		}
 	}
-	clitest.NewWorld().Run("help", "rolls").Want(t, 2, "", "cpctl: unknown help topic \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
-	clitest.NewWorld().Run("__complete", "help", "ro").Want(t, 0, "roles\tRoles and their permissions\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n")
+	clitest.NewWorld().Run("help", "rolls").
+		Want(t, 2, "", "cpctl: unknown help topic \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
+	clitest.NewWorld().Run("__complete", "help", "ro").
+		Want(t, 0, "roles\tRoles and their permissions\n:4\n",
+			"Completion ended with directive: ShellCompDirectiveNoFileComp\n")
 }

@@ -83,7 +83,8 @@ else to the node on this machine.`,
 	root.SetErr(env.Err)
 	root.SetFlagErrorFunc(env.FlagError)
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 { // an unknown command, as in "cpctl nosuch --help"
+		// Words after a group are an unknown command, as in "cpctl nosuch --help".
+		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 {
 			env.HelpError = env.UnknownCommand(cmd, words[0])
 			return
 		}

@@ -29,7 +29,8 @@ func TestLazilyBuiltCommandMatchesTheFullTree(t *testing.T) {
 
 	all := newRoot(&cli.Env{})
 	for _, c := range commandsFor(nil) {
-		among, alone := cli.Subcommand(all, c.name), cli.Subcommand(newRoot(&cli.Env{Args: []string{c.name, "--help"}}), c.name)
+		among := cli.Subcommand(all, c.name)
+		alone := cli.Subcommand(newRoot(&cli.Env{Args: []string{c.name, "--help"}}), c.name)
 		if among == nil || alone == nil {
 			t.Errorf("%s is the name of no command", c.name)
 			continue
@@ -49,7 +50,8 @@ func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
 	for _, want := range []string{
 		"Replicate ", "\nMain commands:\n  node ", "\n  tenant ", "\n  snapshot ", "\n  restore ",
 		"\n  dev ", "\n  demo ", "\n  audit ", "\n  bench ", "\n  help ", "\nExamples:\n",
-		"\nLearn more:\n", "cpctl help exit-codes", "cpctl help flags", "cpctl help roles", "/usr/share/doc/cpctl/docs/guide/",
+		"\nLearn more:\n", "cpctl help exit-codes", "cpctl help flags", "cpctl help roles",
+		"/usr/share/doc/cpctl/docs/guide/",
 	} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {

@@ -17,6 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -78,7 +80,8 @@ func eachFlag(visit func(name string, cmd *cobra.Command, f *pflag.Flag)) {
 // parseOnly runs the checks that precede a command, but not the command, which may be a server.
 func parseOnly(t *testing.T, line string) (code int, stderr string) {
 	var messages strings.Builder
-	e := (&cli.Env{Out: io.Discard, Err: &messages, Getenv: func(string) string { return "" }}).Begin(strings.Fields(line))
+	noVariables := func(string) string { return "" }
+	e := (&cli.Env{Out: io.Discard, Err: &messages, Getenv: noVariables}).Begin(strings.Fields(line))
 	root := newRoot(e)
 	cmd, _, err := root.Find(e.Args)
 	mustSucceed(t, err)
@@ -156,9 +159,9 @@ func checkDamagedFlags(t *testing.T) {
 		for _, line := range []string{"tenant delete acme --yes", "apply -f tenant.yaml"} {
 			w := clitest.NewWorld()
 			r := w.Run(append(strings.Fields(line), word)...)
-			if r.Code != 2 || !strings.Contains(r.Err, want) || len(w.Requests) > 0 {
-				t.Errorf("%s %+q: exit %d after %d requests, stderr %q; want %q", line, word, r.Code, len(w.Requests), r.Err, want)
-			}
+			assert.Equal(t, 2, r.Code, "%s %+q", line, word)
+			assert.Contains(t, r.Err, want, "%s %+q", line, word)
+			assert.Empty(t, w.Requests, "%s %+q", line, word)
 		}
 	}
 
@@ -187,9 +190,8 @@ func checkFurtherWords(t *testing.T) {
 			}
 			return
 		}
-		if (r.Code != 2 && r.Code != 8) || len(w.Requests) > 0 {
-			t.Errorf("%s: exit %d after %d requests, want a refusal", line, r.Code, len(w.Requests))
-		}
+		assert.Contains(t, []int{2, 8}, r.Code, "%s must be refused", line)
+		assert.Empty(t, w.Requests, line)
 		if r.Code == 8 && !strings.Contains(w.Run(strings.Fields(line)...).Err, "is taken as the name") {
 			t.Errorf("%s: no warning without --stop-on-warning", line)
 		}
@@ -237,7 +239,9 @@ func shellWorld(t *testing.T) *clitest.World {
 	w.Archive, w.StatusAnswer = clitest.EmptyArchive(t), new(cluster.Status)
 	w.Applied.Created, w.Applied.Objects = 1, []plan.Object{{Name: "tenant/initech", Action: plan.Create}}
 	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Created, Name: "client/acme/a", Index: 5, Secret: "cps_secret", Published: true}, nil
+		return &mutation.Answer{
+			Outcome: mutation.Created, Name: "client/acme/a", Index: 5, Secret: "cps_secret", Published: true,
+		}, nil
 	}
 	return w
 }
@@ -283,7 +287,8 @@ func checkOutputPaths(t *testing.T) {
 			want("stdout", run(stdout).Out, content)
 			want("stdout with -o json", run(stdout, "-o", "json").Out, run("-", "-o", "json").Out)
 
-			fd, err := syscall.Open(dir+"/log", syscall.O_WRONLY|syscall.O_CREAT, 0o600) // like an inherited one, without close-on-exec
+			// Like an inherited descriptor, this one lacks close-on-exec.
+			fd, err := syscall.Open(dir+"/log", syscall.O_WRONLY|syscall.O_CREAT, 0o600)
 			mustSucceed(t, err)
 			log := os.NewFile(uintptr(fd), "log")
 			defer log.Close()
@@ -302,9 +307,8 @@ func checkOutputPaths(t *testing.T) {
 			want("the pipe", string(piped), content)
 
 			mustSucceed(t, os.WriteFile(dir+"/old", nil, 0o600))
-			if r := run(link("latest", "old"), "-q", "--stop-on-warning"); !strings.Contains(r.Err, "warning: replacing the symbolic link") {
-				t.Errorf("stderr = %q, want a warning about the link", r.Err)
-			}
+			r := run(link("latest", "old"), "-q", "--stop-on-warning")
+			assert.Contains(t, r.Err, "warning: replacing the symbolic link")
 			want("the replaced link", read("latest"), content)
 			want("the link's target", read("old"), "")
 
@@ -329,9 +333,10 @@ func checkOutputPaths(t *testing.T) {
 		r := shellWorld(t).Run(strings.Fields(line)...)
 		st, err := os.Lstat("stdout")
 		mustSucceed(t, err)
-		if r.Code != want || r.Out != "" || strings.Contains(r.Err, "remove") || st.Mode().Type() != fs.ModeSymlink {
-			t.Errorf("%s: exit %d, stderr %q, mode %v; want exit %d, and the link to stay", line, r.Code, r.Err, st.Mode(), want)
-		}
+		assert.Equal(t, want, r.Code, "%s: %s", line, r.Err)
+		assert.Empty(t, r.Out, line)
+		assert.NotContains(t, r.Err, "remove", line)
+		assert.Equal(t, fs.ModeSymlink, st.Mode().Type(), "%s must keep the link", line)
 	}
 }
 
@@ -366,9 +371,10 @@ func checkReplacedFiles(t *testing.T) {
 			if stderr := replace(t, line, "", 0o640, 12345, 23456); stderr != want {
 				t.Errorf("stderr = %q, want %q", stderr, want)
 			}
-			if st, err := os.Stat("old file"); err != nil || st.Mode() != 0o600 || st.Sys().(*syscall.Stat_t).Uid != 0 {
-				t.Errorf("the new file is %+v, %v; want it private to root", st, err)
-			}
+			st, err := os.Stat("old file")
+			require.NoError(t, err)
+			assert.Equal(t, fs.FileMode(0o600), st.Mode())
+			assert.Zero(t, st.Sys().(*syscall.Stat_t).Uid, "the new file must belong to root")
 		})
 	}
 	t.Run("a file with content", func(t *testing.T) {
@@ -381,9 +387,8 @@ func checkReplacedFiles(t *testing.T) {
 	})
 	t.Run("an empty file that was prepared for a group", func(t *testing.T) {
 		privilege.NeedRoot(t, "give a file to another group")
-		if stderr := replace(t, "key export -t acme --out", "", 0o640, -1, 23456); !strings.Contains(stderr, "group 23456 and mode 0640") {
-			t.Errorf("stderr %q, want the former group and mode", stderr)
-		}
+		stderr := replace(t, "key export -t acme --out", "", 0o640, -1, 23456)
+		assert.Contains(t, stderr, "group 23456 and mode 0640", "the former group and mode")
 	})
 	t.Run("the group keeps its access", func(t *testing.T) {
 		privilege.NeedRoot(t, "give a file to another group")
@@ -415,7 +420,8 @@ func (failingChecks) IdentifySecret(_ context.Context, req cluster.IdentifyReque
 	if req.Continue != "" {
 		return nil, store.Errorf(store.CodeUnavailable, "no response")
 	}
-	return &cluster.IdentifyAnswer{Matches: []cluster.SecretMatch{{Tenant: "acme", ClientID: "web"}}, Continue: "more"}, nil
+	matches := []cluster.SecretMatch{{Tenant: "acme", ClientID: "web"}}
+	return &cluster.IdentifyAnswer{Matches: matches, Continue: "more"}, nil
 }
 
 func checkVerdicts(t *testing.T) {
@@ -501,11 +507,10 @@ func checkInterruptedInput(t *testing.T) {
 			r := w.With(func(e *cli.Env) {
 				e.In, e.ReadSecret = in, func() ([]byte, error) { return io.ReadAll(in) }
 			}, strings.Fields(line)...)
-			waited, sent := patience.Err() != nil, len(w.Requests)+len(w.Applies)
-			if r.Code != 130 || r.Out != "" || waited || sent > 0 {
-				t.Errorf("%s (terminal: %t): exit %d after %d requests, kept waiting: %t, stderr %q; want exit 130 at once",
-					line, terminal, r.Code, sent, waited, r.Err)
-			}
+			assert.NoError(t, patience.Err(), "%s (terminal: %t) kept waiting", line, terminal)
+			assert.Equal(t, 130, r.Code, "%s (terminal: %t): %s", line, terminal, r.Err)
+			assert.Empty(t, r.Out, "%s (terminal: %t)", line, terminal)
+			assert.Zero(t, len(w.Requests)+len(w.Applies), "requests of %s (terminal: %t)", line, terminal)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -20,32 +22,51 @@ var brokenPipe = failing{&os.PathError{Op: "write", Path: "/dev/stdout", Err: sy
 
 func TestBrokenPipeIsAnErrorIfOutputMustBeComplete(t *testing.T) {
 	withSecret := func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Created, Name: "client/acme/" + req.Name, Secret: "cps_secret", Published: true}, nil
+		return &mutation.Answer{
+			Outcome: mutation.Created, Name: "client/acme/" + req.Name, Secret: "cps_secret", Published: true,
+		}, nil
 	}
 	for _, tt := range []struct {
 		args, err string
 		write     func(context.Context, *mutation.Request) (*mutation.Answer, error)
 	}{
-		{"snapshot save -", "the archive was not written completely", nil},
-		{"tenant create initech", "tenant/initech: the command succeeded, but its result could not be printed", nil},
-		{"tenant get acme -o json", "broken pipe", nil},
-		{"cluster status -o yaml", "broken pipe", nil},
-		{"client create s1 -t acme", "client/acme/s1 created, but its secret could not be written and is lost", withSecret},
-		{"client create s1 -t acme --secret-out -", "client/acme/s1 created, but its secret could not be written and is lost", withSecret},
+		{args: "snapshot save -", err: "the archive was not written completely"},
+		{
+			args: "tenant create initech",
+			err:  "tenant/initech: the command succeeded, but its result could not be printed",
+		},
+		{args: "tenant get acme -o json", err: "broken pipe"},
+		{args: "cluster status -o yaml", err: "broken pipe"},
+		{
+			args:  "client create s1 -t acme",
+			err:   "client/acme/s1 created, but its secret could not be written and is lost",
+			write: withSecret,
+		},
+		{
+			args:  "client create s1 -t acme --secret-out -",
+			err:   "client/acme/s1 created, but its secret could not be written and is lost",
+			write: withSecret,
+		},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
 			w := clitest.NewWorld()
-			w.Out, w.Fake.OnWrite, w.Fake.Archive, w.StatusAnswer = brokenPipe, tt.write, clitest.EmptyArchive(t), new(cluster.Status)
+			w.Out = brokenPipe
+			w.Fake.OnWrite = tt.write
+			w.Fake.Archive = clitest.EmptyArchive(t)
+			w.StatusAnswer = new(cluster.Status)
 			r := w.Run(strings.Fields(tt.args)...)
-			if r.Code != 1 || !strings.Contains(r.Err, tt.err) || !strings.Contains(r.Err, "broken pipe") {
-				t.Errorf("exit %d, stderr %q; want exit 1 and %q", r.Code, r.Err, tt.err)
-			}
+			assert.Equal(t, 1, r.Code, r.Err)
+			assert.Contains(t, r.Err, tt.err)
+			assert.Contains(t, r.Err, "broken pipe")
 		})
 	}
 }
 
 func TestBrokenPipeDoesNotHideOtherErrors(t *testing.T) {
-	damaged := &cluster.CheckReport{Nodes: []cluster.NodeCheck{{Name: "n1", Voter: true, Checked: true, Faults: []cluster.Fault{{Path: "tenants/acme/tenant.json", Problem: "differs"}}}}}
+	damaged := &cluster.CheckReport{Nodes: []cluster.NodeCheck{{
+		Name: "n1", Voter: true, Checked: true,
+		Faults: []cluster.Fault{{Path: "tenants/acme/tenant.json", Problem: "differs"}},
+	}}}
 	for _, tt := range []struct {
 		args string
 		want int
@@ -74,9 +95,9 @@ func TestBrokenPipeIsIgnoredForADryRun(t *testing.T) {
 		return &mutation.Answer{Outcome: mutation.Created, Name: "tenant/" + req.Name, DryRun: req.DryRun}, nil
 	}
 	w.Run("tenant", "create", "initech", "--dry-run").Want(t, 0, "", "")
-	if r := w.Run("tenant", "create", "initech", "--dry-run", "-o", "json"); r.Code != 1 || strings.Contains(r.Err, "succeeded") {
-		t.Errorf("exit %d, stderr %q; want exit 1 for JSON, and nothing about what was done", r.Code, r.Err)
-	}
+	r := w.Run("tenant", "create", "initech", "--dry-run", "-o", "json")
+	assert.Equal(t, 1, r.Code, "with JSON: %s", r.Err)
+	assert.NotContains(t, r.Err, "succeeded", "a dry run does nothing")
 }
 
 func TestNothingIsCreatedIfStdoutIsClosed(t *testing.T) {

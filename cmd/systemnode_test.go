@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/config"
@@ -61,9 +63,9 @@ func TestDataDirIsRequiredWithoutAHome(t *testing.T) {
 			w := clitest.NewWorld()
 			w.Env = map[string]string{"HOME": home, "XDG_STATE_HOME": ""}
 			r := w.Run(strings.Fields(args)...)
-			if r.Code != 2 || !strings.Contains(r.Err, "--data-dir") || len(w.Dialed) > 0 {
-				t.Errorf("%s with HOME %q: exit %d, %s", args, home, r.Code, r.Err)
-			}
+			assert.Equal(t, 2, r.Code, "%s with HOME %q", args, home)
+			assert.Contains(t, r.Err, "--data-dir", "%s with HOME %q", args, home)
+			assert.Empty(t, w.Dialed, "%s with HOME %q", args, home)
 		}
 	}
 }

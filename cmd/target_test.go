@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -31,7 +33,9 @@ func leafCommands() map[string]*cobra.Command {
 }
 
 // probe runs a command line, with body in place of the command's own code.
-func probe(vars map[string]string, name string, flags []string, body func(*cli.Env, *cobra.Command) error) clitest.Result {
+func probe(
+	vars map[string]string, name string, flags []string, body func(*cli.Env, *cobra.Command) error,
+) clitest.Result {
 	var out, stderr strings.Builder
 	env := &cli.Env{Out: &out, Err: &stderr, Getenv: func(name string) string { return vars[name] }}
 	e := env.Begin(append(strings.Fields(name), flags...))
@@ -68,16 +72,17 @@ func TestSelectorsApplyToEveryCommand(t *testing.T) {
 		}{
 			{"CPCTL_SERVER", "h:1", "--data-dir " + home, 0, other, "^$"},
 			{"CPCTL_CONTEXT", "prod", "--data-dir " + home, 0, other, "^$"},
-			{"CPCTL_SERVER", other, "--context prod", 2, "", `"prod" \(cluster c-1\), but CPCTL_SERVER selects unix:.* \(cluster c-2\)`},
+			{"CPCTL_SERVER", other, "--context prod", 2, "",
+				`"prod" \(cluster c-1\), but CPCTL_SERVER selects unix:.* \(cluster c-2\)`},
 			{"CPCTL_SERVER", "h:1," + other, "--context prod", 2, "", "cluster c-2"},
 			{"", "", "--context=", 0, prod, "^warning: --context is empty, so this command uses prod\n$"},
 			{"", "", "--context prod --data-dir " + home, 0, prod, "different clusters; this command uses prod"},
 			{"", "", "--context prod -s " + other, 0, other, "different clusters; this command uses unix:"},
 		} {
 			r := probe(map[string]string{"HOME": home, c.variable: c.value}, name, strings.Fields(c.flags), printServer)
-			if r.Code != c.code || strings.TrimSpace(r.Out) != c.server || !regexp.MustCompile(c.stderr).MatchString(r.Err) {
-				t.Fatalf("%s with %+v: got %+v", name, c, r)
-			}
+			require.Equal(t, c.code, r.Code, "%s with %+v: %s", name, c, r.Err)
+			require.Equal(t, c.server, strings.TrimSpace(r.Out), "%s with %+v", name, c)
+			require.Regexp(t, c.stderr, r.Err, "%s with %+v", name, c)
 		}
 	}
 }
@@ -104,9 +109,9 @@ func TestEmptyTenantIsNeverSilent(t *testing.T) {
 	for name := range leafCommands() {
 		r := probe(map[string]string{"CPCTL_TENANT": "acme"}, name, []string{"-t", "", "-t", ""}, nothing)
 		managesContexts := regexp.MustCompile(`^(login|logout|context)`).MatchString(name) && name != "context show"
-		if (r.Code == 2) != slices.Contains(refusing, name) || strings.Contains(r.Err, "--tenant is empty") == managesContexts {
-			t.Errorf("%s: got %+v", name, r)
-		}
+		assert.Equal(t, slices.Contains(refusing, name), r.Code == 2, "whether %s refuses: %+v", name, r)
+		warns := strings.Contains(r.Err, "--tenant is empty")
+		assert.Equal(t, !managesContexts, warns, "whether %s warns: %+v", name, r)
 	}
 	for _, name := range refusing {
 		probe(nil, name, []string{"-t", "acme", "-t", ""}, nothing).
@@ -117,7 +122,8 @@ func TestEmptyTenantIsNeverSilent(t *testing.T) {
 	// A JSON error stays the only text on stderr.
 	flags := []string{"-t", "", "-o", "json"}
 	probe(nil, "audit", flags, nothing).Want(t, 0, "", "warning: --tenant is empty; check for an unset variable\n")
-	if r := probe(nil, "audit", flags, func(*cli.Env, *cobra.Command) error { return errors.New("failed") }); !json.Valid([]byte(r.Err)) {
+	fail := func(*cli.Env, *cobra.Command) error { return errors.New("failed") }
+	if r := probe(nil, "audit", flags, fail); !json.Valid([]byte(r.Err)) {
 		t.Errorf("stderr is not JSON: %s", r.Err)
 	}
 }
@@ -127,7 +133,12 @@ func TestPrintedNamesAreAcceptedByEveryTenantFlag(t *testing.T) {
 		return e.Line(strings.Trim(c.Flag("tenant").Value.String(), "[]"))
 	}
 	for name := range leafCommands() {
-		for value, want := range map[string]string{"tenant/acme": "acme", "tenant/acme/acme": "acme", "tenant/tenant": "tenant", "tenant/": "tenant/"} {
+		for value, want := range map[string]string{
+			"tenant/acme":      "acme",
+			"tenant/acme/acme": "acme",
+			"tenant/tenant":    "tenant",
+			"tenant/":          "tenant/",
+		} {
 			if r := probe(nil, name, []string{"-t", value}, printFlag); r.Out != want+"\n" {
 				t.Errorf("%s -t %s: got %+v, want %s", name, value, r, want)
 			}
@@ -202,10 +213,14 @@ func TestSuggestionsOfEveryCommandRepeatTheContext(t *testing.T) {
 
 func TestSuggestionsKeepTheirOwnFlagsAndValues(t *testing.T) {
 	for _, c := range []struct{ command, flags, message, want string }{
-		{"whoami", "-s h:2 --cert c --key k --ca a", "run cpctl undo 3", "run cpctl --server h:2 --ca a --cert c --key k undo 3"},
-		{"whoami", "--data-dir $d", `"cpctl lint" isn't "a" (cpctl key list) or cpctl audit.`, `"cpctl --data-dir '$d' lint" isn't "a" (cpctl --data-dir '$d' key list) or cpctl --data-dir '$d' audit.`},
-		{"whoami", "--context s", "cpctl snapshot diff FILE, or pass --from", "cpctl --context s snapshot diff FILE, or pass --from"},
-		{"whoami", "--context s -s h:2", "cpctl cluster leave --server h:3", "cpctl --context s cluster leave --server h:3"},
+		{"whoami", "-s h:2 --cert c --key k --ca a", "run cpctl undo 3",
+			"run cpctl --server h:2 --ca a --cert c --key k undo 3"},
+		{"whoami", "--data-dir $d", `"cpctl lint" isn't "a" (cpctl key list) or cpctl audit.`,
+			`"cpctl --data-dir '$d' lint" isn't "a" (cpctl --data-dir '$d' key list) or cpctl --data-dir '$d' audit.`},
+		{"whoami", "--context s", "cpctl snapshot diff FILE, or pass --from",
+			"cpctl --context s snapshot diff FILE, or pass --from"},
+		{"whoami", "--context s -s h:2", "cpctl cluster leave --server h:3",
+			"cpctl --context s cluster leave --server h:3"},
 		{"whoami", "--context s --config f", "cpctl login h:1", "cpctl --config f login h:1"},
 		{"whoami", "--server=", "cpctl lint", "cpctl --server '' lint"}, // it hides CPCTL_SERVER
 		{"whoami", "--context=", "cpctl lint", ""},
@@ -229,8 +244,8 @@ func TestSuggestionsKeepTheirOwnFlagsAndValues(t *testing.T) {
 
 func TestSuggestionsAreNotSoughtInResults(t *testing.T) {
 	const result = "cpctl export 1.tgz saved"
-	probe(nil, "snapshot save", []string{"--context", "s"}, func(e *cli.Env, _ *cobra.Command) error { return e.Line(result) }).
-		Want(t, 0, result+"\n", "")
+	printResult := func(e *cli.Env, _ *cobra.Command) error { return e.Line(result) }
+	probe(nil, "snapshot save", []string{"--context", "s"}, printResult).Want(t, 0, result+"\n", "")
 }
 
 // Whatever a message contains, the flags are the only change.
@@ -254,15 +269,21 @@ func TestSuggestionsFromTheServerRepeatTheFlagsInEveryFormat(t *testing.T) {
 		if req.Name == "invalid" {
 			return nil, store.Invalid("tenant", []store.Field{{Path: "slug", Message: hint}}).WithHint(hint)
 		}
-		return &mutation.Answer{Name: "tenant/a", Outcome: mutation.Created, Note: hint, Warnings: []string{hint}, Document: []byte(w.Docs["tenant/acme"])}, nil
+		return &mutation.Answer{
+			Name:     "tenant/a",
+			Outcome:  mutation.Created,
+			Note:     hint,
+			Warnings: []string{hint},
+			Document: []byte(w.Docs["tenant/acme"]),
+		}, nil
 	}
 	w.Docs["tenant/globex"] = `{"kind": "tenant", "slug": "globex", "description": "` + hint + `"}`
 
 	for _, format := range []string{"table", "json", "yaml"} {
 		for _, slug := range []string{"a", "invalid"} {
-			if r := w.Run("--context", "prod", "tenant", "create", slug, "-o", format); !strings.Contains(r.Err, want) || strings.Contains(r.Out+r.Err, hint) {
-				t.Errorf("%s as %s: got %+v", slug, format, r)
-			}
+			r := w.Run("--context", "prod", "tenant", "create", slug, "-o", format)
+			assert.Contains(t, r.Err, want, "%s as %s", slug, format)
+			assert.NotContains(t, r.Out+r.Err, hint, "%s as %s", slug, format)
 		}
 		if r := w.Run("--context", "prod", "tenant", "get", "globex", "-o", format); !strings.Contains(r.Out, hint) {
 			t.Errorf("a stored value was changed: %+v", r)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -58,9 +59,9 @@ func TestTenantFlagWarnsWhereItDoesNotLimit(t *testing.T) {
 		}
 		plain, typed := run("", ""), run(" -t acme", "")
 		warning, rest, _ := strings.Cut(typed.Err, "\n")
-		if !strings.HasPrefix(warning, "warning: -t does not limit") || rest != plain.Err || typed.Code != plain.Code {
-			t.Errorf("%s -t acme = %+v, want a warning and %+v", line, typed, plain)
-		}
+		assert.Regexp(t, `^warning: -t does not limit`, warning, "%s -t acme", line)
+		assert.Equal(t, plain.Err, rest, "%s -t acme", line)
+		assert.Equal(t, plain.Code, typed.Code, "%s -t acme", line)
 		if silent := run(" -t acme -q", "").Err + run("", "acme").Err; strings.Contains(silent, "warning") {
 			t.Errorf("%s warns with -q or CPCTL_TENANT: %s", line, silent)
 		}
@@ -90,8 +91,8 @@ func TestTenantFlagWarnsIfItReplacesAnother(t *testing.T) {
 			w.Fail = store.Errorf(store.CodeRefused, "the fake has no token to return")
 		}
 		r := w.Run(strings.Fields(line)...)
-		if strings.Contains(r.Err, "the last -t") != want || strings.Contains(r.Err, "replaces globex with acme") != want {
-			t.Errorf("%s prints %q, want a warning: %t", line, r.Err, want)
+		for _, warning := range []string{"the last -t", "replaces globex with acme"} {
+			assert.Equal(t, want, strings.Contains(r.Err, warning), "whether %s prints %q: %q", line, warning, r.Err)
 		}
 	}
 }

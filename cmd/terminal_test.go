@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/internal/activity/history"
@@ -28,12 +31,19 @@ func terminalWorld(name string) *clitest.World {
 	quoted := strings.ReplaceAll(name, "\x1b", `\u001b`)
 	w := clitest.NewWorld()
 	w.Terminal, w.Columns = true, 80
-	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","client_name":"` + quoted + `","enabled":true,` +
+	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","client_name":"` +
+		quoted + `","enabled":true,` +
 		`"token_endpoint_auth_method":"none","redirect_uris":["https://a/1","https://shop.acme.example/a/long/path/to/the/oauth/callback"],` +
 		`"refresh_token_ttl":"720h","id_token_ttl":"36h","labels":{"keep_ttl":"48h"},"created_at":"2026-02-10T21:00:00Z"}`
 
 	change := func(revision uint64, operation, object, before, after string) {
-		c := history.Change{Point: history.Point{Revision: revision}, Time: store.TimeOf(clitest.Noon.Add(-time.Hour)), Actor: "operator/" + name, Operation: operation, Object: object}
+		c := history.Change{
+			Point:     history.Point{Revision: revision},
+			Time:      store.TimeOf(clitest.Noon.Add(-time.Hour)),
+			Actor:     "operator/" + name,
+			Operation: operation,
+			Object:    object,
+		}
 		if before != "" {
 			c.Before = []byte(before)
 		}
@@ -43,7 +53,8 @@ func terminalWorld(name string) *clitest.World {
 		w.Changes = append(w.Changes, c)
 	}
 	change(8, "apply", "client/acme/old", `{"kind":"client","applied":{"owner":"git"}}`, "")
-	change(8, "apply", "client/acme/web", `{"kind":"client","scopes":["a"]}`, `{"kind":"client","scopes":["b"],"client_name":"`+quoted+`"}`)
+	change(8, "apply", "client/acme/web", `{"kind":"client","scopes":["a"]}`,
+		`{"kind":"client","scopes":["b"],"client_name":"`+quoted+`"}`)
 	change(9, "key.revoke", "keyset/acme", `{"kind":"keyset","keys":[{"kid":"k1","state":"active"}]}`,
 		`{"kind":"keyset","keys":[{"kid":"k1","state":"revoked","revoke_reason":"`+quoted+` leaked"}]}`)
 
@@ -57,7 +68,12 @@ func terminalWorld(name string) *clitest.World {
 		{Name: name, Node: "n1", State: cluster.MirrorDisconnected, Reason: "timeout"},
 	}
 	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Scheduled, Name: "keyset/acme", Published: true, EffectiveAt: store.TimeOf(clitest.Noon.Add(5 * time.Minute))}, nil
+		return &mutation.Answer{
+			Outcome:     mutation.Scheduled,
+			Name:        "keyset/acme",
+			Published:   true,
+			EffectiveAt: store.TimeOf(clitest.Noon.Add(5 * time.Minute)),
+		}, nil
 	}
 	return w
 }
@@ -103,7 +119,8 @@ func TestHistoryLimitReportsAPartialRevision(t *testing.T) {
 func TestTerminalHistoryOmitsDefaultsAndShowsDays(t *testing.T) {
 	w := terminalWorld("ana")
 	w.Env["NO_COLOR"] = "1"
-	tenant, err := store.CompleteTenant(nil, []byte(`{"slug":"acme","token_policy":{"refresh_token_ttl":"48h"},"labels":{"keep":"48h"}}`))
+	const manifest = `{"slug":"acme","token_policy":{"refresh_token_ttl":"48h"},"labels":{"keep":"48h"}}`
+	tenant, err := store.CompleteTenant(nil, []byte(manifest))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +130,8 @@ func TestTerminalHistoryOmitsDefaultsAndShowsDays(t *testing.T) {
 	}
 	w.Changes = w.Changes[:2]
 	w.Changes[0].Object, w.Changes[0].Before, w.Changes[0].After = "tenant/acme", nil, created
-	w.Changes[1].Before, w.Changes[1].After = []byte(`{"refresh_token_ttl":"36h"}`), []byte(`{"refresh_token_ttl":"2160h"}`)
+	w.Changes[1].Before = []byte(`{"refresh_token_ttl":"36h"}`)
+	w.Changes[1].After = []byte(`{"refresh_token_ttl":"2160h"}`)
 
 	const want = `
 + tenant/acme
@@ -187,10 +205,15 @@ func TestTerminalWideListsShowDetails(t *testing.T) {
 	w.Env["NO_COLOR"] = "1"
 	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","redirect_uris":["https://a/1","https://a/2"],"scopes":["openid","read"]}`
 	w.Docs["scope/acme/read"] = `{"kind":"scope","tenant":"acme","name":"read","description":"Read your orders"}`
-	for detail, kind := range map[string]string{"https://a/1 https://a/2": "client", "openid read": "client", "Read your orders": "scope"} {
+	for detail, kind := range map[string]string{
+		"https://a/1 https://a/2": "client",
+		"openid read":             "client",
+		"Read your orders":        "scope",
+	} {
 		for _, w.Terminal = range []bool{true, false} {
 			if out := w.Run(kind, "list", "-t", "acme", "-o", "wide").Out; strings.Contains(out, detail) != w.Terminal {
-				t.Errorf("%s list (terminal: %t) prints:\n%s\nwant %q only on a terminal", kind, w.Terminal, out, detail)
+				t.Errorf("%s list (terminal: %t) prints:\n%s\nwant %q only on a terminal",
+					kind, w.Terminal, out, detail)
 			}
 		}
 	}
@@ -233,10 +256,16 @@ func TestTerminalListKeepsTimesInDescriptions(t *testing.T) {
 }
 
 func TestMissingTenantSuggestsAllTenantsOnlyForLists(t *testing.T) {
-	for args, want := range map[string]bool{"client list": true, "scope list": true, "key list": true, "client get web": false, "client secret list web": false} {
-		if r := clitest.NewWorld().Run(strings.Fields(args)...); r.Code != 2 || strings.Contains(r.Err, "pass -A") != want {
-			t.Errorf("%s: exit %d, stderr %q; want exit 2, and a mention of -A: %t", args, r.Code, r.Err, want)
-		}
+	for args, want := range map[string]bool{
+		"client list":            true,
+		"scope list":             true,
+		"key list":               true,
+		"client get web":         false,
+		"client secret list web": false,
+	} {
+		r := clitest.NewWorld().Run(strings.Fields(args)...)
+		assert.Equal(t, 2, r.Code, args)
+		assert.Equal(t, want, strings.Contains(r.Err, "pass -A"), "whether %s suggests -A: %q", args, r.Err)
 	}
 }
 
@@ -262,7 +291,8 @@ func TestTerminalGetIsNotWidenedByOneLongKey(t *testing.T) {
 	w := terminalWorld("ana")
 	w.Env["NO_COLOR"] = "1"
 	w.Docs["tenant/acme"] = `{"kind":"tenant","slug":"acme","oauth_policy":{"token_endpoint_auth_methods_allowed":["none"]}}`
-	w.Run("tenant", "get", "acme").Want(t, 0, "slug   acme\noauth_policy.token_endpoint_auth_methods_allowed\n       none\n", "")
+	w.Run("tenant", "get", "acme").
+		Want(t, 0, "slug   acme\noauth_policy.token_endpoint_auth_methods_allowed\n       none\n", "")
 }
 
 func TestTerminalStyles(t *testing.T) {
@@ -287,9 +317,9 @@ func TestTerminalStyles(t *testing.T) {
 		w.Env["NO_COLOR"] = "1"
 		r = w.Run(strings.Fields(args)...)
 		plain := r.Out + r.Err
-		if strings.Contains(plain, "\x1b") || plain != styleSequence.ReplaceAllString(colored, "") || tooWide(plain, 80) != "" {
-			t.Errorf("%s with NO_COLOR:\n%s\nwith color:\n%s", args, plain, colored)
-		}
+		assert.NotContains(t, plain, "\x1b", "%s with NO_COLOR", args)
+		assert.Equal(t, styleSequence.ReplaceAllString(colored, ""), plain, "%s must differ only in color", args)
+		assert.Empty(t, tooWide(plain, 80), "%s with NO_COLOR", args)
 	}
 }
 
@@ -301,9 +331,8 @@ func TestTerminalKeyRotationExplainsItsDelay(t *testing.T) {
 		w.OnWrite = nil
 		w.Docs["keyset/acme"] = `{"kind":"keyset","keys":[{"kid":"k2","state":"next"}],"rotation":{"kid":"k2","effective_at":"2026-02-11T00:05:00Z"}}`
 		r := w.Run("key", "rotate", "-t", "acme", "--wait", "--timeout", "3s")
-		if strings.Count(r.Err, "waiting 5m0s for cached copies of the JWKS") != 1 || !strings.Contains(r.Err, "5m0s left") {
-			t.Errorf("stderr is %q", r.Err)
-		}
+		assert.Equal(t, 1, strings.Count(r.Err, "waiting 5m0s for cached copies of the JWKS"), r.Err)
+		assert.Contains(t, r.Err, "5m0s left")
 		if r.Code != 10 || !strings.Contains(r.Err, "the rotation is scheduled for 2026-02-11T00:05:00") {
 			t.Errorf("the timeout exits %d with %q", r.Code, r.Err)
 		}
@@ -346,7 +375,11 @@ func TestTerminalFeaturesStayOutOfPipes(t *testing.T) {
 }
 
 func TestTerminalStatusExplainsEveryDocumentedReason(t *testing.T) {
-	reasons := []string{"certificate_revoked", "certificate_expired", "authority_replaced", "authority_expired", "authority_not_good_yet"} // the table in the docs abbreviates these
+	// The table in the docs abbreviates these reasons.
+	reasons := []string{
+		"certificate_revoked", "certificate_expired",
+		"authority_replaced", "authority_expired", "authority_not_good_yet",
+	}
 	reasons = append(reasons, documentedNames(t, "../docs/reference/cluster.md", "| Reason | Problem |")...)
 
 	for _, reason := range reasons {
@@ -390,24 +423,31 @@ func TestStatusWatch(t *testing.T) {
 
 		r := watch(true, 40)
 		frames := strings.Split(r.Out, "\x1b[H")[1:]
-		if r.Code != 0 || len(frames) != 3 || strings.Contains(r.Out, "\x1b[2J") {
-			t.Fatalf("exit %d with %d frames: %q\n%s", r.Code, len(frames), r.Out, r.Err)
-		}
-		for i, want := range []string{`term +4.*disk_full: free.*disconnected.*healthy`, `no response.*view is 6s old.*term +4`, `term +5.*\x1b\[\?1049l.*term +5`} {
+		require.Equal(t, 0, r.Code, r.Err)
+		require.Len(t, frames, 3, "%q", r.Out)
+		require.NotContains(t, r.Out, "\x1b[2J")
+		for i, want := range []string{
+			`term +4.*disk_full: free.*disconnected.*healthy`,
+			`no response.*view is 6s old.*term +4`,
+			`term +5.*\x1b\[\?1049l.*term +5`,
+		} {
 			if !regexp.MustCompile("(?s)" + want).MatchString(frames[i]) {
 				t.Errorf("frame %d does not match %s:\n%q", i, want, frames[i])
 			}
 		}
 
-		if first := strings.Split(watch(true, 10).Out, "\x1b[H")[1]; strings.Count(first, "\n") != 9 || !strings.Contains(first, "more lines)") {
-			t.Errorf("a terminal with 10 rows shows %q", first)
-		}
-		if r := watch(false, 0); strings.Count(r.Out, "\nhealthy ") != 2 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Err, "no response") {
-			t.Errorf("in a pipe: %+v", r)
-		}
-		if r := watch(true, 40, "-o", "json"); strings.Count(r.Out, `"cluster_status"`) != 2 || strings.Contains(r.Out, "\x1b") {
-			t.Errorf("with -o json: %+v", r)
-		}
+		first := strings.Split(watch(true, 10).Out, "\x1b[H")[1]
+		assert.Equal(t, 9, strings.Count(first, "\n"), "lines on a terminal with 10 rows: %q", first)
+		assert.Contains(t, first, "more lines)")
+
+		piped := watch(false, 0)
+		assert.Equal(t, 2, strings.Count(piped.Out, "\nhealthy "), "reports in a pipe: %q", piped.Out)
+		assert.NotContains(t, piped.Out, "\x1b", "in a pipe")
+		assert.Contains(t, piped.Err, "no response")
+
+		asJSON := watch(true, 40, "-o", "json")
+		assert.Equal(t, 2, strings.Count(asJSON.Out, `"cluster_status"`), "reports with -o json: %q", asJSON.Out)
+		assert.NotContains(t, asJSON.Out, "\x1b", "with -o json")
 
 		w := terminalWorld("ana")
 		w.Fail = store.Errorf(store.CodeDenied, "not allowed")

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -41,13 +43,53 @@ func TestTimeoutOfSeveralNames(t *testing.T) {
 		exit                 int
 		out, err             string
 	}{
-		{"the default restarts, also after an error", "a taken c", "", time.Minute, 4, "a created\nc created\n", "cpctl: taken\n"},
-		{"the flag limits the whole command", "a b c --timeout 30s", "", 30 * time.Second, 9, "a created\n", limited},
-		{"so does the variable", "a b c", "30s", 30 * time.Second, 9, "a created\n", limited},
-		{"the first stall ends the command", "a stuck c", "", 50 * time.Second, 9, "a created\n", strings.Replace(limited, "b:", "stuck:", 1)},
-		{"one name", "stuck", "", 30 * time.Second, 9, "", "cpctl: no response\n  to allow more than 30s, increase --timeout\n"},
-		{"a stalled validation attempts nothing", "-f -", "", 70 * time.Second, 10, "",
-			"cpctl: 4 of 4 not attempted before --timeout expired:\n  acme/a acme/b acme/stuck acme/d\n"},
+		{
+			name: "the default restarts, also after an error",
+			args: "a taken c",
+			took: time.Minute,
+			exit: 4,
+			out:  "a created\nc created\n",
+			err:  "cpctl: taken\n",
+		},
+		{
+			name: "the flag limits the whole command",
+			args: "a b c --timeout 30s",
+			took: 30 * time.Second,
+			exit: 9,
+			out:  "a created\n",
+			err:  limited,
+		},
+		{
+			name:     "so does the variable",
+			args:     "a b c",
+			variable: "30s",
+			took:     30 * time.Second,
+			exit:     9,
+			out:      "a created\n",
+			err:      limited,
+		},
+		{
+			name: "the first stall ends the command",
+			args: "a stuck c",
+			took: 50 * time.Second,
+			exit: 9,
+			out:  "a created\n",
+			err:  strings.Replace(limited, "b:", "stuck:", 1),
+		},
+		{
+			name: "one name",
+			args: "stuck",
+			took: 30 * time.Second,
+			exit: 9,
+			err:  "cpctl: no response\n  to allow more than 30s, increase --timeout\n",
+		},
+		{
+			name: "a stalled validation attempts nothing",
+			args: "-f -",
+			took: 70 * time.Second,
+			exit: 10,
+			err:  "cpctl: 4 of 4 not attempted before --timeout expired:\n  acme/a acme/b acme/stuck acme/d\n",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -66,9 +108,10 @@ func TestTimeoutOfSeveralNames(t *testing.T) {
 func TestTimeoutKeepsOneJSONErrorPerName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := slowWorld().Run("client", "disable", "stuck", "b", "c", "-t", "acme", "-o", "json")
-		if r.Code != 9 || strings.Count(r.Err, `"error"`) != 3 || strings.Count(r.Err, `"unavailable"`) != 2 || !strings.Contains(r.Err, `"c: not attempted`) {
-			t.Errorf("%+v", r)
-		}
+		assert.Equal(t, 9, r.Code, r.Err)
+		assert.Equal(t, 3, strings.Count(r.Err, `"error"`), r.Err)
+		assert.Equal(t, 2, strings.Count(r.Err, `"unavailable"`), r.Err)
+		assert.Contains(t, r.Err, `"c: not attempted`)
 	})
 }
 
@@ -81,7 +124,7 @@ func TestInterruptNamesTheObjectWhoseOutcomeIsUnknown(t *testing.T) {
 		cancel()
 		return nil, store.Errorf(store.CodeUnknown, "no response")
 	}
-	if r := w.Run("client", "disable", "acme/web", "acme/batch"); r.Code != 130 || !strings.Contains(r.Err, "acme/web: no response") {
-		t.Errorf("got %+v, want exit code 130 and an error that names acme/web", r)
-	}
+	r := w.Run("client", "disable", "acme/web", "acme/batch")
+	assert.Equal(t, 130, r.Code, r.Err)
+	assert.Contains(t, r.Err, "acme/web: no response")
 }

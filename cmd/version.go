@@ -45,7 +45,12 @@ func newVersion(env *cli.Env) *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			b := thisBuild()
 			return env.View(b, "cpctl/"+b.Version, func() error {
-				return env.Pairs([]output.Pair{{"version", b.Version}, {"commit", b.Commit}, {"go", b.Go}, {"level", b.Level}})
+				return env.Pairs([]output.Pair{
+					{"version", b.Version},
+					{"commit", b.Commit},
+					{"go", b.Go},
+					{"level", b.Level},
+				})
 			})
 		},
 	}

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -28,15 +30,20 @@ var withoutWait = slices.Concat(
 		"client get", "client list", "client secret list", "client verify-secret", "client secret identify",
 		"key get", "key list", "key jwks", "key check", "key export",
 		"export", "import", "diff", "lint", "history", "watch", "request get", "audit",
-		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "cluster export-key", "token list", "cert list",
+		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "cluster export-key",
+		"token list", "cert list",
 		"trust list", "trust get", "trust test",
 		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list", "snapshot copy",
-		"login", "logout", "whoami", "context list", "context use", "context set", "context show", "context delete", "context export",
+		"login", "logout", "whoami",
+		"context list", "context use", "context set", "context show", "context delete", "context export",
 		"explain", "schema", "version", "completion", "docs",
 	},
 	// These change the membership or the cluster's own keys, and report completion in
 	// their own way.
-	[]string{"cluster remove", "cluster promote", "cluster leave", "cluster dismiss", "cluster transfer", "cluster rekey", "cluster rotate-ca"},
+	[]string{
+		"cluster remove", "cluster promote", "cluster leave", "cluster dismiss",
+		"cluster transfer", "cluster rekey", "cluster rotate-ca",
+	},
 	// These run servers or benchmarks, or work on stopped nodes.
 	[]string{"node", "mirror", "gate", "dev", "demo", "bench", "recover plan", "recover run"},
 )
@@ -74,24 +81,26 @@ func TestWaitFlagCoversTheAffectedTenants(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string][]cluster.WaitRequest{
-		"client secret revoke batch s1 -t acme --yes":                                  {{Index: 12, Tenants: []string{"acme"}}},
-		"client disable client/acme/web client/b/other":                                {{Index: 12, Tenants: []string{"acme", "b"}}},
-		"tenant create initech":                                                        {{Index: 12, Tenants: []string{"initech"}}},
-		"key revoke k1 -t acme --yes":                                                  {{Index: 12, Tenants: []string{"acme"}}},
-		"key rotate -t acme":                                                           {{Index: 12, Tenants: []string{"acme"}}},
-		"apply -f -":                                                                   {{Index: 30, Tenants: []string{"acme"}}},
-		"apply -f - --prune --prune-tenants --yes":                                     {{Index: 30, AllTenants: true}},
+		"client secret revoke batch s1 -t acme --yes":   {{Index: 12, Tenants: []string{"acme"}}},
+		"client disable client/acme/web client/b/other": {{Index: 12, Tenants: []string{"acme", "b"}}},
+		"tenant create initech":                         {{Index: 12, Tenants: []string{"initech"}}},
+		"key revoke k1 -t acme --yes":                   {{Index: 12, Tenants: []string{"acme"}}},
+		"key rotate -t acme":                            {{Index: 12, Tenants: []string{"acme"}}},
+		"apply -f -":                                    {{Index: 30, Tenants: []string{"acme"}}},
+		"apply -f - --prune --prune-tenants --yes":      {{Index: 30, AllTenants: true}},
+
 		"cluster autoremove --off":                                                     {{Index: 12}},
 		"token create --role reader --name ana":                                        {{Index: 12}},
 		"token revoke 0123456789abcdef --yes":                                          {{Index: 12}},
 		"cert revoke 0123456789abcdef0123456789abcdef --yes":                           {{Index: 12}},
 		"trust create ci --role reader --issuer https://ci.example --claim sub=deploy": {{Index: 12}},
 		"trust delete old --yes":                                                       {{Index: 12}},
-		"cluster policy --key-import admins":                                           {{}}, // the fake cluster returns no log index for this write
-		"cluster policy":                                                               nil,
-		"cluster autoremove":                                                           nil,
-		"client disable web -t acme --dry-run":                                         nil,
-		"apply -f - --dry-run":                                                         nil,
+
+		"cluster policy --key-import admins":   {{}}, // the fake cluster returns no log index for this write
+		"cluster policy":                       nil,
+		"cluster autoremove":                   nil,
+		"client disable web -t acme --dry-run": nil,
+		"apply -f - --dry-run":                 nil,
 	} {
 		w := clitest.NewWorld()
 		w.Stdin, w.Applied = manifest, cluster.Applied{Unchanged: 1, Index: 30}
@@ -120,10 +129,22 @@ func TestWaitFlagOutput(t *testing.T) {
 		unstable = "cpctl: the change was applied, but is not yet in the published files of node \"n3\"\n  see: cpctl cluster status\n"
 	)
 	three := cluster.Tally{Confirmed: 3}
-	lost := cluster.Tally{Confirmed: 2, Absent: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is unreachable"}}}
-	behind := cluster.Tally{Confirmed: 2, Pending: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is behind", Pending: true}}}
-	slow := cluster.Tally{Confirmed: 40, Pending: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "is slow", Pending: true}}}
-	gone := cluster.Tally{Confirmed: 1, Absent: 3, Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "disconnected"}}}
+	lost := cluster.Tally{
+		Confirmed: 2, Absent: 1,
+		Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is unreachable"}},
+	}
+	behind := cluster.Tally{
+		Confirmed: 2, Pending: 1,
+		Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is behind", Pending: true}},
+	}
+	slow := cluster.Tally{
+		Confirmed: 40, Pending: 1,
+		Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "is slow", Pending: true}},
+	}
+	gone := cluster.Tally{
+		Confirmed: 1, Absent: 3,
+		Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "disconnected"}},
+	}
 	type answers = []cluster.WaitAnswer
 
 	for _, tt := range []struct {
@@ -132,46 +153,115 @@ func TestWaitFlagOutput(t *testing.T) {
 		code        int
 		out, stderr string // out is the text that --wait adds to stdout
 	}{
-		{"confirmed in the second round", disable, answers{{Nodes: three, Mirrors: slow}, {Nodes: three, Mirrors: cluster.Tally{Confirmed: 41}}}, 0,
-			"in effect on 3 of 3 nodes and 41 of 41 mirrors\n", ""},
-		{"mirrors and gates", disable, answers{{Nodes: three, Mirrors: cluster.Tally{Confirmed: 2}, Gates: cluster.Tally{Confirmed: 40}}}, 0,
-			"in effect on 3 of 3 nodes, 2 of 2 mirrors and 40 of 40 gates\n", ""},
-		{"a connected gate does not confirm", disable + " --timeout 200ms", answers{{Nodes: three, Gates: slow}}, 10,
-			"in effect on 3 of 3 nodes and 40 of 41 gates\nunconfirmed: gate login/a is slow\n",
-			"cpctl: the change was applied, but 1 connected gate did not confirm it\n  see: cpctl cluster mirrors\n"},
-		{"rotate with only gates", rotate, answers{{Nodes: three, Gates: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 gates\n", ""},
-		{"no mirrors", disable, answers{{Nodes: three}}, 0, "in effect on 3 of 3 nodes\n", ""},
-		{"JSON", disable + " -o json", answers{{Nodes: three}}, 0, "", "in effect on 3 of 3 nodes\n"},
-		{"a connected mirror does not confirm", disable + " --timeout 200ms", answers{{Nodes: three, Mirrors: slow}}, 10,
-			"in effect on 3 of 3 nodes and 40 of 41 mirrors\nunconfirmed: mirror login/a is slow\n",
-			"cpctl: the change was applied, but 1 connected mirror did not confirm it\n  see: cpctl cluster mirrors\n"},
-		{"disconnected and unknown mirrors", disable, answers{{Nodes: lost, Mirrors: gone, MirrorsUnknown: true}}, 0,
-			"in effect on 2 of 3 nodes and 1 of 4 mirrors\nunconfirmed: node n3 is unreachable\nunconfirmed: mirror login/a disconnected\n" +
-				"unconfirmed: 2 more mirrors\nunknown: any mirrors or gates that are connected to an unreachable node\n", ""},
-		{"JSON with --quiet", disable + " -o json -q", answers{{Nodes: three, Mirrors: gone}}, 0, "",
-			"unconfirmed: mirror login/a disconnected\nunconfirmed: 2 more mirrors\n"},
-		{"a node is behind", disable + " --timeout 200ms", answers{{Nodes: behind}}, 10, "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n", unstable},
-		{"apply without mirrors", apply, answers{{Nodes: three}}, 0, "", ""},
-		{"apply without mirrors needs every node", apply + " --timeout 200ms --request-id r1", answers{{Nodes: lost}}, 10, "",
-			unstable + "  to wait again without repeating the change, run:\n  cpctl " + apply + " --timeout 200ms --wait --request-id r1\n"},
-		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true, AllMirrored: true}}, 0, "",
-			"unconfirmed: node n3 is unreachable\nunknown: any mirrors or gates that are connected to an unreachable node\n"},
-		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", "unconfirmed: node n3 is unreachable\n"},
-		{"rotate with mirrors", rotate, answers{{Nodes: three, Mirrors: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 mirrors\n", ""},
-		{"rotate on an earlier version", rotate, answers{{}}, 0, "", ""},
-		{"an earlier version", disable, answers{{}}, 10, "",
-			"cpctl: the change was applied, but the node runs an earlier version, which cannot confirm it\n  use another node with --server, or upgrade this one\n"},
+		{
+			name:    "confirmed in the second round",
+			args:    disable,
+			answers: answers{{Nodes: three, Mirrors: slow}, {Nodes: three, Mirrors: cluster.Tally{Confirmed: 41}}},
+			out:     "in effect on 3 of 3 nodes and 41 of 41 mirrors\n",
+		},
+		{
+			name:    "mirrors and gates",
+			args:    disable,
+			answers: answers{{Nodes: three, Mirrors: cluster.Tally{Confirmed: 2}, Gates: cluster.Tally{Confirmed: 40}}},
+			out:     "in effect on 3 of 3 nodes, 2 of 2 mirrors and 40 of 40 gates\n",
+		},
+		{
+			name:    "a connected gate does not confirm",
+			args:    disable + " --timeout 200ms",
+			answers: answers{{Nodes: three, Gates: slow}},
+			code:    10,
+			out:     "in effect on 3 of 3 nodes and 40 of 41 gates\nunconfirmed: gate login/a is slow\n",
+			stderr:  "cpctl: the change was applied, but 1 connected gate did not confirm it\n  see: cpctl cluster mirrors\n",
+		},
+		{
+			name:    "rotate with only gates",
+			args:    rotate,
+			answers: answers{{Nodes: three, Gates: three}},
+			out:     "in effect on 3 of 3 nodes and 3 of 3 gates\n",
+		},
+		{name: "no mirrors", args: disable, answers: answers{{Nodes: three}}, out: "in effect on 3 of 3 nodes\n"},
+		{
+			name:    "JSON",
+			args:    disable + " -o json",
+			answers: answers{{Nodes: three}},
+			stderr:  "in effect on 3 of 3 nodes\n",
+		},
+		{
+			name:    "a connected mirror does not confirm",
+			args:    disable + " --timeout 200ms",
+			answers: answers{{Nodes: three, Mirrors: slow}},
+			code:    10,
+			out:     "in effect on 3 of 3 nodes and 40 of 41 mirrors\nunconfirmed: mirror login/a is slow\n",
+			stderr:  "cpctl: the change was applied, but 1 connected mirror did not confirm it\n  see: cpctl cluster mirrors\n",
+		},
+		{
+			name:    "disconnected and unknown mirrors",
+			args:    disable,
+			answers: answers{{Nodes: lost, Mirrors: gone, MirrorsUnknown: true}},
+			out: "in effect on 2 of 3 nodes and 1 of 4 mirrors\nunconfirmed: node n3 is unreachable\nunconfirmed: mirror login/a disconnected\n" +
+				"unconfirmed: 2 more mirrors\nunknown: any mirrors or gates that are connected to an unreachable node\n",
+		},
+		{
+			name:    "JSON with --quiet",
+			args:    disable + " -o json -q",
+			answers: answers{{Nodes: three, Mirrors: gone}},
+			stderr:  "unconfirmed: mirror login/a disconnected\nunconfirmed: 2 more mirrors\n",
+		},
+		{
+			name:    "a node is behind",
+			args:    disable + " --timeout 200ms",
+			answers: answers{{Nodes: behind}},
+			code:    10,
+			out:     "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n",
+			stderr:  unstable,
+		},
+		{name: "apply without mirrors", args: apply, answers: answers{{Nodes: three}}},
+		{
+			name:    "apply without mirrors needs every node",
+			args:    apply + " --timeout 200ms --request-id r1",
+			answers: answers{{Nodes: lost}},
+			code:    10,
+			stderr:  unstable + "  to wait again without repeating the change, run:\n  cpctl " + apply + " --timeout 200ms --wait --request-id r1\n",
+		},
+		{
+			name:    "apply with mirrors does not",
+			args:    apply + " -q",
+			answers: answers{{Nodes: lost, MirrorsUnknown: true, AllMirrored: true}},
+			stderr:  "unconfirmed: node n3 is unreachable\nunknown: any mirrors or gates that are connected to an unreachable node\n",
+		},
+		{
+			name:    "rotate without mirrors",
+			args:    rotate,
+			answers: answers{{Nodes: lost}},
+			stderr:  "unconfirmed: node n3 is unreachable\n",
+		},
+		{
+			name:    "rotate with mirrors",
+			args:    rotate,
+			answers: answers{{Nodes: three, Mirrors: three}},
+			out:     "in effect on 3 of 3 nodes and 3 of 3 mirrors\n",
+		},
+		{name: "rotate on an earlier version", args: rotate, answers: answers{{}}},
+		{
+			name:    "an earlier version",
+			args:    disable,
+			answers: answers{{}},
+			code:    10,
+			stderr:  "cpctl: the change was applied, but the node runs an earlier version, which cannot confirm it\n  use another node with --server, or upgrade this one\n",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := clitest.NewWorld()
-				w.Stdin, w.Applied = `{"kind":"tenant","slug":"acme"}`, cluster.Applied{Updated: 1, Index: 30, Published: true}
+				w.Stdin = `{"kind":"tenant","slug":"acme"}`
+				w.Applied = cluster.Applied{Updated: 1, Index: 30, Published: true}
 				w.WaitAnswers = tt.answers
 				plain := w.Run(strings.Fields(tt.args)...)
 				if len(w.Waits) > 0 {
 					t.Error("waited without --wait")
 				}
-				w.Run(append(strings.Fields(tt.args), "--wait")...).Want(t, tt.code, plain.Out+tt.out, plain.Err+tt.stderr)
+				r := w.Run(append(strings.Fields(tt.args), "--wait")...)
+				r.Want(t, tt.code, plain.Out+tt.out, plain.Err+tt.stderr)
 			})
 		})
 	}
@@ -189,9 +279,9 @@ func TestWaitFailureKeepsTheResultOfAnApply(t *testing.T) {
 			want := w.Run(args...).Out
 
 			r := w.Run(append(args, "--wait")...)
-			if r.Code != 10 || r.Out == "" || r.Out != want {
-				t.Errorf("%s: exit %d with %q, want 10 with %q", flags, r.Code, r.Out, want)
-			}
+			assert.Equal(t, 10, r.Code, flags)
+			assert.NotEmpty(t, r.Out, flags)
+			assert.Equal(t, want, r.Out, flags)
 			if !strings.Contains(r.Err, "loses its issuer") {
 				t.Errorf("%s: stderr lacks the warning:\n%s", flags, r.Err)
 			}
@@ -220,9 +310,9 @@ func TestWaitAllFailsUnlessAllNodesAndMirrorsConfirm(t *testing.T) {
 		if tt.code == 0 {
 			timeout = "1m"
 		}
-		if r := w.Run("key", "rotate", "-t", "acme", "--wait-all", "--timeout", timeout); r.Code != tt.code || strings.Contains(r.Err, "unset") {
-			t.Errorf("%s: exit %d, want %d and no advice to unset a variable\n%s", name, r.Code, tt.code, r.Err)
-		}
+		r := w.Run("key", "rotate", "-t", "acme", "--wait-all", "--timeout", timeout)
+		assert.Equal(t, tt.code, r.Code, "%s: %s", name, r.Err)
+		assert.NotContains(t, r.Err, "unset", "%s: the hint must not be to unset a variable", name)
 	}
 }
 
@@ -232,9 +322,8 @@ func TestWaitFailureIsOneJSONError(t *testing.T) {
 		w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Confirmed: 1}, Mirrors: cluster.Tally{Absent: 1}}}
 		r := w.Run("client", "disable", "acme/web", "--wait-all", "-q", "-o", "json")
 		var got struct{ Error store.Error }
-		if err := json.Unmarshal([]byte(r.Err), &got); err != nil || !strings.Contains(got.Error.Hint, "unconfirmed: 1 mirror") {
-			t.Errorf("stderr = %q, want one JSON error with the unconfirmed mirror in its hint", r.Err)
-		}
+		assert.NoError(t, json.Unmarshal([]byte(r.Err), &got), "stderr must be one JSON error: %q", r.Err)
+		assert.Contains(t, got.Error.Hint, "unconfirmed: 1 mirror")
 	})
 }
 
@@ -244,7 +333,9 @@ func TestWaitHintNamesEachObjectsRequestID(t *testing.T) {
 		w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
 		w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
 			req.ID = "id-" + req.Name // the real client generates it
-			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: 12, Published: true}, nil
+			return &mutation.Answer{
+				Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: 12, Published: true,
+			}, nil
 		}
 		r := w.Run("client", "disable", "a", "b", "-t", "acme", "--wait", "--timeout", "200ms")
 		if !strings.HasSuffix(r.Err, "client/acme/a --request-id id-a\n    client/acme/b --request-id id-b\n") {
@@ -259,12 +350,15 @@ func TestWaitCoversSuccessfulWritesIfOneWriteFails(t *testing.T) {
 		if req.Name == "b" {
 			return nil, store.Errorf(store.CodeConflict, "modified")
 		}
-		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: uint64(len(w.Requests)), Published: true}, nil
+		return &mutation.Answer{
+			Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: uint64(len(w.Requests)), Published: true,
+		}, nil
 	}
 	r := w.Run("client", "disable", "a", "b", "c", "-t", "acme", "--wait")
-	if r.Code != 5 || !strings.HasSuffix(r.Out, "in effect on 1 of 1 node\n") || len(w.Waits) != 1 || w.Waits[0].Index != 3 {
-		t.Errorf("exit %d after waiting for %+v, want exit 5 after one wait for index 3\n%s", r.Code, w.Waits, r.Out)
-	}
+	assert.Equal(t, 5, r.Code, r.Err)
+	assert.Regexp(t, `in effect on 1 of 1 node\n$`, r.Out)
+	require.Len(t, w.Waits, 1)
+	assert.Equal(t, uint64(3), w.Waits[0].Index)
 }
 
 func TestFailedWaitDoesNotLoseTheGeneratedSecret(t *testing.T) {
@@ -272,15 +366,17 @@ func TestFailedWaitDoesNotLoseTheGeneratedSecret(t *testing.T) {
 		w := clitest.NewWorld()
 		w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
 		w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-			return &mutation.Answer{Outcome: mutation.Rotated, Name: "client/acme/batch", Index: 12, Secret: "generated"}, nil
+			return &mutation.Answer{
+				Outcome: mutation.Rotated, Name: "client/acme/batch", Index: 12, Secret: "generated",
+			}, nil
 		}
 		r := w.Run("client", "secret", "rotate", "batch", "-t", "acme", "--wait", "--timeout", "200ms", "-o", "json")
 		var doc struct {
 			Secret string `json:"client_secret"`
 		}
-		if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || r.Code != 10 || doc.Secret != "generated" {
-			t.Errorf("exit %d, %v; want exit 10 and the secret\n%s", r.Code, err, r.Out)
-		}
+		assert.Equal(t, 10, r.Code, r.Err)
+		assert.NoError(t, json.Unmarshal([]byte(r.Out), &doc), r.Out)
+		assert.Equal(t, "generated", doc.Secret)
 	})
 }
 
@@ -291,8 +387,10 @@ func TestWaitBlocksUntilAScheduledKeyIsActive(t *testing.T) {
 	} {
 		w := clitest.NewWorld()
 		w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) { return &answer, nil }
-		if r := w.Run("key", "rotate", "-t", "acme", "--wait"); r.Code != 0 || len(w.Waits) != 1 || w.Waits[0].Index != 0 {
-			t.Errorf("%s: exit %d after waiting for %+v, want one wait for everything that is committed", answer.Outcome, r.Code, w.Waits)
+		r := w.Run("key", "rotate", "-t", "acme", "--wait")
+		assert.Equal(t, 0, r.Code, "%s: %s", answer.Outcome, r.Err)
+		if assert.Len(t, w.Waits, 1, answer.Outcome) {
+			assert.Zero(t, w.Waits[0].Index, "%s must wait for everything that is committed", answer.Outcome)
 		}
 	}
 }

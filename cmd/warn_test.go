@@ -4,9 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -27,7 +28,9 @@ func TestWarningsNeverPrecedeAJSONError(t *testing.T) {
 			if req.Name == "missing" {
 				return nil, store.Errorf(store.CodeRefused, "refused")
 			}
-			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Note: "warning: from the leader"}, nil
+			return &mutation.Answer{
+				Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Note: "warning: from the leader",
+			}, nil
 		}
 		r := w.Run(strings.Fields(line + " -o json")...)
 		var got struct{ Error store.Error }
@@ -44,7 +47,9 @@ func worldWithNotes() *clitest.World {
 		if strings.HasPrefix(req.Name, "bad") {
 			return nil, store.Errorf(store.CodeRefused, "refused").WithHint("fix %s", req.Name)
 		}
-		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Published: true, Note: "warning: " + req.Name}, nil
+		return &mutation.Answer{
+			Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Published: true, Note: "warning: " + req.Name,
+		}, nil
 	}
 	return w
 }
@@ -59,9 +64,8 @@ func TestJSONErrorsIncludeTheRestOfStderr(t *testing.T) {
 		}
 		hints = append(hints, got.Error.Hint)
 	}
-	if want := []string{"warning: a\nfix bad1", "warning: b\nwarning: c\nfix bad2"}; r.Code != 8 || !slices.Equal(hints, want) {
-		t.Errorf("exit code %d with the hints %q, want 8 with %q", r.Code, hints, want)
-	}
+	assert.Equal(t, 8, r.Code)
+	assert.Equal(t, []string{"warning: a\nfix bad1", "warning: b\nwarning: c\nfix bad2"}, hints)
 }
 
 func TestJSONOutputKeepsNotesAsText(t *testing.T) {
@@ -76,7 +80,8 @@ func TestJSONOutputKeepsNotesAsText(t *testing.T) {
 	} {
 		w := worldWithNotes()
 		w.Terminal = c.terminal
-		if r := w.Run(strings.Fields(c.line + " -o json --color never")...); !strings.Contains("\n"+r.Err, "\nwarning: ") {
+		r := w.Run(strings.Fields(c.line + " -o json --color never")...)
+		if !strings.Contains("\n"+r.Err, "\nwarning: ") {
 			t.Errorf("%s: stderr = %q, want a line with a warning", name, r.Err)
 		}
 	}
@@ -84,7 +89,9 @@ func TestJSONOutputKeepsNotesAsText(t *testing.T) {
 
 // Each server fails for another reason than the flag, which shows that it got past the warning.
 func TestStopOnWarningIsIgnoredByServers(t *testing.T) {
-	for _, line := range []string{"node --log-level none", "mirror --log-level none", "gate --listen none", "dev -f missing.yaml"} {
+	for _, line := range []string{
+		"node --log-level none", "mirror --log-level none", "gate --listen none", "dev -f missing.yaml",
+	} {
 		w := clitest.NewWorld()
 		w.Env["CPCTL_STOP_ON_WARNING"] = "not a boolean"
 		r := w.Run(append(strings.Fields(line), "--stop-on-warning", "-t", "")...)

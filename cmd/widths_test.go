@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -51,11 +52,13 @@ func tooWide(text string, columns int) string {
 
 func TestHelpFitsTheTerminalWithoutBreakingWords(t *testing.T) {
 	words := func(text string) []string {
-		all := slices.DeleteFunc(strings.Fields(text), func(word string) bool { return word == `\` }) // drop shell line continuations
+		isContinuation := func(word string) bool { return word == `\` } // of a shell line
+		all := slices.DeleteFunc(strings.Fields(text), isContinuation)
 		slices.Sort(all)
 		return all
 	}
-	for _, path := range append(commandPaths(), []string{"help", "flags"}, []string{"help", "roles"}, []string{"help", "exit-codes"}) {
+	topics := [][]string{{"help", "flags"}, {"help", "roles"}, {"help", "exit-codes"}}
+	for _, path := range append(commandPaths(), topics...) {
 		args := append(path, "--help")
 		if len(path) == 2 && path[0] == "help" {
 			args = path
@@ -95,9 +98,9 @@ func TestGlobalFlagsAreListedOnlyInHelpFlags(t *testing.T) {
 	})
 
 	help := clitest.NewWorld().Run("key", "list", "--help").Out
-	if strings.Contains(help, "--no-headers") || !strings.Contains(help, "cpctl help flags") || !strings.Contains(help, "--global ") {
-		t.Errorf("the help of a command is\n%s", help)
-	}
+	assert.NotContains(t, help, "--no-headers")
+	assert.Contains(t, help, "cpctl help flags")
+	assert.Contains(t, help, "--global ")
 }
 
 // On terminals of 80 and 60 columns, output fits the width and no word is split.
@@ -110,7 +113,14 @@ func TestOutputFitsTheTerminalWidth(t *testing.T) {
 	w.Terminal = true
 	w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"
 	w.StatusAnswer = &cluster.Status{Nodes: []cluster.NodeStatus{
-		{Name: "frankfurt-1", ID: "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59", Address: "cpctl-0.cpctl.identity.svc.cluster.local:7700", Role: "leader", State: "lost", Silent: "connection refused"},
+		{
+			Name:    "frankfurt-1",
+			ID:      "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59",
+			Address: "cpctl-0.cpctl.identity.svc.cluster.local:7700",
+			Role:    "leader",
+			State:   "lost",
+			Silent:  "connection refused",
+		},
 	}}
 	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 		r := new(cluster.AuditAnswer)
@@ -123,20 +133,30 @@ func TestOutputFitsTheTerminalWidth(t *testing.T) {
 	}
 
 	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true, Difference: []store.FieldDifference{
-			{Path: "client_name", Old: []byte(`"The web shop"`), New: []byte(`"A name of many words that somebody has given to one of his clients"`)}}}, nil
+		difference := []store.FieldDifference{{
+			Path: "client_name",
+			Old:  []byte(`"The web shop"`),
+			New:  []byte(`"A name of many words that somebody has given to one of his clients"`),
+		}}
+		return &mutation.Answer{
+			Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true, Difference: difference,
+		}, nil
 	}
 
 	realm := filepath.Join(t.TempDir(), "realm.json")
-	if err := os.WriteFile(realm, []byte(`{"realm":"shop","clients":[{"clientId":"wild","publicClient":true,"redirectUris":["https://wild.example/*"]}]}`), 0o600); err != nil {
+	const export = `{"realm":"shop","clients":[{"clientId":"wild","publicClient":true,"redirectUris":["https://wild.example/*"]}]}`
+	if err := os.WriteFile(realm, []byte(export), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, args := range []string{
 		"import " + realm + " --out " + filepath.Join(t.TempDir(), "config"),
-		"client list -A", "client list -A -o wide", "key list -A", "key list -A -o wide", "tenant list", "scope list -A", "lint",
-		"cluster status", "cluster status -o wide", "cluster members", "audit --since 0", "audit client/acme/web --since 0",
-		"client get nosuch -t globex", "client get web -t", "client create a -t acme --redirect-uri https://a.example/cb,https://b.example/cb",
+		"client list -A", "client list -A -o wide", "key list -A", "key list -A -o wide",
+		"tenant list", "scope list -A", "lint",
+		"cluster status", "cluster status -o wide", "cluster members",
+		"audit --since 0", "audit client/acme/web --since 0",
+		"client get nosuch -t globex", "client get web -t",
+		"client create a -t acme --redirect-uri https://a.example/cb,https://b.example/cb",
 		"tenant list --columns slug,nothing", "tenant get acme", "client get web -t acme", "context show", "whoami",
 		"client update web -t acme --name x",
 	} {
@@ -158,9 +178,11 @@ func TestErrorHintKeepsACommandOnOneLine(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 60, "1"
 	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return nil, store.Errorf(store.CodeUnknown, "it is not known whether the change was made, because no answer came from the cluster")
+		return nil, store.Errorf(store.CodeUnknown,
+			"it is not known whether the change was made, because no answer came from the cluster")
 	}
-	r := w.Run("tenant", "update", "acme", "--display-name", "A  B", "--request-id", "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59")
+	r := w.Run("tenant", "update", "acme", "--display-name", "A  B",
+		"--request-id", "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59")
 	const want = "cpctl: it is not known whether the change was made, because\n  no answer came from the cluster\n" +
 		"  the change may have been applied; to retry without\n    applying it twice, run:\n" +
 		"  cpctl tenant update acme --display-name 'A  B' --request-id 0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59\n"
@@ -179,14 +201,21 @@ func TestUpdateWarnsAboutItemsLostFromAReplacedList(t *testing.T) {
 			"replacing redirect_uris removes https://old; to append instead: --add redirect_uris=https://new\n" +
 				"to revert this update: cpctl undo 7\n"},
 		{"nothing is lost", "--redirect-uri https://new", nil, ""},
-		{"an element is removed on purpose", "--remove redirect_uris=https://old", []json.RawMessage{[]byte(`"https://old"`)}, ""},
+		{"an element is removed on purpose", "--remove redirect_uris=https://old",
+			[]json.RawMessage{[]byte(`"https://old"`)}, ""},
 	} {
 		w := clitest.NewWorld()
 		w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true, Difference: []store.FieldDifference{
-				{Path: "redirect_uris", Added: []json.RawMessage{[]byte(`"https://new"`)}, Removed: tt.removed}}}, nil
+			difference := []store.FieldDifference{
+				{Path: "redirect_uris", Added: []json.RawMessage{[]byte(`"https://new"`)}, Removed: tt.removed},
+			}
+			return &mutation.Answer{
+				Outcome: mutation.Updated, Name: "client/acme/web", Revision: 7, Published: true,
+				Difference: difference,
+			}, nil
 		}
-		if r := w.Run(append([]string{"client", "update", "web", "-t", "acme"}, strings.Fields(tt.args)...)...); r.Err != tt.want {
+		r := w.Run(append([]string{"client", "update", "web", "-t", "acme"}, strings.Fields(tt.args)...)...)
+		if r.Err != tt.want {
 			t.Errorf("%s: stderr %q, want %q", tt.fact, r.Err, tt.want)
 		}
 	}

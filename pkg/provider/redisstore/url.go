@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -19,7 +20,7 @@ func parseURL(serverURL string) (*url.URL, error) {
 	if err != nil || !strings.Contains(serverURL, "://") {
 		return nil, errInvalidURL
 	}
-	if cutsPassword(parsed) {
+	if cutsPassword(parsed) || hasPasswordInAddress(parsed) {
 		return nil, errInvalidURL
 	}
 	return parsed, nil
@@ -41,6 +42,15 @@ func cutsPassword(u *url.URL) bool {
 	}
 	mayHaveUser := u.User != nil || u.Host != ""
 	return u.Scheme == "unix" && mayHaveUser && strings.Contains(u.Path, "@/")
+}
+
+// hasPasswordInAddress reports whether a password was written into an address, as in the notation of some other
+// clients: HOST,password=PASSWORD or addr=PASSWORD@HOST. It too would appear in each connection error.
+func hasPasswordInAddress(u *url.URL) bool {
+	if strings.Contains(strings.ToLower(u.Host+u.Path), "password=") {
+		return true
+	}
+	return slices.ContainsFunc(u.Query()["addr"], func(address string) bool { return strings.Contains(address, "@") })
 }
 
 // urlError returns the error for a URL that go-redis has rejected with err.

@@ -77,6 +77,9 @@ func (p *platform) start(ctx context.Context, env *cli.Env, m manifests, users u
 		level = slog.LevelInfo
 	}
 	p.log = slog.New(slog.NewTextHandler(log.Writer(), &slog.HandlerOptions{Level: level}))
+	if env.FollowMemoryLimit != nil { // before the node and the provider decide how many slow hashes to run
+		env.FollowMemoryLimit(p.ctx, p.log)
+	}
 
 	address, publicAddress, err := p.startNode(ctx)
 	if err != nil {

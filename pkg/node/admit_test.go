@@ -28,7 +28,8 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		id := uuid.NewString()
-		if _, err := c.leader().Enrol(ctx, cluster.EnrolRequest{NodeID: id, Name: "n2", CSR: csr, Voter: true}, access.Local("0")); err != nil {
+		enroll := cluster.EnrolRequest{NodeID: id, Name: "n2", CSR: csr, Voter: true}
+		if _, err := c.leader().Enrol(ctx, enroll, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		founder := c.leader().Members()
@@ -39,7 +40,8 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 			"127.0.0.1",        // no port
 			"",
 		} {
-			if err := c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: id, Address: address}); !errors.Is(err, store.ErrUnavailable) {
+			err := c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: id, Address: address})
+			if !errors.Is(err, store.ErrUnavailable) {
 				t.Errorf("admitted at %q: %v, want %s", address, err, store.CodeUnavailable)
 			}
 			if got := c.leader().Members(); len(got) != 1 || got[0] != founder[0] {
@@ -47,7 +49,8 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 			}
 			c.must(tenantNamed(fmt.Sprintf("still-%d", i)))
 		}
-		if err := c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: uuid.NewString(), Address: founder[0].Address}); !errors.Is(err, store.ErrDenied) {
+		err = c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: uuid.NewString(), Address: founder[0].Address})
+		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("a node without a certificate is admitted: %v", err)
 		}
 	})

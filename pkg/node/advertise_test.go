@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -20,7 +22,14 @@ func TestOpenRejectsAnUndialableAddress(t *testing.T) {
 		{"an empty port", "127.0.0.1:0", "n1.example:"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
-			n, err := Open(context.Background(), Config{Dir: filepath.Join(t.TempDir(), "n"), Name: "n1", Listen: c.listen, Advertise: c.advertise, Stop: func(error) {}})
+			cfg := Config{
+				Dir:       filepath.Join(t.TempDir(), "n"),
+				Name:      "n1",
+				Listen:    c.listen,
+				Advertise: c.advertise,
+				Stop:      func(error) {},
+			}
+			n, err := Open(context.Background(), cfg)
 			if err == nil {
 				n.Close() // Open should have failed
 			}
@@ -71,9 +80,9 @@ func TestMoveToTheDefaultAddressWarnsUnlessRequested(t *testing.T) {
 			}
 			n.Close()
 			warnings := log.lines("WARN", "--listen is missing")
-			if n.Address() != start.address || len(warnings) != start.warnings || len(log.lines("--listen "+usual)) != start.warnings {
-				t.Errorf("start %d is at %s with the warnings %q, want %s and %d", i, n.Address(), warnings, start.address, start.warnings)
-			}
+			assert.Equal(t, start.address, n.Address(), "start %d", i)
+			assert.Len(t, warnings, start.warnings, "start %d", i)
+			assert.Len(t, log.lines("--listen "+usual), start.warnings, "start %d: hints with --listen", i)
 		}
 	})
 }

@@ -128,7 +128,8 @@ func (n *Node) stopAhead(index uint64) error {
 }
 
 func (n *Node) aheadError(finding string) error {
-	return store.Errorf(store.CodeIntegrity, "%s: some members were probably reverted to an older copy of their disks", finding).
+	return store.Errorf(store.CodeIntegrity, "%s: some members were probably reverted to an older copy of their disks",
+		finding).
 		WithHint("keep this data directory: it may have the only copy of acknowledged changes, such as revocations\n"+
 			"stop all members, and compare their directories: cpctl recover plan --dir %s --dir OTHER_DIR\n"+
 			"recover from a member that was not reverted, which may not be this one\n"+

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -48,7 +48,8 @@ func newTrioWithLostChanges(t *testing.T) *trio {
 		c.close(name)
 	}
 	for _, name := range []string{"n1", "n2"} {
-		if err := errors.Join(os.RemoveAll(c.dirs[name]), os.Rename(filepath.Join(copies, name), c.dirs[name])); err != nil {
+		err := errors.Join(os.RemoveAll(c.dirs[name]), os.Rename(filepath.Join(copies, name), c.dirs[name]))
+		if err != nil {
 			t.Fatal(err)
 		}
 		c.open(name, false)
@@ -61,7 +62,10 @@ func newTrioWithLostChanges(t *testing.T) *trio {
 
 func TestAheadNodeStopsAndKeepsItsLog(t *testing.T) {
 	t.Parallel()
-	for name, newWrites := range map[string]int{"the leader's index is lower": 0, "the leader has passed its index": 20} {
+	for name, newWrites := range map[string]int{
+		"the leader's index is lower":     0,
+		"the leader has passed its index": 20,
+	} {
 		t.Run(name, func(t *testing.T) {
 			simnet.Run(t, func(t *testing.T) {
 				c := newTrioWithLostChanges(t)
@@ -83,9 +87,10 @@ func TestAheadNodeStopsAndKeepsItsLog(t *testing.T) {
 
 				marker := filepath.Join(c.dirs["n3"], nodedir.AheadFile)
 				_, err := Open(t.Context(), Config{Dir: c.dirs["n3"], Listen: c.listen("n3")})
-				if e, ok := errors.AsType[*store.Error](err); !ok || ExitCode(err) != 11 || !strings.Contains(e.Hint, marker) {
-					t.Fatalf("Open = %v, want exit code 11 and a hint that names the marker", err)
-				}
+				var e *store.Error
+				require.ErrorAs(t, err, &e)
+				require.Equal(t, 11, ExitCode(err), "exit code of %v", err)
+				require.Contains(t, e.Hint, marker)
 
 				survivor, err := Survey(c.dirs["n3"])
 				if err != nil {
@@ -167,7 +172,12 @@ func TestAheadCheckIgnoresAnInterruptedSnapshotInstall(t *testing.T) {
 
 				// One of the others compacts its log, and so has to send a snapshot.
 				compacted, index := others[0], c.leader().Image().Index
-				if err := errors.Join(compacted.WaitApplied(c.soon(), index), compacted.snapshotNow(), compacted.logs.DeleteRange(1, index-1)); err != nil {
+				err := errors.Join(
+					compacted.WaitApplied(c.soon(), index),
+					compacted.snapshotNow(),
+					compacted.logs.DeleteRange(1, index-1),
+				)
+				if err != nil {
 					t.Fatal(err)
 				}
 				c.close(compacted.Name())

@@ -4,10 +4,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -31,7 +33,15 @@ func TestAuditLogsTheLeadersAutomaticActions(t *testing.T) {
 		c.clock.Store(int64(26 * time.Hour))
 		want := []audit.Event{
 			{Actor: "system", Type: "member.promote", Target: "node/n2", Result: "ok"},
-			{Actor: "system", Type: "key.retire", Target: "keyset/acme", Index: 1, Revision: 1, Result: "ok", TenantUID: c.leader().Image().TenantUID("acme")},
+			{
+				Actor:     "system",
+				Type:      "key.retire",
+				Target:    "keyset/acme",
+				Index:     1,
+				Revision:  1,
+				Result:    "ok",
+				TenantUID: c.leader().Image().TenantUID("acme"),
+			},
 		}
 		c.until("both audit events", func() error {
 			c.mu.Lock()
@@ -67,9 +77,13 @@ func TestAuditLogsTheLeadersOwnRenewal(t *testing.T) {
 			t.Errorf("audit events: %v", c.recorded)
 		}
 		for e, n := range c.recorded {
-			if n != 1 || e.Actor != "node/n1" || e.Serial != before["n1"] || e.Type != "cert.renew" || e.Target != "node/n1" || e.Result != "ok" || len(e.Message) != len("certificate ")+32 {
-				t.Errorf("%d times %+v", n, e)
-			}
+			assert.Equal(t, 1, n, "count of %+v", e)
+			assert.Equal(t, "node/n1", e.Actor)
+			assert.Equal(t, before["n1"], e.Serial)
+			assert.Equal(t, "cert.renew", e.Type)
+			assert.Equal(t, "node/n1", e.Target)
+			assert.Equal(t, audit.OK, e.Result)
+			assert.Len(t, e.Message, len("certificate ")+32)
 		}
 	})
 }
@@ -84,7 +98,8 @@ func TestAuditNamesRefusedCertificateHolders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := pki.ServerTLS(ca.Member(t, access.Node, "n1"), peers.ClusterID, 1, func(serial string) bool { return serial == revoked.Serial }, peers.Protocols)
+	isRevoked := func(serial string) bool { return serial == revoked.Serial }
+	cfg, err := pki.ServerTLS(ca.Member(t, access.Node, "n1"), peers.ClusterID, 1, isRevoked, peers.Protocols)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,16 +124,22 @@ func TestAuditNamesRefusedCertificateHolders(t *testing.T) {
 	stranger.VerifyConnection = nil
 	peers.Ask(peers.Dial(t, ln), stranger)
 	peers.Ask(peers.Dial(t, ln), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ProtocolRPC}})
-	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Node, "n2"), ProtocolStream, "")) // no listener for this protocol
+	// There is no listener for this protocol.
+	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Node, "n2"), ProtocolStream, ""))
 	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, eve, ProtocolRPC, ""))
 	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRaft, ""))
-	if got, err := peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")); got != 'a' || err != nil {
+	valid := peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")
+	if got, err := peers.Ask(peers.Dial(t, ln), valid); got != 'a' || err != nil {
 		t.Errorf("a valid caller: %q, %v", got, err)
 	}
-	poll.Until(t, peers.Patience, "both refusals are reported", func() bool { mu.Lock(); defer mu.Unlock(); return len(reported) >= 2 })
+	poll.Until(t, peers.Patience, "both refusals are reported", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(reported) >= 2
+	})
 	m.Close() // waits for all handshakes
 	slices.Sort(reported)
-	if len(reported) != 2 || !strings.HasPrefix(reported[0], "operator/ana cpctl-raft/1 ") || !strings.Contains(reported[1], "operator/eve cpctl-rpc/1 the certificate "+revoked.Serial) {
-		t.Errorf("reported %q", reported)
-	}
+	require.Len(t, reported, 2)
+	assert.Regexp(t, "^operator/ana cpctl-raft/1 ", reported[0])
+	assert.Contains(t, reported[1], "operator/eve cpctl-rpc/1 the certificate "+revoked.Serial)
 }

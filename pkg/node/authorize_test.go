@@ -25,7 +25,14 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 		defer cancel()
 		admin := func(serial, name, authority string) access.Actor {
 			t.Helper()
-			id := mutation.Certificate{Serial: serial, Role: "admin", Name: name, Authority: authority, IssuedAt: store.TimeOf(time.Now()), NotAfter: store.TimeOf(time.Now().Add(time.Hour))}
+			id := mutation.Certificate{
+				Serial:    serial,
+				Role:      "admin",
+				Name:      name,
+				Authority: authority,
+				IssuedAt:  store.TimeOf(time.Now()),
+				NotAfter:  store.TimeOf(time.Now().Add(time.Hour)),
+			}
 			if err := putCertificate(ctx, n, id); err != nil {
 				t.Fatal(err)
 			}

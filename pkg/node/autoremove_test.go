@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -69,13 +71,16 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			for e := range c.recorded {
-				if e.Type == "member.remove" && e.Target == "node/"+others[0].Name() && e.Actor == "system" && e.Result == audit.OK && strings.HasPrefix(e.Message, "lost for ") {
+				removal := e.Type == "member.remove" && e.Target == "node/"+others[0].Name() && e.Result == audit.OK
+				automatic := e.Actor == "system" && strings.HasPrefix(e.Message, "lost for ")
+				if removal && automatic {
 					return nil
 				}
 			}
 			return errors.New("it is not")
 		})
-		if r := leader.nodeCertificates()[others[0].ID()]; !r.Removed() || r.Why != "removed by system: lost for more than 1s" {
+		r := leader.nodeCertificates()[others[0].ID()]
+		if !r.Removed() || r.Why != "removed by system: lost for more than 1s" {
 			t.Errorf("its certificate: %+v", r)
 		}
 
@@ -83,9 +88,10 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 		lost(others[1], 3*after)
 		all, index := leader.Roster()
 		m, _ := members.Find(all, others[1].Name())
-		if err := leader.members.RemoveOneLost(leader.Autoremove(), all, index, m); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "of which 2 respond") || !strings.Contains(err.Error(), "--min-voters requires 3 responding voters") {
-			t.Errorf("one too many: %v", err)
-		}
+		err := leader.members.RemoveOneLost(leader.Autoremove(), all, index, m)
+		assert.ErrorIs(t, err, store.ErrRefused, "one too many")
+		assert.ErrorContains(t, err, "of which 2 respond", "one too many")
+		assert.ErrorContains(t, err, "--min-voters requires 3 responding voters", "one too many")
 		if !leader.isMember(m.ID) {
 			t.Fatal("it was removed all the same")
 		}
@@ -124,16 +130,18 @@ func TestAutoremoveKeepsAMemberThatRecovers(t *testing.T) {
 			}
 		}
 		c.says.Store(slow.Name(), func(*cluster.Progress) {
-			for p, _ := leader.LastHeard(back.ID()); time.Since(p.Seen) < watchEvery; p, _ = leader.LastHeard(back.ID()) {
+			for {
+				if p, _ := leader.LastHeard(back.ID()); time.Since(p.Seen) >= watchEvery {
+					break
+				}
 				<-time.After(watchEvery / 50)
 			}
 		})
 		all, index := leader.Roster()
 		m, _ := members.Find(all, back.Name())
 		err := leader.members.RemoveOneLost(&mutation.Autoremove{MinVoters: 1}, all, index, m)
-		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "is responding again") {
-			t.Errorf("%v", err)
-		}
+		assert.ErrorIs(t, err, store.ErrRefused, "removing a node that is back")
+		assert.ErrorContains(t, err, "is responding again", "removing a node that is back")
 		if !leader.isMember(back.ID()) {
 			t.Error("it was removed")
 		}
@@ -152,35 +160,42 @@ func TestSetAutoremoveChecksInputRoleAndConflicts(t *testing.T) {
 		if c.leader().Autoremove() != nil {
 			t.Error("autoremove is on by default")
 		}
-		for _, a := range []mutation.Autoremove{{After: store.Duration(9 * time.Second), MinVoters: 3}, {After: minute}, {After: -minute, MinVoters: 3}} {
+		for _, a := range []mutation.Autoremove{
+			{After: store.Duration(9 * time.Second), MinVoters: 3},
+			{After: minute},
+			{After: -minute, MinVoters: 3},
+		} {
 			if err := set(a, access.Local("0")); !errors.Is(err, store.ErrInvalid) {
-				t.Errorf("%+v: %v", a, err)
+				t.Errorf("SetAutoremove(%+v) = %v, want ErrInvalid", a, err)
 			}
 		}
-		if err := set(mutation.Autoremove{After: minute, MinVoters: 3}, access.Actor{Role: access.Operator, Name: "ana"}); !errors.Is(err, store.ErrDenied) {
+		operator := access.Actor{Role: access.Operator, Name: "ana"}
+		if err := set(mutation.Autoremove{After: minute, MinVoters: 3}, operator); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("by an operator: %v", err)
 		}
-		if err := set(mutation.Autoremove{After: minute, MinVoters: 3}, access.Local("0")); err != nil || *c.leader().Autoremove() != (mutation.Autoremove{After: minute, MinVoters: 3}) {
-			t.Errorf("%+v, %v", c.leader().Autoremove(), err)
-		}
+		setting := mutation.Autoremove{After: minute, MinVoters: 3}
+		assert.NoError(t, set(setting, access.Local("0")))
+		assert.Equal(t, &setting, c.leader().Autoremove())
 		// A delayed request that expects another current value is a conflict, unless it
 		// changes nothing.
+		longer := mutation.Autoremove{After: 2 * minute, MinVoters: 3}
 		for _, seen := range []mutation.Autoremove{{}, {After: minute, MinVoters: 2}} {
-			if _, err := c.leader().SetAutoremove(c.soon(), mutation.Autoremove{After: 2 * minute, MinVoters: 3}, &seen, access.Local("0")); !errors.Is(err, store.ErrConflict) {
+			_, err := c.leader().SetAutoremove(c.soon(), longer, &seen, access.Local("0"))
+			if !errors.Is(err, store.ErrConflict) {
 				t.Errorf("expecting %+v: %v", seen, err)
 			}
-			if _, err := c.leader().SetAutoremove(c.soon(), mutation.Autoremove{After: minute, MinVoters: 3}, &seen, access.Local("0")); err != nil {
+			if _, err := c.leader().SetAutoremove(c.soon(), setting, &seen, access.Local("0")); err != nil {
 				t.Errorf("no change, expecting %+v: %v", seen, err)
 			}
 		}
 		if *c.leader().Autoremove() != (mutation.Autoremove{After: minute, MinVoters: 3}) {
 			t.Errorf("it is %+v", c.leader().Autoremove())
 		}
-		if _, err := c.leader().SetAutoremove(c.soon(), mutation.Autoremove{After: 2 * minute, MinVoters: 3}, c.leader().Autoremove(), access.Local("0")); err != nil {
+		current := c.leader().Autoremove()
+		if _, err := c.leader().SetAutoremove(c.soon(), longer, current, access.Local("0")); err != nil {
 			t.Errorf("expecting the current value: %v", err)
 		}
-		if err := set(mutation.Autoremove{}, access.Local("0")); err != nil || c.leader().Autoremove() != nil {
-			t.Errorf("%+v, %v", c.leader().Autoremove(), err)
-		}
+		assert.NoError(t, set(mutation.Autoremove{}, access.Local("0")))
+		assert.Nil(t, c.leader().Autoremove(), "the setting after it was turned off")
 	})
 }

@@ -13,7 +13,8 @@ import (
 // that such a tenant cannot be created first.
 func (n *Node) revokeOrphanedBindings() {
 	img := n.Image()
-	orphans := records.BindingsOf(img, n.clock.ForCommand(), func(slug string) bool { return img.TenantUID(slug) == "" })
+	tenantGone := func(slug string) bool { return img.TenantUID(slug) == "" }
+	orphans := records.BindingsOf(img, n.clock.ForCommand(), tenantGone)
 	count := len(orphans.Fields())
 	if count == 0 {
 		return

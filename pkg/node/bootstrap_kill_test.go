@@ -42,7 +42,7 @@ func (r *killCopies) keep() {
 		return
 	}
 	if out, err := exec.Command("cp", append(args, to)...).CombinedOutput(); err != nil {
-		r.t.Errorf("%v: %s", err, out)
+		r.t.Errorf("copying to %s: %v: %s", to, err, out)
 	}
 	r.left = append(r.left, to)
 }

@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
@@ -23,9 +26,9 @@ func TestBootstrapCreatesNothingIfThePortIsInUse(t *testing.T) {
 		t.Error("it started", n.Close())
 	}
 	left, err := os.ReadDir(dir)
-	if err != nil || len(left) != 1 || left[0].Name() != "lock" {
-		t.Errorf("it leaves %v, %v", left, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, left, 1, "files left by the failed start")
+	assert.Equal(t, "lock", left[0].Name())
 	taken.Close()
 	n, err := Open(t.Context(), cfg)
 	if err != nil {

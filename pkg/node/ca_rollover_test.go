@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
@@ -119,9 +122,9 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 		}
 		c.close(away)
 		a, err := c.rotate(cluster.RotateRequest{})
-		if err != nil || a.Phase != CAAnnounced || a.Signs != first {
-			t.Fatalf("%+v, %v", a, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, CAAnnounced, a.Phase)
+		require.Equal(t, first, a.Signs, "the signing CA")
 		second := a.Other
 		c.until("only "+away+" is waited for", func() error {
 			a, err := c.rotate(cluster.RotateRequest{}) // repeating the request starts no new rollover
@@ -132,9 +135,10 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 		})
 		was := c.leader()
 		was.issuer.AdvanceRollover(t.Context()) // normally done in the background
-		if a, err := c.rotate(cluster.RotateRequest{}); err != nil || a.Phase != CAAnnounced || a.Signs != first {
-			t.Errorf("while %s is waited for: %+v, %v", away, a, err)
-		}
+		waiting, err := c.rotate(cluster.RotateRequest{})
+		require.NoError(t, err)
+		assert.Equal(t, CAAnnounced, waiting.Phase, "while waiting for %s", away)
+		assert.Equal(t, first, waiting.Signs, "the signing CA while waiting for %s", away)
 		if _, err := c.rotate(cluster.RotateRequest{Retire: true}); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("retired before the switch: %v, want refused", err)
 		}
@@ -148,15 +152,17 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 		}
 		c.must(clientNamed("acme", "web"))
 		for _, n := range c.running() {
-			if o := n.ownCertificate.Credentials(); pki.AuthorityID(o.CAPEM) != first || !pki.Trusts(o.CAPEM, mustValue(o.Leaf())) || records.Certificate(n.Image(), o.ID.Serial).Authority != second {
-				t.Errorf("%s has a certificate of %s", n.Name(), records.Certificate(n.Image(), o.ID.Serial).Authority)
-			}
+			own := n.ownCertificate.Credentials()
+			assert.Equal(t, first, pki.AuthorityID(own.CAPEM), "the first CA that %s trusts", n.Name())
+			assert.True(t, pki.Trusts(own.CAPEM, mustValue(own.Leaf())), "%s trusts its own certificate", n.Name())
+			assert.Equal(t, second, records.Certificate(n.Image(), own.ID.Serial).Authority, "CA of %s", n.Name())
 			c.takes(n)
 		}
 
 		n := c.leader()
 		var open net.Conn
-		c.until("a connection of ana, who trusts only the old CA", func() (err error) { // retry until the listener accepts
+		// Retry until the listener accepts.
+		c.until("a connection of ana, who trusts only the old CA", func() (err error) {
 			open, err = c.calls(ana, n)
 			return err
 		})
@@ -166,18 +172,20 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 			return err
 		})
 		_, err = c.rotate(cluster.RotateRequest{Retire: true})
-		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "operator/ana, operator/eve@acme") || strings.Contains(err.Error(), "bob") {
-			t.Errorf("retired while ana and eve need it: %v", err)
-		}
+		require.ErrorIs(t, err, store.ErrRefused, "retiring the CA while ana and eve need it")
+		assert.ErrorContains(t, err, "operator/ana, operator/eve@acme")
+		assert.NotContains(t, err.Error(), "bob")
 		if _, err := c.rotate(cluster.RotateRequest{}); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a third one: %v, want refused", err)
 		}
-		if a, err := c.rotate(cluster.RotateRequest{Retire: true, Force: true}); err != nil || a.Phase != CAOne || a.Signs != second {
-			t.Fatalf("%+v, %v", a, err)
-		}
+		retired, err := c.rotate(cluster.RotateRequest{Retire: true, Force: true})
+		require.NoError(t, err)
+		require.Equal(t, CAOne, retired.Phase)
+		require.Equal(t, second, retired.Signs, "the signing CA")
 		c.until("every node trusts the new one only", func() error {
 			for _, n := range c.running() {
-				if o := n.ownCertificate.Credentials(); pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, mustValue(ana.Leaf())) {
+				o := n.ownCertificate.Credentials()
+				if pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, mustValue(ana.Leaf())) {
 					return errors.New(n.Name())
 				}
 			}
@@ -328,7 +336,8 @@ func TestCARetirementNamesTheNodesToRemove(t *testing.T) {
 				if !errors.As(err, &refusal) || refusal.Code != store.CodeRefused {
 					t.Fatalf("retire = %v, want a refusal", err)
 				}
-				if !strings.Contains(refusal.Hint, "cpctl cluster remove "+name) || strings.Contains(refusal.Hint, "try again") {
+				advisesRemoval := strings.Contains(refusal.Hint, "cpctl cluster remove "+name)
+				if !advisesRemoval || strings.Contains(refusal.Hint, "try again") {
 					return errors.New(refusal.Hint)
 				}
 				return nil

@@ -1,11 +1,12 @@
 package node
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -92,11 +93,19 @@ func TestClusterReportsAnExpiredCAUntilItIsRotated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = c.leader().CreateToken(c.soon(), cluster.TokenRequest{ID: made.ID, Hash: made.Hash(), Role: "node", Name: "n3", TTL: store.Duration(time.Hour)}, access.Local("0"))
-		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeRefused || !strings.Contains(e.Hint, "cpctl cluster rotate-ca") || !strings.Contains(e.Hint, "--offline") {
-			t.Errorf("creating a token with an expired CA: %v", err)
+		tokenRequest := cluster.TokenRequest{
+			ID:   made.ID,
+			Hash: made.Hash(),
+			Role: "node",
+			Name: "n3",
+			TTL:  store.Duration(time.Hour),
 		}
+		_, err = c.leader().CreateToken(c.soon(), tokenRequest, access.Local("0"))
+		var e *store.Error
+		require.ErrorAs(t, err, &e, "creating a token with an expired CA")
+		assert.Equal(t, store.CodeRefused, e.Code)
+		assert.Contains(t, e.Hint, "cpctl cluster rotate-ca")
+		assert.Contains(t, e.Hint, "--offline")
 
 		before := c.phase(CAOne).Signs
 		if _, err := c.leader().Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {

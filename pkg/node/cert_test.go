@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -140,9 +143,10 @@ func TestCertificateIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
 		}
 		for _, n := range c.running() {
 			record := n.nodeCertificates()[n.ID()]
-			if record.Serial != n.ownCertificate.Credentials().ID.Serial || record.LineOf() != before[n.Name()] || record.Voter != (n.Name() != "n1") || record.Authority == "" {
-				t.Errorf("%s has the record %+v", n.Name(), record)
-			}
+			assert.Equal(t, n.ownCertificate.Credentials().ID.Serial, record.Serial, "serial of %s", n.Name())
+			assert.Equal(t, before[n.Name()], record.LineOf(), "line of %s", n.Name())
+			assert.Equal(t, n.Name() != "n1", record.Voter, "Voter of %s", n.Name())
+			assert.NotEmpty(t, record.Authority, "Authority of %s", n.Name())
 			_, files, err := n.dir.LoadSecrets(n.self)
 			if err != nil || string(files.CertPEM) != string(n.ownCertificate.Credentials().CertPEM) {
 				t.Errorf("%s has other files than it uses: %v", n.Name(), err)
@@ -252,7 +256,8 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 				t.Errorf("%s connected to the removed node", n.Name())
 			}
 		}
-		if _, err := c.leader().Renew(ctx, nil, access.Actor{Role: access.Node, Name: "n3", Serial: gone.ownCertificate.Credentials().ID.Serial}); !errors.Is(err, store.ErrDenied) {
+		removedNode := access.Actor{Role: access.Node, Name: "n3", Serial: gone.ownCertificate.Credentials().ID.Serial}
+		if _, err := c.leader().Renew(ctx, nil, removedNode); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("it asks for a certificate: %v, want denied", err)
 		}
 	})
@@ -265,23 +270,34 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 		n := c.leader()
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if _, _, err := n.Revoke(ctx, n.ownCertificate.Credentials().ID.Serial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
+		ownSerial := n.ownCertificate.Credentials().ID.Serial
+		if _, _, err := n.Revoke(ctx, ownSerial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a voter's certificate: %v, want refused", err)
 		}
 		if _, _, err := n.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("one that is not there: %v, want not found", err)
 		}
-		if _, _, err := n.Revoke(ctx, "none", access.Actor{Role: access.Operator, Name: "ana"}); !errors.Is(err, store.ErrDenied) {
+		operator := access.Actor{Role: access.Operator, Name: "ana"}
+		if _, _, err := n.Revoke(ctx, "none", operator); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("by an operator: %v, want denied", err)
 		}
-		record := mutation.Certificate{Serial: "d1", Role: "node", Name: "n9", NodeID: "id9", NotAfter: store.TimeOf(time.Now().Add(time.Hour)), IssuedAt: store.TimeOf(time.Now())}
+		record := mutation.Certificate{
+			Serial:   "d1",
+			Role:     "node",
+			Name:     "n9",
+			NodeID:   "id9",
+			NotAfter: store.TimeOf(time.Now().Add(time.Hour)),
+			IssuedAt: store.TimeOf(time.Now()),
+		}
 		if err := putCertificate(ctx, n, record); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if got, _, err := n.Revoke(ctx, "d1", access.Local("7")); err != nil || !got.Revoked || got.Removed() || got.Why != "revoked by unix/7" {
-				t.Errorf("that of a node that is no member: %+v, %v", got, err)
-			}
+			got, _, err := n.Revoke(ctx, "d1", access.Local("7"))
+			require.NoError(t, err, "revoking the certificate of a node that is not a member")
+			assert.True(t, got.Revoked, "Revoked")
+			assert.False(t, got.Removed(), "Removed")
+			assert.Equal(t, "revoked by unix/7", got.Why)
 		}
 		if why, removed := n.Farewell("d1", "id9"); why == nil || removed {
 			t.Errorf("the holder gets %v, removed %v", why, removed)

@@ -48,10 +48,12 @@ func (n *Node) loadCredentials() error {
 		Settled:     n.settled.Load,
 		Heard:       n.recentStatus,
 		LockMembers: n.lockMembers,
-		RaiseLevel:  func(ctx context.Context, to uint32, because string) error { return n.levels.Raise(ctx, to, because) },
-		Leader:      n.Leader,
-		AskLeader:   n.cfg.Renew,
-		Record:      n.cfg.Record,
+		RaiseLevel: func(ctx context.Context, to uint32, because string) error {
+			return n.levels.Raise(ctx, to, because)
+		},
+		Leader:    n.Leader,
+		AskLeader: n.cfg.Renew,
+		Record:    n.cfg.Record,
 	}
 	n.ownCertificate = certs.NewHolder(options)
 	n.issuer = certs.NewIssuer(options, n.ownCertificate)
@@ -114,7 +116,11 @@ func (n *Node) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Ac
 }
 
 // CreateToken records a new join, login or registrar token. It runs only on the leader.
-func (n *Node) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
+func (n *Node) CreateToken(
+	ctx context.Context,
+	req cluster.TokenRequest,
+	by access.Actor,
+) (*cluster.TokenAnswer, error) {
 	return n.issuer.CreateToken(ctx, req, by)
 }
 

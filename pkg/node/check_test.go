@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
@@ -36,7 +38,8 @@ func wantFound(t *testing.T, c *cluster.SelfCheck, want ...string) {
 	t.Helper()
 	got := found(c)
 	if c.Unchecked != "" || !slices.EqualFunc(got, want, func(g, w string) bool { return strings.Contains(g, w) }) {
-		t.Errorf("unchecked %q, found\n  %s\nwant\n  %s", c.Unchecked, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
+		t.Errorf("unchecked %q, found\n  %s\nwant\n  %s",
+			c.Unchecked, strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
 }
 
@@ -100,7 +103,8 @@ func TestCheckReportsWhatItCannotRepair(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		n, dir := c.leader(), c.dirs["n1"]
 		c.until("the end of the bootstrap phase in node.json", func() error {
-			if id := files.Read(t, filepath.Join(dir, "node.json")); strings.Contains(string(id), nodedir.PhaseFounding) {
+			id := files.Read(t, filepath.Join(dir, "node.json"))
+			if strings.Contains(string(id), nodedir.PhaseFounding) {
 				return errors.New(string(id))
 			}
 			return nil
@@ -118,7 +122,9 @@ func TestCheckReportsWhatItCannotRepair(t *testing.T) {
 		files.FlipBit(t, filepath.Join(dir, "cluster.key"), 300)
 		for _, repair := range []bool{false, true} {
 			got := n.Check(context.Background(), repair)
-			wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", "raft/raft.db: raft log "+filepath.Join(dir, "raft/raft.db")+" is damaged: checksum mismatch in entry 3")
+			damagedLog := "raft/raft.db: raft log " + filepath.Join(dir, "raft/raft.db") +
+				" is damaged: checksum mismatch in entry 3"
+			wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", damagedLog)
 			if !strings.Contains(got.Hint, aloneHint) {
 				t.Errorf("hint %q", got.Hint)
 			}
@@ -188,7 +194,8 @@ func TestCheckReplacesADamagedSnapshot(t *testing.T) {
 				c.close("n1")
 				wantSettled(t, c.dirs["n1"], shown)
 				wantMembers(t, c.open("n1", false), 1)
-				if aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/bad-*")); err != nil || len(aside) != 1 {
+				aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/bad-*"))
+				if err != nil || len(aside) != 1 {
 					t.Errorf("put aside: %q, %v", aside, err)
 				}
 			})
@@ -208,12 +215,14 @@ func wantMembers(t *testing.T, n *Node, voters int) {
 	if err != nil || len(metas) == 0 {
 		t.Fatalf("%d snapshots, %v", len(metas), err)
 	}
-	if m := metas[0]; m.ConfigurationIndex == 0 || m.ConfigurationIndex > m.Index || len(m.Configuration.Servers) != voters {
-		t.Errorf("the snapshot of index %d has %d members of index %d", m.Index, len(m.Configuration.Servers), m.ConfigurationIndex)
-	}
-	if all, index, err := (host{n}).Configuration(); err != nil || len(all) != voters || index == 0 {
-		t.Errorf("%d members of index %d, %v", len(all), index, err)
-	}
+	meta := metas[0]
+	assert.NotZero(t, meta.ConfigurationIndex, "the snapshot's configuration index")
+	assert.LessOrEqual(t, meta.ConfigurationIndex, meta.Index, "the snapshot's configuration index")
+	assert.Len(t, meta.Configuration.Servers, voters)
+	all, index, err := host{n}.Configuration()
+	require.NoError(t, err)
+	assert.Len(t, all, voters)
+	assert.NotZero(t, index, "the configuration index")
 }
 
 // If the marker file is deleted, the running node keeps writing to the unlinked file
@@ -228,7 +237,8 @@ func TestCheckFindsADeletedCommitMarkerFile(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		wantFound(t, n.Check(context.Background(), true), "raft/committed: it was removed or replaced while the node was running")
+		checked := n.Check(context.Background(), true)
+		wantFound(t, checked, "raft/committed: it was removed or replaced while the node was running")
 		c.close("n1")
 		wantSettled(t, c.dirs["n1"], shown)
 	})

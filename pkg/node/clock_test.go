@@ -3,9 +3,10 @@ package node
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -23,7 +24,13 @@ func TestLeaderUsesClusterTimeWhenItsClockJumps(t *testing.T) {
 		c.awaitClusterTime()
 		leader := c.leader()
 		rotate := func(age time.Duration) *mutation.Answer {
-			return c.must(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+			return c.must(&mutation.Request{
+				ID:     "rotate",
+				AgeUS:  age.Microseconds(),
+				Op:     mutation.OpKeyRotate,
+				Tenant: "acme",
+				Alg:    "EdDSA",
+			})
 		}
 		first := rotate(0)
 		c.off.Store(leader.Name(), 365*24*time.Hour)
@@ -109,7 +116,8 @@ func TestLeaderWithASkewedClockExpiresNoKeys(t *testing.T) {
 			return nil
 		})
 		done := make(chan bool)
-		go func() { done <- leader.writer.RetireKeys(leader.currentTerm.Load().over) }() // the leader does this four times a second
+		// The leader does this four times a second.
+		go func() { done <- leader.writer.RetireKeys(leader.currentTerm.Load().over) }()
 		select {
 		case <-done:
 		case <-time.After(patience):
@@ -192,8 +200,8 @@ func TestLeaderWithASkewedClockHandsOver(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := c.leader().handover.Choose(leader.Name()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "has a clock skew of -1h0m") {
-			t.Errorf("the one whose clock is off may lead again: %v", err)
-		}
+		_, err := c.leader().handover.Choose(leader.Name())
+		assert.ErrorIs(t, err, store.ErrRefused, "choosing the node whose clock is wrong")
+		assert.ErrorContains(t, err, "has a clock skew of -1h0m", "choosing the node whose clock is wrong")
 	})
 }

@@ -77,7 +77,8 @@ func (n *Node) isRunningAt(address string, timeout time.Duration) bool {
 	// A signal must not cut the check short, or a copy would go on to record its new address.
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	untracked := port.Conns{Dialer: n.conns.Dialer, Lookup: n.conns.Lookup} // n.open would stop the node at a later generation
+	// Use separate Conns, because n.conns would stop the node if the peer has a later generation.
+	untracked := port.Conns{Dialer: n.conns.Dialer, Lookup: n.conns.Lookup}
 	conn, err := untracked.Dial(ctx, config, address)
 	if err != nil {
 		return false

@@ -102,7 +102,11 @@ func (n *Node) RequestKey(img *store.Image) (pki.RequestKey, error) { return n.k
 
 // RecordExport commits a record that a private signing key is about to be exported through a node's
 // socket, and returns the key ID and the log index.
-func (n *Node) RecordExport(ctx context.Context, tenant, kid, node string, by access.Actor) (exported string, index uint64, err error) {
+func (n *Node) RecordExport(
+	ctx context.Context,
+	tenant, kid, node string,
+	by access.Actor,
+) (exported string, index uint64, err error) {
 	return n.writer.RecordExport(ctx, tenant, kid, node, by)
 }
 

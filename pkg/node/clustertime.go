@@ -84,9 +84,17 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	if outcome.Result.Refusal != nil {
 		return outcome.Result.Refusal
 	}
-	n.cfg.Log.Warn("set the cluster time back and discarded the results of earlier requests", "from", was, "to", set.Time)
-	n.cfg.Record(audit.Event{Actor: core.System, Type: string(mutation.SysTime), Target: "cluster", Index: outcome.Index, Revision: outcome.Result.Revision, Result: audit.OK,
-		Message: fmt.Sprintf("from %s to %s", was, set.Time)})
+	n.cfg.Log.Warn("set the cluster time back and discarded the results of earlier requests",
+		"from", was, "to", set.Time)
+	n.cfg.Record(audit.Event{
+		Actor:    core.System,
+		Type:     string(mutation.SysTime),
+		Target:   "cluster",
+		Index:    outcome.Index,
+		Revision: outcome.Result.Revision,
+		Result:   audit.OK,
+		Message:  fmt.Sprintf("from %s to %s", was, set.Time),
+	})
 
 	// 3. Wait until new requests get later timestamps than the requests whose records were discarded.
 	horizon := n.Image().Counters().Horizon
@@ -106,9 +114,11 @@ func (n *Node) checkClocks() error {
 	const hint = "correct the clocks of all nodes and enable time synchronization; then run: cpctl cluster check --repair"
 	switch {
 	case n.clock.Skew() != 0:
-		return store.Errorf(store.CodeRefused, "the leader's clock differs from the median of the voters' clocks").WithHint(hint)
+		return store.Errorf(store.CodeRefused, "the leader's clock differs from the median of the voters' clocks").
+			WithHint(hint)
 	case n.clock.Unjudged():
-		return store.Errorf(store.CodeRefused, "too few voters have reported their time").WithHint("see: cpctl cluster status")
+		return store.Errorf(store.CodeRefused, "too few voters have reported their time").
+			WithHint("see: cpctl cluster status")
 	}
 	return n.issuer.CheckSigning() // fails for an unset clock, which is earlier than the CA's creation
 }

@@ -52,7 +52,8 @@ func TestLogIsCompactedAfterARestore(t *testing.T) {
 					t.Fatal(err)
 				}
 				if first <= behind+1 || n.logs.Excess(n.cfg.keptLog) > 0 {
-					return fmt.Errorf("that of %s begins at %d, with %d bytes of old entries", n.Name(), first, n.logs.Excess(n.cfg.keptLog))
+					return fmt.Errorf("that of %s begins at %d, with %d bytes of old entries",
+						n.Name(), first, n.logs.Excess(n.cfg.keptLog))
 				}
 			}
 			return nil

@@ -41,13 +41,41 @@ func TestInvalidConfigHasNoSideEffects(t *testing.T) {
 		set  func(*Config)
 		says string
 	}{
-		{"an election timeout below the heartbeat timeout", func(c *Config) { c.HeartbeatTimeout, c.ElectionTimeout = 2*time.Second, time.Second }, "--election-timeout 1s"},
-		{"a heartbeat timeout that is too short", func(c *Config) { c.HeartbeatTimeout = 9 * time.Millisecond }, "--heartbeat-timeout 9ms"},
-		{"a snapshot interval below raft's", func(c *Config) { c.SnapshotInterval = time.Millisecond }, "SnapshotInterval"},
-		{"an invalid listen port", func(c *Config) { c.Listen = "127.0.0.1:77000" }, "--listen"},
-		{"an invalid advertised port", func(c *Config) { c.Advertise = "10.0.0.1:seven" }, "--advertise"},
-		{"a group that is not the user's", func(c *Config) { c.Group, c.disk = otherGroup, strictDisk{} }, "--files-group"},
-		{"a host name that is not a valid node name", func(c *Config) { c.Name, c.hostName = "-web-", true }, "node name"},
+		{
+			fact: "an election timeout below the heartbeat timeout",
+			set:  func(c *Config) { c.HeartbeatTimeout, c.ElectionTimeout = 2*time.Second, time.Second },
+			says: "--election-timeout 1s",
+		},
+		{
+			fact: "a heartbeat timeout that is too short",
+			set:  func(c *Config) { c.HeartbeatTimeout = 9 * time.Millisecond },
+			says: "--heartbeat-timeout 9ms",
+		},
+		{
+			fact: "a snapshot interval below raft's",
+			set:  func(c *Config) { c.SnapshotInterval = time.Millisecond },
+			says: "SnapshotInterval",
+		},
+		{
+			fact: "an invalid listen port",
+			set:  func(c *Config) { c.Listen = "127.0.0.1:77000" },
+			says: "--listen",
+		},
+		{
+			fact: "an invalid advertised port",
+			set:  func(c *Config) { c.Advertise = "10.0.0.1:seven" },
+			says: "--advertise",
+		},
+		{
+			fact: "a group that is not the user's",
+			set:  func(c *Config) { c.Group, c.disk = otherGroup, strictDisk{} },
+			says: "--files-group",
+		},
+		{
+			fact: "a host name that is not a valid node name",
+			set:  func(c *Config) { c.Name, c.hostName = "-web-", true },
+			says: "node name",
+		},
 	} {
 		t.Run(fault.fact, func(t *testing.T) {
 			for way, join := range map[string]Joiner{"founding": nil, "joining": d} {
@@ -80,7 +108,13 @@ func TestInvalidConfigHasNoSideEffects(t *testing.T) {
 // start.
 func TestFilesGroupFlagRequiresGroupMembership(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Dir: filepath.Join(t.TempDir(), "n1"), Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}}
+	cfg := Config{
+		Dir:    filepath.Join(t.TempDir(), "n1"),
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		Stop:   func(error) {},
+	}
 	n, err := Open(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +132,11 @@ func TestFilesGroupFlagRequiresGroupMembership(t *testing.T) {
 }
 
 func TestElectionTimeoutGrowsWithTheHeartbeatTimeout(t *testing.T) {
-	for heartbeat, want := range map[time.Duration]time.Duration{0: transport.DefaultTimeout, 100 * time.Millisecond: transport.DefaultTimeout, 2 * time.Second: 2 * time.Second} {
+	for heartbeat, want := range map[time.Duration]time.Duration{
+		0:                      transport.DefaultTimeout,
+		100 * time.Millisecond: transport.DefaultTimeout,
+		2 * time.Second:        2 * time.Second,
+	} {
 		cfg := Config{Name: "n1", HeartbeatTimeout: heartbeat}.withDefaults()
 		if cfg.ElectionTimeout != want {
 			t.Errorf("heartbeat %s: the election timeout is %s, want %s", heartbeat, cfg.ElectionTimeout, want)
@@ -132,7 +170,15 @@ func TestNodeKeepsItsNameWhenTheHostIsRenamed(t *testing.T) {
 	start := func(name string, ofHost bool) (is string, log string) {
 		t.Helper()
 		var lines journal
-		n, err := Open(context.Background(), Config{Dir: dir, Name: name, hostName: ofHost, Listen: "127.0.0.1:0", Log: lines.logger(), Stop: func(error) {}})
+		cfg := Config{
+			Dir:      dir,
+			Name:     name,
+			hostName: ofHost,
+			Listen:   "127.0.0.1:0",
+			Log:      lines.logger(),
+			Stop:     func(error) {},
+		}
+		n, err := Open(context.Background(), cfg)
 		if err != nil {
 			t.Fatalf("started as %q: %v", name, err)
 		}
@@ -155,7 +201,8 @@ func TestNodeKeepsItsNameWhenTheHostIsRenamed(t *testing.T) {
 		if is != "n1" {
 			t.Errorf("%s: the node is called %q", c.fact, is)
 		}
-		if said := strings.Contains(log, "ignoring --name") && strings.Contains(log, "ignored="+c.name); said != c.said {
+		said := strings.Contains(log, "ignoring --name") && strings.Contains(log, "ignored="+c.name)
+		if said != c.said {
 			t.Errorf("%s: logged is %v, want %v:\n%s", c.fact, said, c.said, log)
 		}
 	}
@@ -209,7 +256,8 @@ func TestSnapshotThresholdShortensTheDefaultInterval(t *testing.T) {
 		{Config{SnapshotThreshold: 64, SnapshotInterval: time.Hour}, time.Hour},
 	} {
 		if got := c.given.withDefaults().SnapshotInterval; got != c.want {
-			t.Errorf("threshold %d and interval %s: checks every %s, want %s", c.given.SnapshotThreshold, c.given.SnapshotInterval, got, c.want)
+			t.Errorf("threshold %d and interval %s: checks every %s, want %s",
+				c.given.SnapshotThreshold, c.given.SnapshotInterval, got, c.want)
 		}
 	}
 }

@@ -91,8 +91,15 @@ func (m *remains) recover(dir string) (err error) {
 		fs = watched{reader: reader}
 	}
 	var stopped error
-	n, birth, err := bootState(Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), disk: fs, boot: m.boot,
-		Stop: func(err error) { stopped = err }})
+	n, birth, err := bootState(Config{
+		Dir:    dir,
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		disk:   fs,
+		boot:   m.boot,
+		Stop:   func(err error) { stopped = err },
+	})
 	if err != nil {
 		return fmt.Errorf("it does not start: %w", err)
 	}
@@ -174,7 +181,8 @@ func (m *remains) checkRecovery(n *Node, marker publish.Committed) error {
 		deliverTo(n, next)
 		last = next[len(next)-1].Index
 	}
-	if got, want := n.Image(), s.images[last]; got.StateDigest() != want.StateDigest() || got.Revision() != want.Revision() {
+	got, want := n.Image(), s.images[last]
+	if got.StateDigest() != want.StateDigest() || got.Revision() != want.Revision() {
 		return fmt.Errorf("it goes on to another state at index %d", last)
 	}
 	return nil
@@ -187,7 +195,8 @@ var ours = regexp.MustCompile(`^(lock|node\.json|cluster\.key|tls(/(node\.key|no
 func nothingLeft(dir, phase string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(dir, path)
-		if err != nil || name == "." || ours.MatchString(name) || name == founding.File && phase == nodedir.PhaseFounding {
+		stillFounding := name == founding.File && phase == nodedir.PhaseFounding
+		if err != nil || name == "." || ours.MatchString(name) || stillFounding {
 			return err
 		}
 		return fmt.Errorf("%s is left behind", name)

@@ -68,7 +68,8 @@ func (r *fileReader) compare(path, got string) error {
 	if !known {
 		return fmt.Errorf("a reader finds data/%s torn: %.80q", path, got)
 	}
-	return fmt.Errorf("a reader finds data/%s older than it was at index %d: %.80q", path, editions[r.low[path]].from, got)
+	return fmt.Errorf("a reader finds data/%s older than it was at index %d: %.80q",
+		path, editions[r.low[path]].from, got)
 }
 
 // documents returns the files below data/, or none if data/ does not exist.

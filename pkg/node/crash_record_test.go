@@ -66,7 +66,13 @@ func bootState(cfg Config) (*Node, *founding.Record, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &Node{cfg: cfg, dir: dir, closing: make(chan struct{}), failed: make(chan struct{}), restart: make(chan string, 1)}
+	n := &Node{
+		cfg:     cfg,
+		dir:     dir,
+		closing: make(chan struct{}),
+		failed:  make(chan struct{}),
+		restart: make(chan string, 1),
+	}
 	birth, err := n.loadOrCreateIdentity(context.Background())
 	if err == nil {
 		err = n.loadCredentials()
@@ -148,8 +154,16 @@ func record(t *testing.T) (*recording, []*crash.Op) {
 
 func (r *recording) start() {
 	r.t.Helper()
-	n, _, err := bootState(Config{Dir: r.dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), disk: r.disk, boot: r.boot, logged: r.noteDatabase,
-		Stop: func(err error) { r.t.Errorf("the recorded node stops: %v", err) }})
+	n, _, err := bootState(Config{
+		Dir:    r.dir,
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		disk:   r.disk,
+		boot:   r.boot,
+		logged: r.noteDatabase,
+		Stop:   func(err error) { r.t.Errorf("the recorded node stops: %v", err) },
+	})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -76,10 +76,19 @@ func writeScript(t *testing.T, dir string) *script {
 	do(tenantNamed("acme"))
 	do(&mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders:read"})
 	do(clientNamed("acme", "web"))
-	do(&mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: json.RawMessage(`{"client_name":"The shop","scopes":["orders:read"]}`)})
+	do(&mutation.Request{
+		Op:     mutation.OpClientUpdate,
+		Tenant: "acme",
+		Name:   "web",
+		Patch:  json.RawMessage(`{"client_name":"The shop","scopes":["orders:read"]}`),
+	})
 	do(&mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web"})
 	rotate("acme")
-	do(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: json.RawMessage(`{"display_name":"Acme Inc."}`)})
+	do(&mutation.Request{
+		Op:    mutation.OpTenantUpdate,
+		Name:  "acme",
+		Patch: json.RawMessage(`{"display_name":"Acme Inc."}`),
+	})
 	do(&mutation.Request{Op: mutation.OpScopeDelete, Tenant: "acme", Name: "orders:read", Detach: true})
 	do(tenantNamed("globex"))
 	do(clientNamed("globex", "app"))
@@ -113,7 +122,11 @@ func writeScript(t *testing.T, dir string) *script {
 		return nil
 	})
 	did("keys that expire")
-	do(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "globex", Patch: json.RawMessage(`{"display_name":"Globex"}`)})
+	do(&mutation.Request{
+		Op:    mutation.OpTenantUpdate,
+		Name:  "globex",
+		Patch: json.RawMessage(`{"display_name":"Globex"}`),
+	})
 	do(tenantNamed("bulk"))
 	var all sync.WaitGroup
 	next := make(chan int)

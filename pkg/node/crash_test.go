@@ -90,8 +90,9 @@ func TestCrashAtEveryCall(t *testing.T) {
 	close(points)
 	workers.Wait()
 	t.Logf("%d calls, %d crashes to try, %d tried, %d violations", len(ops), n, tried, failed)
-	if tried == 0 || *crashOp < 0 && n < 2000 {
-		t.Errorf("only %d of %d crashes were tried", tried, n)
+	tooFew := *crashOp < 0 && n < 2000
+	if tried == 0 || tooFew {
+		t.Errorf("tried %d of %d crashes, want at least one, and 2000 to choose from in a full run", tried, n)
 	}
 }
 
@@ -107,7 +108,9 @@ func (r *recording) crashes(ops []*crash.Op, try func(*point)) {
 		w.seen = o.Seen
 		if w.worth(k, o) && *crashOp < 0 || *crashOp == k {
 			for _, p := range w.points(k, o) {
-				if *crashVariant == "" || *crashVariant == p.variant && (p.variant != part || *crashSeed < 0 || *crashSeed == p.seed) {
+				seedMatches := p.variant != part || *crashSeed < 0 || *crashSeed == p.seed
+				selected := *crashVariant == p.variant && seedMatches
+				if *crashVariant == "" || selected {
 					try(p)
 				}
 			}
@@ -215,7 +218,13 @@ func (w *diskReplay) logNow(late bool) logState {
 // points returns all crash variants before one call.
 func (w *diskReplay) points(k int, o *crash.Op) (out []*point) {
 	add := func(variant string, seed int, tree *crash.Tree, logDone bool) {
-		p := &point{op: k, call: o, variant: variant, seed: seed, remains: remains{script: w.script, tree: tree, file: w.file, acked: w.acked, boot: "boot-other"}}
+		p := &point{
+			op:      k,
+			call:    o,
+			variant: variant,
+			seed:    seed,
+			remains: remains{script: w.script, tree: tree, file: w.file, acked: w.acked, boot: "boot-other"},
+		}
 		p.remains.log = w.logNow(logDone)
 		if variant == killed || variant == cut {
 			p.remains.boot, p.remains.same, p.remains.seen = w.boot, true, w.seen

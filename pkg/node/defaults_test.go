@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/poll"
@@ -47,8 +49,14 @@ func TestWriteFillsInTheIDAndTheSeed(t *testing.T) {
 		return answer
 	}
 	write(&mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
-	create := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "batch", Patch: []byte(`{"grant_types": ["client_credentials"]}`)}
-	if first, again := write(create), write(create); first.Secret == "" || again.Secret != first.Secret || !again.Replayed {
-		t.Errorf("the retry got %+v, want the first answer %+v", again, first)
+	create := &mutation.Request{
+		Op:     mutation.OpClientCreate,
+		Tenant: "acme",
+		Name:   "batch",
+		Patch:  []byte(`{"grant_types": ["client_credentials"]}`),
 	}
+	first, again := write(create), write(create)
+	assert.NotEmpty(t, first.Secret)
+	assert.Equal(t, first.Secret, again.Secret, "the secret that the retry returns")
+	assert.True(t, again.Replayed, "Replayed")
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -22,6 +24,7 @@ import (
 func TestFormerMemberRefusesToStart(t *testing.T) {
 	t.Parallel()
 	farewell := store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0")
+	left := store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked")
 	for _, tt := range []struct {
 		name string
 		part func(*Node)
@@ -30,18 +33,40 @@ func TestFormerMemberRefusesToStart(t *testing.T) {
 		is   error // the error from a later start
 		says string
 	}{
-		{"removed", func(n *Node) {
-			n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, farewell))
-		}, ErrRemoved, 1, ErrRemoved, "certificate 0a was revoked: removed by unix/0"},
-		{"left, reported by a peer", func(n *Node) {
-			n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked")))
-		}, ErrLeft, 1, store.ErrRefused, "as unix/0 asked"},
-		{"left on request", func(n *Node) {
-			done := n.Departing()
-			n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked"))) // the node must not stop for this error before done is called
-			n.Depart("admin/ana")
-			done()
-		}, ErrLeft, 1, store.ErrRefused, "requested by admin/ana"},
+		{
+			name: "removed",
+			part: func(n *Node) {
+				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, farewell))
+			},
+			want: ErrRemoved,
+			exit: 1,
+			is:   ErrRemoved,
+			says: "certificate 0a was revoked: removed by unix/0",
+		},
+		{
+			name: "left, reported by a peer",
+			part: func(n *Node) {
+				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, left))
+			},
+			want: ErrLeft,
+			exit: 1,
+			is:   store.ErrRefused,
+			says: "as unix/0 asked",
+		},
+		{
+			name: "left on request",
+			part: func(n *Node) {
+				done := n.Departing()
+				// The node must not stop for this error before done is called.
+				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, left))
+				n.Depart("admin/ana")
+				done()
+			},
+			want: ErrLeft,
+			exit: 1,
+			is:   store.ErrRefused,
+			says: "requested by admin/ana",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			simnet.Run(t, func(t *testing.T) {
@@ -58,14 +83,21 @@ func TestFormerMemberRefusesToStart(t *testing.T) {
 					t.Errorf("the error mentions leaving twice: %s", text)
 				}
 				c.close("n1")
-				n, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+				n, err := Open(context.Background(), Config{
+					Dir:    c.dirs["n1"],
+					Name:   "n1",
+					Listen: "127.0.0.1:0",
+					Log:    slog.New(slog.DiscardHandler),
+				})
 				if err == nil {
 					n.Close()
 				}
 				var e *store.Error
-				if !errors.Is(err, tt.is) || !strings.Contains(err.Error(), tt.says) || ExitCode(err) != tt.exit || !errors.As(err, &e) || !strings.Contains(e.Hint, "--join") {
-					t.Errorf("started again: %v", err)
-				}
+				require.ErrorIs(t, err, tt.is, "starting again")
+				assert.ErrorContains(t, err, tt.says)
+				assert.Equal(t, tt.exit, ExitCode(err), "exit code of %v", err)
+				require.ErrorAs(t, err, &e)
+				assert.Contains(t, e.Hint, "--join")
 			})
 		})
 	}
@@ -82,9 +114,10 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 			t.Fatal(err)
 		}
 		why, removed := c.leader().Farewell(serial, gone.ID())
-		if why == nil || !removed || !strings.Contains(why.Hint, "move the contents of its data directory aside") || strings.Contains(why.Hint, "remove it first") {
-			t.Errorf("%v, removed %v", why, removed)
-		}
+		require.NotNil(t, why)
+		assert.True(t, removed, "removed")
+		assert.Contains(t, why.Hint, "move the contents of its data directory aside")
+		assert.NotContains(t, why.Hint, "remove it first")
 	})
 }
 
@@ -101,21 +134,30 @@ func TestWipedNodeCannotReuseItsIdentity(t *testing.T) {
 		for name, n := range c.nodes {
 			token := c.makeToken(access.Node, name+"b", "")
 			for what, req := range map[string]cluster.EnrolRequest{
-				"at a socket":  {NodeID: n.ID(), Name: name, CSR: csr, Voter: true},
-				"with a token": {NodeID: n.ID(), Name: name + "b", CSR: csr, Voter: true, Token: token.ID, Secret: token.Secret[:]},
+				"at a socket": {NodeID: n.ID(), Name: name, CSR: csr, Voter: true},
+				"with a token": {
+					NodeID: n.ID(),
+					Name:   name + "b",
+					CSR:    csr,
+					Voter:  true,
+					Token:  token.ID,
+					Secret: token.Secret[:],
+				},
 			} {
 				by := access.Local("0")
 				if req.Token != "" {
 					by = access.Newcomer(req.Token, "")
 				}
-				if _, err := leader.Enrol(c.soon(), req, by); !errors.Is(err, store.ErrExists) || !strings.Contains(err.Error(), "is already used by member") {
-					t.Errorf("%s %s, under its old id: %v", name, what, err)
-				}
+				_, err := leader.Enrol(c.soon(), req, by)
+				assert.ErrorIs(t, err, store.ErrExists, "%s %s, under its old ID", name, what)
+				assert.ErrorContains(t, err, "is already used by member", "%s %s, under its old ID", name, what)
 			}
-			_, err := leader.Enrol(c.soon(), cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true}, access.Local("0"))
+			oldName := cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true}
+			_, err := leader.Enrol(c.soon(), oldName, access.Local("0"))
 			var e *store.Error
-			if !errors.Is(err, store.ErrExists) || !errors.As(err, &e) || !strings.Contains(e.Hint, "cpctl cluster remove "+name) {
-				t.Errorf("%s under its old name: %v", name, err)
+			assert.ErrorIs(t, err, store.ErrExists, "%s under its old name", name)
+			if assert.ErrorAs(t, err, &e, "%s under its old name", name) {
+				assert.Contains(t, e.Hint, "cpctl cluster remove "+name)
 			}
 		}
 	})

@@ -30,7 +30,8 @@ func TestDeposedLeaderCatchesUpFromASnapshot(t *testing.T) {
 		c.must(tenantNamed("in-the-snapshot"))
 		index := c.leader().Image().Index
 		for _, n := range others {
-			if err := errors.Join(n.WaitApplied(c.soon(), index), n.snapshotNow(), n.logs.DeleteRange(1, index-1)); err != nil {
+			err := errors.Join(n.WaitApplied(c.soon(), index), n.snapshotNow(), n.logs.DeleteRange(1, index-1))
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -39,8 +39,14 @@ func TestStartSyncsExistingDirectories(t *testing.T) {
 	s := &syncs{inodes: map[uint64]bool{}}
 	for range 2 {
 		clear(s.inodes)
-		n, _, err := bootState(Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), disk: s,
-			Stop: func(err error) { t.Error(err) }})
+		n, _, err := bootState(Config{
+			Dir:    dir,
+			Name:   "n1",
+			Listen: "127.0.0.1:0",
+			Log:    slog.New(slog.DiscardHandler),
+			disk:   s,
+			Stop:   func(err error) { t.Error(err) },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -19,7 +20,8 @@ import (
 func (c *trio) change() error {
 	for {
 		err := changeAt(c.leader())
-		if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) || strings.Contains(err.Error(), "disk space") {
+		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
+		if !retryable || strings.Contains(err.Error(), "disk space") {
 			return err
 		}
 	}
@@ -88,16 +90,16 @@ func TestVoterWithAFullDiskDoesNotBlockWrites(t *testing.T) {
 		}
 		late, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if err := full.WaitApplied(late, before+1); err == nil || !strings.Contains(err.Error(), "too little disk space is left for its log") {
-			t.Errorf("%s does not say why it has not applied a change: %v", full.Name(), err)
-		}
+		assert.ErrorContains(t, full.WaitApplied(late, before+1), "too little disk space is left for its log",
+			"%s must report why it has not applied a change", full.Name())
 		c.until("refusal to remove the other follower", func() error {
 			for _, n := range c.others() {
 				if n == full {
 					continue
 				}
 				_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: n.Name()}, access.Local("0"))
-				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "1 has too little disk space ("+full.Name()+")") {
+				want := "1 has too little disk space (" + full.Name() + ")"
+				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 					return fmt.Errorf("%s: %v", n.Name(), err)
 				}
 			}
@@ -127,9 +129,11 @@ func TestMajorityWithFullDisksCanOnlyRemoveNodes(t *testing.T) {
 		}
 		c.noted(2)
 
-		c.until("refusal that names both", func() error { // retry, because the error names only one node until the leader has polled both
+		// Retry, because the error names only one node until the leader has polled both.
+		c.until("refusal that names both", func() error {
 			err := c.change()
-			if want := fmt.Sprintf("nodes %q and %q have too little disk space", full[0].Name(), full[1].Name()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), want) {
+			want := fmt.Sprintf("nodes %q and %q have too little disk space", full[0].Name(), full[1].Name())
+			if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), want) {
 				return fmt.Errorf("a change: %v", err)
 			}
 			return nil
@@ -183,8 +187,8 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := c.transfer(TransferRequest{Name: full.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "too little disk space") {
-			t.Errorf("it is asked to lead: %v", err)
-		}
+		_, err := c.transfer(TransferRequest{Name: full.Name()})
+		assert.ErrorIs(t, err, store.ErrRefused, "transferring leadership to the full node")
+		assert.ErrorContains(t, err, "too little disk space", "transferring leadership to the full node")
 	})
 }

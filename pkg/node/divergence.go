@@ -16,8 +16,8 @@ func (n *Node) Drifted() *cluster.Drift { return n.divergence.Divergence() }
 // Sound returns an error if this node's state has diverged and must not be served.
 func (n *Node) Sound() *store.Error { return n.divergence.Refusal() }
 
-// checkNotDiverged is like Sound, but its result has type error. Converting Sound's nil pointer to an error
-// directly would produce a non-nil error.
+// checkNotDiverged is like [Node.Sound], but its result has type error. Converting Sound's nil
+// pointer to an error directly would produce a non-nil error.
 func (n *Node) checkNotDiverged() error {
 	if why := n.Sound(); why != nil {
 		return why

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -69,7 +70,12 @@ func (c *trio) digestAt(ctx context.Context, m cluster.Member, index uint64, own
 	return "", fmt.Errorf("%s does not run", m.Name)
 }
 
-func (c *trio) fetchState(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error {
+func (c *trio) fetchState(
+	ctx context.Context,
+	m cluster.Member,
+	behind uint64,
+	take func(snapshot.Manifest, io.Reader) error,
+) error {
 	for _, n := range c.running() {
 		if n.ID() != m.ID {
 			continue
@@ -102,7 +108,8 @@ func (c *trio) lead(name string) {
 			return nil
 		}
 		n := c.node(name)
-		leader.raft().LeadershipTransferToServer(raft.ServerID(n.ID()), records.JoinAddress(n.ID(), n.Address())).Error()
+		address := records.JoinAddress(n.ID(), n.Address())
+		leader.raft().LeadershipTransferToServer(raft.ServerID(n.ID()), address).Error()
 		return errors.New(leader.Name() + " leads")
 	})
 }
@@ -123,7 +130,8 @@ func (c *trio) drifts(name string) *cluster.Drift {
 	c.t.Helper()
 	var d *cluster.Drift
 	c.until(name+" to find that it drifted", func() error {
-		if d = c.node(name).Drifted(); d == nil || !strings.Contains(appliedState(c.dirs[name]), publish.StateWithdrawn) {
+		d = c.node(name).Drifted()
+		if d == nil || !strings.Contains(appliedState(c.dirs[name]), publish.StateWithdrawn) {
 			return fmt.Errorf("%+v, its files are %s", d, appliedState(c.dirs[name]))
 		}
 		return nil
@@ -141,7 +149,11 @@ func silent(t *testing.T, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	for what, err := range map[string]error{"a stale read": n.Readable(), "a read": n.WaitApplied(ctx, 1), "a call": n.checkNotDiverged()} {
+	for what, err := range map[string]error{
+		"a stale read": n.Readable(),
+		"a read":       n.WaitApplied(ctx, 1),
+		"a call":       n.checkNotDiverged(),
+	} {
 		if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), n.Name()) {
 			t.Errorf("%s at %s: %v", what, n.Name(), err)
 		}
@@ -152,9 +164,11 @@ func silent(t *testing.T, n *Node) {
 	if _, err := n.awaitLeaderTerm(ctx); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("%s leads: %v", n.Name(), err)
 	}
-	if p := n.Progress(); !p.Drifted || !p.Degraded || p.Reason != "drift" || p.Split {
-		t.Errorf("%s says %+v", n.Name(), p)
-	}
+	p := n.Progress()
+	assert.True(t, p.Drifted, "Drifted of %s", n.Name())
+	assert.True(t, p.Degraded, "Degraded of %s", n.Name())
+	assert.Equal(t, "drift", p.Reason, "Reason of %s", n.Name())
+	assert.False(t, p.Split, "Split of %s", n.Name())
 }
 
 // snapshotsOf returns the state digests of a node's snapshots.
@@ -186,7 +200,11 @@ func marked(dir string) bool {
 }
 
 func described(name string) *mutation.Request {
-	return &mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: []byte(`{"display_name":"` + name + `"}`)}
+	return &mutation.Request{
+		Op:    mutation.OpTenantUpdate,
+		Name:  "acme",
+		Patch: []byte(`{"display_name":"` + name + `"}`),
+	}
 }
 
 func shownName(n *Node) string {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -27,9 +29,10 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		d := c.causeDrift("n3", "n1")
 		n3 := c.node("n3")
-		if got := shownName(n3); got != "Monday" || d.Digest == d.Right || d.Index == 0 || d.Repair {
-			t.Fatalf("n3 has %q and says %+v", got, d)
-		}
+		require.Equal(t, "Monday", shownName(n3))
+		require.NotEqual(t, d.Right, d.Digest, "the digest of n3 must differ from the majority's")
+		require.NotZero(t, d.Index, "Index")
+		require.False(t, d.Repair, "Repair")
 		silent(t, n3)
 		c.until("the mark on the disk", func() error {
 			if !marked(c.dirs["n3"]) {
@@ -37,11 +40,11 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 			}
 			return nil
 		})
-		if err := n3.raft().Snapshot().Error(); err == nil || !strings.Contains(err.Error(), check.ErrNoSnapshot.Error()) {
-			t.Errorf("a snapshot of the wrong state: %v", err)
-		}
+		assert.ErrorContains(t, n3.raft().Snapshot().Error(), check.ErrNoSnapshot.Error(),
+			"a snapshot of the wrong state")
 		c.until("the leader to refuse to hand over to it", func() error {
-			if _, err := c.leader().handover.Choose("n3"); err == nil || !strings.Contains(err.Error(), "a state that differs from the majority's") {
+			_, err := c.leader().handover.Choose("n3")
+			if err == nil || !strings.Contains(err.Error(), "a state that differs from the majority's") {
 				return fmt.Errorf("chosen: %v", err)
 			}
 			return nil
@@ -49,9 +52,8 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 		files := tree(t, c.dirs["n3"])
 		c.must(clientNamed("acme", "web")) // the others still accept writes
 		for _, n := range others(c, "n3") {
-			if err := n.Readable(); err != nil || n.Progress().Reason != "" {
-				t.Errorf("%s: %v, %q", n.Name(), err, n.Progress().Reason)
-			}
+			assert.NoError(t, n.Readable(), n.Name())
+			assert.Empty(t, n.Progress().Reason, n.Name())
 		}
 		c.until("n3 to apply it", func() error { return n3.fsm.Wait(context.Background(), c.leader().Image().Index) })
 		if tree(t, c.dirs["n3"]) != files {
@@ -70,15 +72,26 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 			t.Error("the files of n3 were written by a restart")
 		}
 		self := n3.Check(context.Background(), false)
-		if self.Drift == nil || len(self.Faults) != 1 || self.Faults[0].Path != StateFault || self.Faults[0].Repaired || self.Hint != "" {
-			t.Errorf("the self-check reports %+v", self)
-		}
+		assert.NotNil(t, self.Drift, "Drift")
+		require.Len(t, self.Faults, 1)
+		assert.Equal(t, StateFault, self.Faults[0].Path)
+		assert.False(t, self.Faults[0].Repaired, "Repaired")
+		assert.Empty(t, self.Hint)
 
 		repaired(c, "n3")
 		c.restarted("n3")
 		c.must(clientNamed("acme", "api"))
 		c.agree()
-		if n := c.recorded[audit.Event{Actor: "system", Type: "state.repair", Target: "node/n3", Index: 1, Revision: 1, Result: "ok", Message: "from node n1"}]; n != 1 {
+		repair := audit.Event{
+			Actor:    "system",
+			Type:     "state.repair",
+			Target:   "node/n3",
+			Index:    1,
+			Revision: 1,
+			Result:   "ok",
+			Message:  "from node n1",
+		}
+		if n := c.recorded[repair]; n != 1 {
 			t.Errorf("the repair was logged %d times: %v", n, c.recorded)
 		}
 	})
@@ -91,9 +104,10 @@ func repaired(c *trio, name string) {
 	c.until("the repair of "+name, func() error {
 		self := n.Check(context.Background(), true)
 		for _, f := range self.Faults { // empty if a failed attempt has since succeeded in the background
-			if done := n.Drifted() == nil; f.Path != StateFault || f.Repaired != done || (self.Drift == nil) != done {
-				c.t.Errorf("%s says %+v", name, self)
-			}
+			done := n.Drifted() == nil
+			assert.Equal(c.t, StateFault, f.Path, name)
+			assert.Equal(c.t, done, f.Repaired, "Repaired of %s", name)
+			assert.Equal(c.t, done, self.Drift == nil, "whether %s reports no drift: %+v", name, self)
 			c.t.Logf("%s: %s", name, f.Problem)
 		}
 		if n.Drifted() != nil {
@@ -112,8 +126,8 @@ func repaired(c *trio, name string) {
 		c.t.Errorf("%s has %d snapshots", name, len(digests))
 	}
 	wantMembers(c.t, n, len(n.Members()))
-	if err := n.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.Contains(err.Error(), "still catching up after startup") {
-		c.t.Errorf("a snapshot of %s after its repair: %v", name, err)
+	if err := n.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		assert.ErrorContains(c.t, err, "still catching up after startup", "a snapshot of %s after its repair", name)
 	}
 }
 
@@ -167,9 +181,9 @@ func TestDivergenceWithoutAMajorityIsOnlyReported(t *testing.T) {
 			if err := n.Readable(); err != nil || marked(c.dirs[n.Name()]) {
 				t.Errorf("%s: %v, marked %v", n.Name(), err, marked(c.dirs[n.Name()]))
 			}
-			if err := n.RepairDrift(context.Background()); err != nil || shownName(n) != map[string]string{"n1": "Sunday", "n2": "Monday"}[n.Name()] {
-				t.Errorf("%s: a repair without a majority: %v, %q", n.Name(), err, shownName(n))
-			}
+			assert.NoError(t, n.RepairDrift(context.Background()), "%s: a repair without a majority", n.Name())
+			want := map[string]string{"n1": "Sunday", "n2": "Monday"}[n.Name()]
+			assert.Equal(t, want, shownName(n), "%s after a repair without a majority", n.Name())
 		}
 		c.must(described("Friday"))
 		c.until("the end of the alarm", func() error {
@@ -204,7 +218,8 @@ func TestDivergenceIsDetectedOnANonVoter(t *testing.T) {
 		}
 		c.until("the leader to keep the vote from it", func() error {
 			for _, m := range c.leader().Members() {
-				if why := c.leader().members.NotReady(c.leader().currentTerm.Load().over, m); m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
+				why := c.leader().members.NotReady(c.leader().currentTerm.Load().over, m)
+				if m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
 					return fmt.Errorf("%+v", why)
 				}
 			}
@@ -224,9 +239,9 @@ func TestRepairOfADivergedNodeWaitsForAMajority(t *testing.T) {
 		c.causeDrift("n3", "n1")
 		c.close("n2")
 		n3 := c.node("n3")
-		if err := n3.RepairDrift(context.Background()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "of 3 voters confirmed the fetched state") {
-			t.Errorf("with one other voter: %v", err)
-		}
+		err := n3.RepairDrift(context.Background())
+		assert.ErrorIs(t, err, store.ErrUnavailable, "with one other voter")
+		assert.ErrorContains(t, err, "of 3 voters confirmed the fetched state", "with one other voter")
 		silent(t, n3)
 		c.close("n3")
 		n3 = c.open("n3", false)

@@ -9,8 +9,8 @@
 //
 //  1. [Node.Write] receives the request on the leader.
 //  2. write.Writer checks the caller's role, certificate and quota.
-//  3. complete.PendingRequest.Complete turns the request into a command, which host.Propose passes on
-//     through write.Writer.Propose.
+//  3. complete.PendingRequest.Complete turns the request into a command, which host.Propose
+//     passes to write.Writer.Propose.
 //  4. propose.Proposer.Propose timestamps the command and batches it into a log entry.
 //  5. Node.appendEntry submits the entry to Raft, which replicates it.
 //  6. raftlog.Store.StoreLogs writes it to disk on each member.

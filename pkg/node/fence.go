@@ -88,7 +88,13 @@ type fencedSnapshots struct {
 	fence *fence
 }
 
-func (s *fencedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (sink raft.SnapshotSink, err error) {
+func (s *fencedSnapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	members raft.Configuration,
+	membersIndex uint64,
+	trans raft.Transport,
+) (sink raft.SnapshotSink, err error) {
 	err = s.fence.do(func() error {
 		sink, err = s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 		return err

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -22,13 +23,15 @@ import (
 // snapshots or the state machine.
 func TestStoppedRaftInstanceCannotWrite(t *testing.T) {
 	dir := t.TempDir()
-	logs, err := raftlog.Open(nil, filepath.Join(dir, "raft.db"), func(err error) { t.Errorf("the process is stopped: %v", err) })
+	stop := func(err error) { t.Errorf("the process is stopped: %v", err) }
+	logs, err := raftlog.Open(nil, filepath.Join(dir, "raft.db"), stop)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer logs.Close()
 	entry := func(index uint64) *raft.Log { return &raft.Log{Index: index, Term: 1} }
-	if err := errors.Join(logs.StoreLogs([]*raft.Log{entry(1), entry(2)}), logs.SetUint64(raftlog.KeyTerm, 1)); err != nil {
+	err = errors.Join(logs.StoreLogs([]*raft.Log{entry(1), entry(2)}), logs.SetUint64(raftlog.KeyTerm, 1))
+	if err != nil {
 		t.Fatal(err)
 	}
 	snaps, err := raftsnap.Open(disk.Real{}, filepath.Join(dir, "snapshots"), slog.New(slog.DiscardHandler))
@@ -61,18 +64,17 @@ func TestStoppedRaftInstanceCannotWrite(t *testing.T) {
 		"the end of a snapshot":     begun.Close(),
 		"the install of a snapshot": machine.Restore(io.NopCloser(new(bytes.Buffer))),
 	} {
-		if !errors.Is(err, raftlog.ErrClosed) {
-			t.Errorf("%s: %v", what, err)
-		}
+		assert.ErrorIs(t, err, raftlog.ErrClosed, what)
 	}
 	command := &raft.Log{Index: 3, Term: 1, Type: raft.LogConfiguration}
 	if got := machine.Apply(command); got != fsm.ErrStopped || state.Image().Index != 0 {
 		t.Errorf("an entry is applied: %v, the state is at index %d", got, state.Image().Index)
 	}
 
-	if first, last, err := logs.Bounds(); first != 1 || last != 2 || err != nil {
-		t.Errorf("the log goes from %d to %d, %v", first, last, err)
-	}
+	first, last, err := logs.Bounds()
+	assert.NoError(t, err)
+	assert.Equal(t, uint64(1), first, "first index of the log")
+	assert.Equal(t, uint64(2), last, "last index of the log")
 	if term, err := logs.GetUint64(raftlog.KeyTerm); err != nil || term != 1 {
 		t.Errorf("the term is %d, %v", term, err)
 	}

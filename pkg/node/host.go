@@ -43,7 +43,11 @@ func (h host) Propose(ctx context.Context, build func(store.Time) (*mutation.Com
 	return h.writer.Propose(ctx, h.proposer, build)
 }
 
-func (h host) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+func (h host) ProposeOwn(
+	ctx context.Context,
+	id, actor string,
+	changes ...mutation.Mutation,
+) (applier.Result, uint64, error) {
 	return h.proposeSystemCommand(ctx, id, actor, changes...)
 }
 

@@ -81,7 +81,14 @@ func (n *Node) enrol(ctx context.Context) (*nodedir.Identity, error) {
 		return nil, err
 	}
 	ctx = network.NewContext(ctx, n.network())
-	return members.Applicant{Name: n.cfg.Name, Voter: !n.cfg.NonVoter, Dir: n.dir, Joiner: n.cfg.Join, Log: n.cfg.Log}.Enrol(ctx)
+	applicant := members.Applicant{
+		Name:   n.cfg.Name,
+		Voter:  !n.cfg.NonVoter,
+		Dir:    n.dir,
+		Joiner: n.cfg.Join,
+		Log:    n.cfg.Log,
+	}
+	return applicant.Enrol(ctx)
 }
 
 // warnIfRenamed warns if the configured name differs from the stored one. The stored name wins, because
@@ -90,6 +97,7 @@ func (n *Node) warnIfRenamed(id *nodedir.Identity) {
 	if n.cfg.hostName || n.cfg.Name == id.Name {
 		return
 	}
-	n.cfg.Log.Warn("ignoring --name: this data directory belongs to a node with another name", "name", id.Name, "ignored", n.cfg.Name,
+	n.cfg.Log.Warn("ignoring --name: this data directory belongs to a node with another name",
+		"name", id.Name, "ignored", n.cfg.Name,
 		"hint", "to rename the node, remove it from the cluster, move the contents of its data directory aside, and join it again")
 }

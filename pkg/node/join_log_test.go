@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -43,7 +42,10 @@ func TestJoinLogsWhyTheNodeIsNotAdmitted(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		const address, clock = "does not answer at 10.0.0.9:7700", "its certificate is not good yet"
-		h := &hesitant{tokenJoiner: &tokenJoiner{trio: c, token: c.makeToken(access.Node, "n2", "")}, reasons: []string{address, address, clock, clock}}
+		h := &hesitant{
+			tokenJoiner: &tokenJoiner{trio: c, token: c.makeToken(access.Node, "n2", "")},
+			reasons:     []string{address, address, clock, clock},
+		}
 		var log journal
 		cfg := h.config(filepath.Join(t.TempDir(), "n2"))
 		cfg.Join, cfg.Log = h, log.logger()
@@ -60,7 +62,8 @@ func TestJoinLogsWhyTheNodeIsNotAdmitted(t *testing.T) {
 			return nil
 		})
 		for _, reason := range []string{address, clock} {
-			if lines := log.lines("has not been admitted to the cluster yet", reason, fmt.Sprintf("advertise=%s", n.Address())); len(lines) != 1 {
+			lines := log.lines("has not been admitted to the cluster yet", reason, "advertise="+n.Address())
+			if len(lines) != 1 {
 				t.Errorf("%q stands in %d lines:\n%s", reason, len(lines), log.String())
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -56,7 +57,14 @@ func (d *tokenJoiner) Admit(ctx context.Context, req cluster.AdmitRequest, own p
 }
 
 func (d *tokenJoiner) config(dir string) Config {
-	return Config{Dir: dir, Name: "n2", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Join: d, Stop: func(error) {}}
+	return Config{
+		Dir:    dir,
+		Name:   "n2",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		Join:   d,
+		Stop:   func(error) {},
+	}
 }
 
 func TestJoinKeepsTheTokenIfThePortIsInUse(t *testing.T) {
@@ -94,16 +102,18 @@ func TestJoinKeepsTheTokenIfTheResponseIsLost(t *testing.T) {
 				if err == nil {
 					n.Close()
 				}
-				t.Fatalf("opened, %v", err)
+				t.Fatalf("Open = %v, want errLost", err)
 			}
-			if info, err := os.Stat(filepath.Join(dir, members.ApplicantFile)); err != nil || info.Mode().Perm() != 0o600 {
-				t.Fatalf("%v, %v", info, err)
-			}
+			info, err := os.Stat(filepath.Join(dir, members.ApplicantFile))
+			require.NoError(t, err)
+			require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 		}
 		// Meanwhile, the directory cannot be used to bootstrap a new cluster.
 		founder := d.config(dir)
 		founder.Join = nil
-		if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "has not finished joining an existing cluster") {
+		const unfinished = "has not finished joining an existing cluster"
+		if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) ||
+			!strings.Contains(err.Error(), unfinished) {
 			if err == nil {
 				n.Close()
 			}
@@ -187,7 +197,8 @@ func TestFirstStartKeepsUnrelatedFiles(t *testing.T) {
 			if err == nil {
 				n.Close()
 			}
-			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), filepath.Join(base, "srv", strings.Split(name, "/")[0])) {
+			want := filepath.Join(base, "srv", strings.Split(name, "/")[0])
+			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s is there: %v", name, err)
 			}
 			entries, _ := os.ReadDir(cfg.Dir)

@@ -21,7 +21,8 @@ import (
 // setKeyPolicy creates or updates a tenant with fields of its key policy.
 func (c *trio) setKeyPolicy(op mutation.Op, slug, fields string) {
 	c.t.Helper()
-	c.must(&mutation.Request{Op: op, Name: slug, Patch: json.RawMessage(`{"key_policy":{"alg":"ES256",` + fields + `}}`)})
+	patch := json.RawMessage(`{"key_policy":{"alg":"ES256",` + fields + `}}`)
+	c.must(&mutation.Request{Op: op, Name: slug, Patch: patch})
 }
 
 // nextKey returns the next key of a tenant.
@@ -74,12 +75,14 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 			slug  string
 			lower func(slug string, earlier *store.Image)
 		}{
-			{"restore", func(_ string, earlier *store.Image) { // this case comes first, while the cluster is still at level 1
+			// This case comes first, while the cluster is still at level 1.
+			{"restore", func(_ string, earlier *store.Image) {
 				var archive bytes.Buffer
 				if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
 					t.Fatal(err)
 				}
-				restored, err := c.leader().Restore(c.soon(), &archive, RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
+				req := RestoreRequest{ID: uuid.NewString()}
+				restored, err := c.leader().Restore(c.soon(), &archive, req, access.Local("0"))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -99,8 +102,12 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 				wanted := []plan.Wanted{manifest(slug)}
 				for i := range 150 { // too large for one command
 					name := fmt.Sprint("web-", i)
-					wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: slug, Name: name,
-						Manifest: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/cb"]}`)})
+					wanted = append(wanted, plan.Wanted{
+						Kind:     "client",
+						Tenant:   slug,
+						Name:     name,
+						Manifest: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/cb"]}`),
+					})
 				}
 				apply(owned, wanted...)
 			}},
@@ -110,7 +117,12 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 			{"partial", func(slug string, earlier *store.Image) {
 				doc := earlier.Get(store.TenantPath(slug))
 				apply(cluster.ApplyRequest{Restore: true, Options: owned.Options},
-					plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: doc.Bytes, Archived: &plan.Archived{TenantUID: doc.Head.(*store.Tenant).UID}})
+					plan.Wanted{
+						Kind:     "tenant",
+						Tenant:   slug,
+						Manifest: doc.Bytes,
+						Archived: &plan.Archived{TenantUID: doc.Head.(*store.Tenant).UID},
+					})
 			}},
 		} {
 			c.setKeyPolicy(mutation.OpTenantCreate, path.slug, `"jwks_max_age":"5m"`)
@@ -166,8 +178,10 @@ func TestOldJWKSMaxAgeDelaysAutomaticRotation(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		const short = `"auto_rotate":true,"rotation_period":"1h","prepublish":"10m","jwks_max_age":"10m"`
-		c.setKeyPolicy(mutation.OpTenantCreate, "lowered", `"auto_rotate":true,"rotation_period":"3h","prepublish":"2h","jwks_max_age":"2h"`)
-		c.setKeyPolicy(mutation.OpTenantCreate, "unchanged", short) // the leader checks this tenant's keys after those of "lowered"
+		const long = `"auto_rotate":true,"rotation_period":"3h","prepublish":"2h","jwks_max_age":"2h"`
+		c.setKeyPolicy(mutation.OpTenantCreate, "lowered", long)
+		// The leader checks this tenant's keys after those of "lowered".
+		c.setKeyPolicy(mutation.OpTenantCreate, "unchanged", short)
 		waitForKeys := func(slug string, keys int) {
 			t.Helper()
 			c.until("the keys of "+slug, func() error {

@@ -7,6 +7,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -35,17 +38,23 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 			}
 			b, err := n.PrivateJWK("acme", kid)
 			var jwk struct{ Kid, Alg, D string }
-			if err != nil || json.Unmarshal(b, &jwk) != nil || jwk.Kid != kid || jwk.Alg != "EdDSA" || jwk.D == "" {
-				t.Errorf("%s: %v, %d bytes for %q", n.Name(), err, len(b), jwk.Kid)
-			}
+			require.NoError(t, err, n.Name())
+			require.NoError(t, json.Unmarshal(b, &jwk), n.Name())
+			assert.Equal(t, kid, jwk.Kid, n.Name())
+			assert.Equal(t, "EdDSA", jwk.Alg, n.Name())
+			assert.NotEmpty(t, jwk.D, "the private part from %s", n.Name())
 			var all mutation.Exports
-			if !n.Image().System(applier.ExportsPath("acme"), &all) || len(all.Last) != 1 || all.Last[0].KID != kid || all.Last[0].Actor != "unix/7" || all.Last[0].Node != "n2" || all.Last[0].At == 0 {
-				t.Errorf("%s has the record %+v", n.Name(), all)
-			}
+			require.True(t, n.Image().System(applier.ExportsPath("acme"), &all), "export record on %s", n.Name())
+			require.Len(t, all.Last, 1, n.Name())
+			assert.Equal(t, kid, all.Last[0].KID, n.Name())
+			assert.Equal(t, "unix/7", all.Last[0].Actor, n.Name())
+			assert.Equal(t, "n2", all.Last[0].Node, n.Name())
+			assert.NotZero(t, all.Last[0].At, "the time of the export on %s", n.Name())
 			if n == leader {
 				continue
 			}
-			if _, _, err := n.RecordExport(ctx, "acme", "", "n2", access.Local("7")); !errors.Is(err, store.ErrUnavailable) {
+			_, _, err = n.RecordExport(ctx, "acme", "", "n2", access.Local("7"))
+			if !errors.Is(err, store.ErrUnavailable) {
 				t.Errorf("%s records and does not lead: %v", n.Name(), err)
 			}
 		}
@@ -54,11 +63,11 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 		}
 
 		again, _, err := leader.RecordExport(ctx, "acme", kid, "n1", access.Local("7")) // a retry exports the same key
-		if err != nil || again != kid {
-			t.Errorf("%q, %v", again, err)
-		}
+		assert.NoError(t, err)
+		assert.Equal(t, kid, again, "the key that the retry exports")
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
-		if _, _, err := leader.RecordExport(ctx, "acme", kid, "n1", access.Local("7")); !errors.Is(err, store.ErrRefused) {
+		_, _, err = leader.RecordExport(ctx, "acme", kid, "n1", access.Local("7"))
+		if !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a retiring key: %v, want refused", err)
 		}
 		if _, err := leader.PrivateJWK("acme", kid); !errors.Is(err, store.ErrUnavailable) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -40,7 +42,8 @@ func TestKeysRotateAutomatically(t *testing.T) {
 		const tenants = 12
 		slug := func(i int) string { return fmt.Sprintf("t%02d", i) }
 		for i := range tenants {
-			policy := `{"key_policy":{"alg":"ES256","rotation_period":"1h","prepublish":"10m","auto_rotate":` + fmt.Sprint(i > 0) + `}}`
+			policy := fmt.Sprintf(
+				`{"key_policy":{"alg":"ES256","rotation_period":"1h","prepublish":"10m","auto_rotate":%t}}`, i > 0)
 			req := tenantNamed(slug(i))
 			req.Patch = json.RawMessage(policy)
 			c.must(req)
@@ -97,7 +100,14 @@ func TestKeysRotateAutomatically(t *testing.T) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for i := 1; i < tenants; i++ {
-			e := audit.Event{Actor: core.System, Type: "key.rotate", Target: "keyset/" + slug(i), Index: 1, Revision: 1, Result: audit.OK}
+			e := audit.Event{
+				Actor:    core.System,
+				Type:     "key.rotate",
+				Target:   "keyset/" + slug(i),
+				Index:    1,
+				Revision: 1,
+				Result:   audit.OK,
+			}
 			if n := c.recorded[e]; n > 2 {
 				t.Errorf("the keys of %s were made and rotated %d times", slug(i), n)
 			}
@@ -123,9 +133,10 @@ func TestRotationWaitsForJWKSCachesToExpire(t *testing.T) {
 		if a.Outcome != mutation.Scheduled || a.EffectiveAt == 0 {
 			t.Errorf("the second rotation is %s, effective at %s", a.Outcome, a.EffectiveAt)
 		}
-		if repeated := c.must(&again); !repeated.Replayed || repeated.Outcome != mutation.Scheduled || repeated.EffectiveAt != a.EffectiveAt {
-			t.Errorf("the same request again gets %+v", repeated)
-		}
+		repeated := c.must(&again)
+		assert.True(t, repeated.Replayed, "Replayed")
+		assert.Equal(t, mutation.Scheduled, repeated.Outcome)
+		assert.Equal(t, a.EffectiveAt, repeated.EffectiveAt)
 
 		for range 2 {
 			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "early", Alg: "ES256", Safe: true})

@@ -27,7 +27,8 @@ func TestLaggingMemberIsKnownToAllOthers(t *testing.T) {
 			c.until("the members know", func() error {
 				for _, n := range c.running() {
 					p, _ := n.LastHeard(late.ID())
-					if n != late && p.Lagging != want { // the lag is faked, and the node itself knows that it is current
+					// The lag is faked, and the node itself knows that it is current.
+					if n != late && p.Lagging != want {
 						return errors.New(n.Name() + " does not")
 					}
 				}

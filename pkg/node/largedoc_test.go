@@ -32,7 +32,13 @@ func TestOversizedDocumentIsPreserved(t *testing.T) {
 			client.Settings[fmt.Sprintf("option_number_%05d", i)] = json.RawMessage("1")
 		}
 		client.CreateRevision, client.Revision = 0, 0
-		change := mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: "acme", Name: "web", Base: doc.Revision, Payload: store.Encode(client)}
+		change := mutation.Mutation{
+			Kind:    mutation.ClientUpdate,
+			Tenant:  "acme",
+			Name:    "web",
+			Base:    doc.Revision,
+			Payload: store.Encode(client),
+		}
 		if _, _, err := (host{n}).ProposeOwn(t.Context(), "", "system", change); err != nil {
 			t.Fatal(err)
 		}
@@ -54,8 +60,19 @@ func TestOversizedDocumentIsPreserved(t *testing.T) {
 		}
 
 		// 3. It can be changed, but cannot grow.
-		c.must(&mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: []byte(`{"require_pkce":true,"settings":{"option_number_00000":null}}`)})
-		if _, err := c.write(&mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: []byte(`{"settings":{"one_more_option_of_many":1}}`)}); err == nil {
+		c.must(&mutation.Request{
+			Op:     mutation.OpClientUpdate,
+			Tenant: "acme",
+			Name:   "web",
+			Patch:  []byte(`{"require_pkce":true,"settings":{"option_number_00000":null}}`),
+		})
+		grow := &mutation.Request{
+			Op:     mutation.OpClientUpdate,
+			Tenant: "acme",
+			Name:   "web",
+			Patch:  []byte(`{"settings":{"one_more_option_of_many":1}}`),
+		}
+		if _, err := c.write(grow); err == nil {
 			t.Error("it may still grow")
 		}
 

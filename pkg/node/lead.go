@@ -102,9 +102,9 @@ func (n *Node) trackLeadership(birth *founding.Record) {
 	}
 }
 
-// runLeaderTerm starts a leader term and then runs the leader's periodic tasks. It first commits the epoch
-// entry, which is the first command of every term. Once that entry is applied, all earlier entries
-// are applied too. In a new cluster, the same command stores the cluster's initial records.
+// runLeaderTerm commits the epoch entry, which is the first command of every term, and then runs the
+// leader's periodic tasks. Once that entry is applied, all earlier entries are applied too. In a new
+// cluster, the same command stores the cluster's initial records.
 func (n *Node) runLeaderTerm(l *leaderTerm, birth *founding.Record) {
 	if birth == nil {
 		n.clock.AwaitOthers(n.pollMembers, l.over)
@@ -165,7 +165,8 @@ func (n *Node) commitEpochEntry(birth *founding.Record) error {
 	switch {
 	case refusal == nil:
 		return nil
-	case founds && refusal.Code == store.CodeExists: // an entry written before this node restarted has already initialized the cluster
+	case founds && refusal.Code == store.CodeExists:
+		// An entry written before this node restarted has already initialized the cluster.
 		return n.commitEpochEntry(nil)
 	}
 	return refusal
@@ -175,14 +176,26 @@ func (n *Node) commitEpochEntry(birth *founding.Record) error {
 func (n *Node) level() uint32 { return complete.Level(n.Image()) }
 
 // proposeSystemCommand proposes mutations as one system command and returns its result and log index.
-func (n *Node) proposeSystemCommand(ctx context.Context, id, actor string, ms ...mutation.Mutation) (applier.Result, uint64, error) {
+func (n *Node) proposeSystemCommand(
+	ctx context.Context,
+	id, actor string,
+	ms ...mutation.Mutation,
+) (applier.Result, uint64, error) {
 	s := n.proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		switch ms[0].Kind {
 		case mutation.SysToken, mutation.SysTokenMirror, mutation.SysTokenRevoke, mutation.SysEnrol,
-			mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire: // tokens and JWTs expire by wall-clock time
+			mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire:
+			// Tokens and JWTs expire by wall-clock time.
 			now = complete.DocumentTime(now, n.clock.ForCommand())
 		}
-		return &mutation.Command{ID: id, Op: string(ms[0].Kind), Actor: actor, Time: now, Level: n.level(), Mutations: ms}, nil
+		return &mutation.Command{
+			ID:        id,
+			Op:        string(ms[0].Kind),
+			Actor:     actor,
+			Time:      now,
+			Level:     n.level(),
+			Mutations: ms,
+		}, nil
 	})
 	if s.Err != nil {
 		return applier.Result{}, 0, s.Err

@@ -24,7 +24,8 @@ func checkConfig(c Config) error {
 		return err
 	}
 	if c.CertTTL < MinCertTTL {
-		return store.Errorf(store.CodeInvalid, "a certificate lifetime of %s is too short for timely renewal", c.CertTTL).WithHint("--cert-ttl must be at least %s", MinCertTTL)
+		return store.Errorf(store.CodeInvalid, "a certificate lifetime of %s is too short for timely renewal", c.CertTTL).
+			WithHint("--cert-ttl must be at least %s", MinCertTTL)
 	}
 
 	host, _, err := port.SplitAddress("--listen", c.Listen)
@@ -32,7 +33,8 @@ func checkConfig(c Config) error {
 		return err
 	}
 	if c.Advertise == "" {
-		return port.CheckReachable(host, "1", c.Listen) // use a placeholder, because the real port is not known until the node listens
+		// Use a placeholder, because the real port is not known until the node listens.
+		return port.CheckReachable(host, "1", c.Listen)
 	}
 
 	host, number, err := port.SplitAddress("--advertise", c.Advertise)
@@ -65,7 +67,12 @@ func (n *Node) listen() error {
 			return err
 		}
 	}
-	n.mux = port.NewMux(ln, port.Config{TLS: n.ownCertificate.ServerTLS(), Conns: n.conns, Refused: n.tellRefused, Log: n.cfg.Log})
+	n.mux = port.NewMux(ln, port.Config{
+		TLS:     n.ownCertificate.ServerTLS(),
+		Conns:   n.conns,
+		Refused: n.tellRefused,
+		Log:     n.cfg.Log,
+	})
 
 	listen := ln.Addr().String()
 	advertise := cmp.Or(n.cfg.Advertise, listen)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -36,22 +37,26 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 				_, err := n.Remove(briefly(t), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0"))
 				return err
 			},
-			"a revocation":    func() error { _, _, err := n.Revoke(briefly(t), serial, access.Local("0")); return err },
-			"another address": func() error { return n.Admit(briefly(t), cluster.AdmitRequest{NodeID: n.ID(), Address: n.Address()}) },
+			"a revocation": func() error {
+				_, _, err := n.Revoke(briefly(t), serial, access.Local("0"))
+				return err
+			},
+			"another address": func() error {
+				return n.Admit(briefly(t), cluster.AdmitRequest{NodeID: n.ID(), Address: n.Address()})
+			},
 		} {
 			done := make(chan error, 1)
 			go func() { done <- ask() }()
 			select {
 			case err := <-done:
-				if !errors.Is(err, store.ErrUnavailable) {
-					t.Errorf("%s: %v", what, err)
-				}
+				assert.ErrorIs(t, err, store.ErrUnavailable, what)
 			case <-time.After(patience):
 				t.Fatalf("%s waits forever", what)
 			}
 		}
 		n.members.Unlock()
-		if _, err := n.Remove(c.soon(), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0")); !errors.Is(err, store.ErrRefused) {
+		_, err := n.Remove(c.soon(), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0"))
+		if !errors.Is(err, store.ErrRefused) {
 			t.Errorf("after that: %v", err)
 		}
 	})

@@ -1,12 +1,11 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -23,21 +22,52 @@ func TestLogWriteErrorsHaveHintsAndExitCodes(t *testing.T) {
 		exit  int
 		hint  string
 	}{
-		{&os.PathError{Op: "write", Path: dir + "/raft.db", Err: unix.ENOSPC}, ErrLog, 13, "free some space on the disk that holds " + dir},
-		{unix.EDQUOT, ErrLog, 13, "free some space"},
-		{unix.EROFS, fsm.ErrMarker, 13, "make it writable"},
-		{unix.EACCES, ErrLog, 13, "user that runs the node"},
-		{unix.EIO, fsm.ErrMarker, 13, "kernel log"},
-		{store.Errorf(store.CodeIntegrity, "entry 7 is damaged").WithHint("join again"), ErrLog, 11, "join again"},
+		{
+			err:   &os.PathError{Op: "write", Path: dir + "/raft.db", Err: unix.ENOSPC},
+			class: ErrLog,
+			exit:  13,
+			hint:  "free some space on the disk that holds " + dir,
+		},
+		{
+			err:   unix.EDQUOT,
+			class: ErrLog,
+			exit:  13,
+			hint:  "free some space",
+		},
+		{
+			err:   unix.EROFS,
+			class: fsm.ErrMarker,
+			exit:  13,
+			hint:  "make it writable",
+		},
+		{
+			err:   unix.EACCES,
+			class: ErrLog,
+			exit:  13,
+			hint:  "user that runs the node",
+		},
+		{
+			err:   unix.EIO,
+			class: fsm.ErrMarker,
+			exit:  13,
+			hint:  "kernel log",
+		},
+		{
+			err:   store.Errorf(store.CodeIntegrity, "entry 7 is damaged").WithHint("join again"),
+			class: ErrLog,
+			exit:  11,
+			hint:  "join again",
+		},
 	} {
 		err := diskspace.Explain(tt.class, tt.err, dir)
 		if got := ExitCode(err); got != tt.exit {
 			t.Errorf("%v: exit %d, want %d", err, got, tt.exit)
 		}
 		var said *store.Error
-		if !errors.As(err, &said) || !strings.Contains(said.Hint, tt.hint) || !strings.Contains(err.Error(), tt.err.Error()) {
-			t.Errorf("%v: %+v, want the hint %q", err, said, tt.hint)
+		if assert.ErrorAs(t, err, &said, "for %v", tt.err) {
+			assert.Contains(t, said.Hint, tt.hint, "for %v", tt.err)
 		}
+		assert.ErrorContains(t, err, tt.err.Error())
 	}
 	if err := noLog(fmt.Errorf("open: %w", raftlog.ErrInUse), dir); ExitCode(err) != 1 {
 		t.Errorf("a log that another process holds: exit %d", ExitCode(err))

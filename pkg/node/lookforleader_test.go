@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -28,9 +30,9 @@ func TestLeaderSearchDoesNotDeposeAHealthyLeader(t *testing.T) {
 			if got := n.raft().CurrentTerm(); got != term {
 				t.Errorf("%s is in term %d, was in %d", n.Name(), got, term)
 			}
-			if cfg := n.raft().ReloadableConfig(); cfg.HeartbeatTimeout != c.timeout || cfg.ElectionTimeout != c.timeout {
-				t.Errorf("%s has timeouts of %s and %s now, want %s", n.Name(), cfg.HeartbeatTimeout, cfg.ElectionTimeout, c.timeout)
-			}
+			cfg := n.raft().ReloadableConfig()
+			assert.Equal(t, c.timeout, cfg.HeartbeatTimeout, "heartbeat timeout of %s", n.Name())
+			assert.Equal(t, c.timeout, cfg.ElectionTimeout, "election timeout of %s", n.Name())
 		}
 	})
 }

@@ -117,7 +117,14 @@ func (n *Node) openMembers() {
 		Seek:        n.cfg.Seek,
 		Lookup:      n.cfg.Lookup,
 	})
-	n.levels = level.New(level.Options{Node: h, Members: h, LockMembers: n.lockMembers, Max: n.cfg.MaxLevel, Log: n.cfg.Log, Record: n.cfg.Record})
+	n.levels = level.New(level.Options{
+		Node:        h,
+		Members:     h,
+		LockMembers: n.lockMembers,
+		Max:         n.cfg.MaxLevel,
+		Log:         n.cfg.Log,
+		Record:      n.cfg.Record,
+	})
 }
 
 // callStepHook calls the test hook that can stop a leader in the middle of a removal.
@@ -130,7 +137,11 @@ func (n *Node) callStepHook(at string) error {
 
 // Transfer transfers leadership to a voter and waits until it has taken over. It runs only on the
 // leader.
-func (n *Node) Transfer(ctx context.Context, req cluster.TransferRequest, by access.Actor) (*cluster.Transferred, error) {
+func (n *Node) Transfer(
+	ctx context.Context,
+	req cluster.TransferRequest,
+	by access.Actor,
+) (*cluster.Transferred, error) {
 	return n.handover.Transfer(ctx, req, by)
 }
 
@@ -183,7 +194,12 @@ func (n *Node) Autoremove() *mutation.Autoremove { return n.members.Autoremove()
 // off. The parameter seen is the setting that the caller last read, or nil. If it is not nil, the
 // call fails unless the current setting equals *seen or already has the new value. SetAutoremove
 // runs only on the leader.
-func (n *Node) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
+func (n *Node) SetAutoremove(
+	ctx context.Context,
+	a mutation.Autoremove,
+	seen *mutation.Autoremove,
+	by access.Actor,
+) (uint64, error) {
 	return n.members.SetAutoremove(ctx, a, seen, by)
 }
 

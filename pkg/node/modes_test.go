@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -27,7 +27,12 @@ func TestOpenRejectsKeysWithUnsafePermissions(t *testing.T) {
 	for name, mode := range open {
 		set(name, mode)
 	}
-	wide := []string{"cluster.key: has mode 0666", "tls: has mode 0777", "tls/node.key: has mode 0640", "tls/ca.crt: has mode 0646"}
+	wide := []string{
+		"cluster.key: has mode 0666",
+		"tls: has mode 0777",
+		"tls/node.key: has mode 0640",
+		"tls/ca.crt: has mode 0646",
+	}
 	check := n.Check(context.Background(), false)
 	wantFound(t, check, wide...)
 	if check.Hint != "" {
@@ -48,11 +53,13 @@ func TestOpenRejectsKeysWithUnsafePermissions(t *testing.T) {
 		set(name, mode)
 		n, err := Open(context.Background(), cfg)
 		var refusal *store.Error
-		if !errors.As(err, &refusal) || refusal.Code != store.CodeRefused || !strings.Contains(refusal.Message, name+" has mode 0") || !strings.Contains(refusal.Hint, "chmod 0") {
-			t.Errorf("%s with mode %04o: %v", name, mode, err)
-			if err == nil {
-				n.Close()
-			}
+		if err == nil {
+			n.Close()
+		}
+		if assert.ErrorAs(t, err, &refusal, "%s with mode %04o", name, mode) {
+			assert.Equal(t, store.CodeRefused, refusal.Code, "%s with mode %04o", name, mode)
+			assert.Contains(t, refusal.Message, name+" has mode 0")
+			assert.Contains(t, refusal.Hint, "chmod 0", "%s with mode %04o", name, mode)
 		}
 		set(name, before.Mode().Perm())
 	}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -46,7 +49,8 @@ func (c *trio) known(voters int) {
 				}
 				for _, other := range c.running() {
 					if other.ID() == m.ID && other.Address() != m.Address {
-						return fmt.Errorf("%s looks for %s at %s, and it is at %s", n.Name(), other.Name(), m.Address, other.Address())
+						return fmt.Errorf("%s looks for %s at %s, and it is at %s",
+							n.Name(), other.Name(), m.Address, other.Address())
 					}
 				}
 			}
@@ -114,7 +118,8 @@ func TestCopyOfAMemberCannotTakeItsAddress(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := trioIn(t, "")
-		c.where = map[string]string{"n1": "127.0.0.1:0", "n2": "127.0.0.1:0", "n3": "127.0.0.1:0"} // also reachable as localhost
+		// These addresses are also reachable as localhost.
+		c.where = map[string]string{"n1": "127.0.0.1:0", "n2": "127.0.0.1:0", "n3": "127.0.0.1:0"}
 		c.found("n1", "n2", "n3")
 		leader, n := c.leader(), c.others()[0]
 		was := n.Address()
@@ -126,16 +131,18 @@ func TestCopyOfAMemberCannotTakeItsAddress(t *testing.T) {
 		elsewhere := strings.Replace(was, "127.0.0.1", "localhost", 1)
 		err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
 		var e *store.Error
-		if !errors.Is(err, store.ErrRefused) || !errors.As(err, &e) || !strings.Contains(e.Message, was+" and "+elsewhere) || e.Hint == "" || at() != was {
-			t.Errorf("with the first one still there: %v; it is at %s", err, at())
-		}
+		assert.ErrorIs(t, err, store.ErrRefused, "moving while the node still responds at its old address")
+		require.ErrorAs(t, err, &e)
+		assert.Contains(t, e.Message, was+" and "+elsewhere)
+		assert.NotEmpty(t, e.Hint)
+		assert.Equal(t, was, at(), "the address after the refusal")
 		// A node that responds at both addresses and advertises the new one is not a
 		// copy.
 		notRaced(t)
 		c.says.Store(n.Name(), func(p *cluster.Progress) { p.Address = elsewhere })
-		if err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true}); err != nil || at() != elsewhere {
-			t.Errorf("when it has moved: %v; it is at %s", err, at())
-		}
+		err = leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
+		assert.NoError(t, err)
+		assert.Equal(t, elsewhere, at(), "the address after the move")
 	})
 }
 
@@ -161,7 +168,10 @@ func TestAllMembersChangeAddressesAtOnce(t *testing.T) {
 			c.close(name)
 		}
 		n2, n3 := c.moved("n2", "127.0.0.3"), c.moved("n3", "127.0.0.4")
-		c.names = map[string][]string{"n2.example": {"127.0.0.9", "127.0.0.3"}, "n3.example": {"127.0.0.9", "127.0.0.4"}}
+		c.names = map[string][]string{
+			"n2.example": {"127.0.0.9", "127.0.0.3"},
+			"n3.example": {"127.0.0.9", "127.0.0.4"},
+		}
 		c.seek = map[string][]string{"n1": {"127.0.0.9:1", underName("n2.example", n2), underName("n3.example", n3)}}
 		c.moved("n1", "127.0.0.2")
 		c.known(3)

@@ -56,7 +56,8 @@ func TestRestartWithoutPeersServesTheEarlierState(t *testing.T) {
 			t.Fatal(err)
 		}
 		if img := alone.Image(); img.Index < shown.Index || img.StateDigest() != shown.StateDigest() {
-			t.Errorf("index %d, digest %s; it showed index %d, digest %s", img.Index, img.StateDigest(), shown.Index, shown.StateDigest())
+			t.Errorf("index %d, digest %s; it showed index %d, digest %s",
+				img.Index, img.StateDigest(), shown.Index, shown.StateDigest())
 		}
 		c.agree()
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
@@ -76,7 +77,11 @@ func TestConcurrentUpdatesAreAllKept(t *testing.T) {
 		errs := make(chan error, 64)
 		for i := range 20 {
 			done.Go(func() {
-				_, err := c.write(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: json.RawMessage(fmt.Sprintf(`{"labels":{"l%d":"x"}}`, i))})
+				_, err := c.write(&mutation.Request{
+					Op:    mutation.OpTenantUpdate,
+					Name:  "acme",
+					Patch: json.RawMessage(fmt.Sprintf(`{"labels":{"l%d":"x"}}`, i)),
+				})
 				errs <- err
 			})
 		}
@@ -92,7 +97,12 @@ func TestConcurrentUpdatesAreAllKept(t *testing.T) {
 			t.Errorf("%d labels, want 20: an update was computed from an old document", len(got.Labels))
 		}
 		stale := uint64(1)
-		_, err := c.write(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: json.RawMessage(`{"display_name":"X"}`), IfRevision: &stale})
+		_, err := c.write(&mutation.Request{
+			Op:         mutation.OpTenantUpdate,
+			Name:       "acme",
+			Patch:      json.RawMessage(`{"display_name":"X"}`),
+			IfRevision: &stale,
+		})
 		if !errors.Is(err, store.ErrConflict) {
 			t.Errorf("update of revision 1: %v, want a conflict", err)
 		}
@@ -181,7 +191,11 @@ func TestRestoreIsAtomicAndDoesNotFailWriters(t *testing.T) {
 						return
 					default:
 					}
-					_, err := c.write(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "globex", Patch: json.RawMessage(fmt.Sprintf(`{"labels":{"w%d":"%d"}}`, i, j))})
+					_, err := c.write(&mutation.Request{
+						Op:    mutation.OpTenantUpdate,
+						Name:  "globex",
+						Patch: json.RawMessage(fmt.Sprintf(`{"labels":{"w%d":"%d"}}`, i, j)),
+					})
 					if err != nil {
 						t.Errorf("a write during the restore: %v", err)
 					}
@@ -249,7 +263,8 @@ func TestRemoveShrinksTheClusterToOneVoter(t *testing.T) {
 				ctx, cancel := context.WithTimeout(context.Background(), patience)
 				_, err := c.leader().Remove(ctx, RemoveRequest{Name: name, ID: id}, access.Local("0"))
 				cancel()
-				if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) { // after an unknown outcome, the next leader may finish the removal
+				// After an unknown outcome, the next leader may finish the removal.
+				if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
 					return err
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
@@ -68,10 +70,11 @@ func TestOfflineRestoreCreatesANewCluster(t *testing.T) {
 	n := c.open("m1", false)
 	c.leader()
 	img := n.Image()
-	if img.DataDigest() != archive.Manifest.Digest || img.Revision() != archive.Manifest.Revision || f.Revision != img.Revision() || n.ClusterID() != f.ClusterID || f.ClusterID == archive.Manifest.ClusterID {
-		t.Errorf("digest %.8s, revision %d, cluster %s; the archive has %.8s, %d, %s", img.DataDigest(), img.Revision(), n.ClusterID(),
-			archive.Manifest.Digest, archive.Manifest.Revision, archive.Manifest.ClusterID)
-	}
+	assert.Equal(t, archive.Manifest.Digest, img.DataDigest())
+	assert.Equal(t, archive.Manifest.Revision, img.Revision(), "the node's revision")
+	assert.Equal(t, img.Revision(), f.Revision, "the reported revision")
+	assert.Equal(t, f.ClusterID, n.ClusterID())
+	assert.NotEqual(t, archive.Manifest.ClusterID, f.ClusterID, "the restored cluster must have a new ID")
 	for d := range img.Scan("system/certs/") {
 		if archive.Image.Get(d.Path) != nil {
 			t.Errorf("%s came with the archive", d.Path)
@@ -105,7 +108,8 @@ func TestOfflineRestoreCreatesANewCluster(t *testing.T) {
 	// A request older than the archive may already have been executed in the old
 	// cluster.
 	old := clientNamed("acme", "late")
-	old.ID, old.AgeUS = "019aa000-0000-7000-8000-000000000001", time.Since(archive.Image.Counters().Time.Std()).Microseconds()+1_000_000
+	old.ID = "019aa000-0000-7000-8000-000000000001"
+	old.AgeUS = time.Since(archive.Image.Counters().Time.Std()).Microseconds() + 1_000_000
 	if _, err := c.write(old); !errors.Is(err, store.ErrRequestReused) {
 		t.Errorf("a request that is older than the archive: %v", err)
 	}
@@ -127,13 +131,50 @@ func TestOfflineRestoreChecksKeyAndDirectory(t *testing.T) {
 		code  store.Code
 		says  []string
 	}{
-		{"without a cluster key", nil, nil, store.CodeInvalid, []string{sealed, "--cluster-key-file"}},
-		{"with another cluster key", &other, nil, store.CodeIntegrity, []string{sealed, other.IDs()}},
-		{"in a directory that is not empty", &ring, []string{"notes.txt"}, store.CodeRefused, []string{"notes.txt"}},
-		{"in a node's directory", &ring, []string{"node.json", "raft"}, store.CodeRefused, []string{"node.json, raft", "without --offline"}},
-		{"beside a cluster key", &ring, []string{"cluster.key"}, store.CodeRefused, []string{"cluster.key", "--cluster-key-file"}},
-		{"over files beside those of an interrupted restore", &ring, []string{nodedir.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains cluster.key, notes.txt"}},
-		{"in a freshly formatted file system", &ring, []string{"lost+found", "lock"}, "", nil},
+		{
+			fact: "without a cluster key",
+			code: store.CodeInvalid,
+			says: []string{sealed, "--cluster-key-file"},
+		},
+		{
+			fact: "with another cluster key",
+			keys: &other,
+			code: store.CodeIntegrity,
+			says: []string{sealed, other.IDs()},
+		},
+		{
+			fact:  "in a directory that is not empty",
+			keys:  &ring,
+			files: []string{"notes.txt"},
+			code:  store.CodeRefused,
+			says:  []string{"notes.txt"},
+		},
+		{
+			fact:  "in a node's directory",
+			keys:  &ring,
+			files: []string{"node.json", "raft"},
+			code:  store.CodeRefused,
+			says:  []string{"node.json, raft", "without --offline"},
+		},
+		{
+			fact:  "beside a cluster key",
+			keys:  &ring,
+			files: []string{"cluster.key"},
+			code:  store.CodeRefused,
+			says:  []string{"cluster.key", "--cluster-key-file"},
+		},
+		{
+			fact:  "over files beside those of an interrupted restore",
+			keys:  &ring,
+			files: []string{nodedir.OfflineFile, "cluster.key", "notes.txt"},
+			code:  store.CodeRefused,
+			says:  []string{"it contains cluster.key, notes.txt"},
+		},
+		{
+			fact:  "in a freshly formatted file system",
+			keys:  &ring,
+			files: []string{"lost+found", "lock"},
+		},
 	} {
 		dir := t.TempDir()
 		for _, f := range tt.files {
@@ -278,7 +319,8 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 		if generation, err := startsFounded(dir, archive.Image); err != nil || generation != 1 {
 			t.Fatalf("killed after %d steps, and done again: of generation %d, %v", n, generation, err)
 		}
-		if names, _ := filepath.Glob(filepath.Join(dir, "*.*")); slices.Contains(names, filepath.Join(dir, nodedir.OfflineFile)) {
+		names, _ := filepath.Glob(filepath.Join(dir, "*.*"))
+		if slices.Contains(names, filepath.Join(dir, nodedir.OfflineFile)) {
 			t.Errorf("after %d steps there is %v", n, names)
 		}
 		if _, err := os.Stat(backup); err != nil {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
@@ -55,9 +57,9 @@ func TestLogAndStateContainNoPlaintextSecrets(t *testing.T) {
 	}
 	for client, secret := range map[string]string{"web": generated, "api": imported} {
 		doc, err := store.Stored[store.Client](n.Image().Get(store.ClientPath("acme", client)))
-		if err != nil || len(doc.Secrets) != 1 || !pki.VerifySecret(doc.Secrets[0].Hash, secret) {
-			t.Errorf("client %s: %+v, %v; its secret is not that of the hash", client, doc, err)
-		}
+		require.NoError(t, err, "client %s", client)
+		require.Len(t, doc.Secrets, 1, "client %s", client)
+		assert.True(t, pki.VerifySecret(doc.Secrets[0].Hash, secret), "the secret of %s matches its hash", client)
 	}
 	ks, err := store.Stored[store.Keyset](n.Image().Get(store.KeysetPath("acme")))
 	if err != nil {

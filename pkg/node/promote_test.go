@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
@@ -37,9 +39,9 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := leader.Promote(c.soon(), "n2", access.Local("0")); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "respond") {
-			t.Errorf("promoted while it does not answer: %v", err)
-		}
+		_, err := leader.Promote(c.soon(), "n2", access.Local("0"))
+		assert.ErrorIs(t, err, store.ErrRefused, "promoting a node that does not respond")
+		assert.ErrorContains(t, err, "respond", "promoting a node that does not respond")
 		if leader.nodeCertificates()[n2.ID()].Voter {
 			t.Error("the refused promotion was stored")
 		}
@@ -63,9 +65,10 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 			p, err = promote("n2", access.Local("0"))
 			return err
 		})
-		if !p.Changed || p.Member.Name != "n2" || p.Voters != 2 || p.CanLose != 0 {
-			t.Errorf("promoted: %+v", p)
-		}
+		assert.True(t, p.Changed, "Changed")
+		assert.Equal(t, "n2", p.Member.Name)
+		assert.Equal(t, 2, p.Voters, "Voters")
+		assert.Zero(t, p.CanLose, "CanLose")
 		if !c.leader().nodeCertificates()[n2.ID()].Voter {
 			t.Error("its record is still that of a non-voter")
 		}
@@ -115,9 +118,11 @@ func TestPromoteExplainsWhyAMemberIsNotReady(t *testing.T) {
 			return ""
 		}
 		for want, change := range map[string]func(*cluster.Progress){
-			"entries behind (at 0 of ":            func(p *cluster.Progress) { p.Applied = 0; leaderAhead(c) },
-			"does not have the cluster key ":      func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil },
-			"cannot be written (disk_full)":       func(p *cluster.Progress) { p.Degraded, p.Reason = true, "disk_full" },
+			"entries behind (at 0 of ":       func(p *cluster.Progress) { p.Applied = 0; leaderAhead(c) },
+			"does not have the cluster key ": func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil },
+			"cannot be written (disk_full)": func(p *cluster.Progress) {
+				p.Degraded, p.Reason = true, "disk_full"
+			},
 			"too little disk space is left":       func(p *cluster.Progress) { p.Short = true },
 			"invalid (certificate_expired)":       func(p *cluster.Progress) { p.Standing = "certificate_expired" },
 			"it has not responded for 1m0s at 12": func(p *cluster.Progress) { p.Seen = time.Now().Add(-time.Minute) },
@@ -160,8 +165,8 @@ func TestPromoteRequiresAStableMember(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		if _, err := leader.Promote(ctx, "n2", access.Local("0")); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "it caught up with the leader only ") {
-			t.Errorf("promoted by hand: %v", err)
-		}
+		_, err := leader.Promote(ctx, "n2", access.Local("0"))
+		assert.ErrorIs(t, err, store.ErrUnavailable, "promoted by hand")
+		assert.ErrorContains(t, err, "it caught up with the leader only ", "promoted by hand")
 	})
 }

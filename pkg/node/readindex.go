@@ -43,7 +43,8 @@ func (n *Node) confirmIndex() (uint64, error) {
 	if n.Image().Term != term {
 		// This node was reelected and has not applied an entry of its new term yet. Its commit index
 		// may not include the entries of the previous leader.
-		return 0, store.Errorf(store.CodeUnavailable, "node %s has not applied an entry of term %d yet", n.self.Name, term)
+		return 0, store.Errorf(store.CodeUnavailable, "node %s has not applied an entry of term %d yet",
+			n.self.Name, term)
 	}
 
 	index := r.raft.CommitIndex()
@@ -61,13 +62,14 @@ func (n *Node) confirmIndex() (uint64, error) {
 		return 0, err
 	}
 	if now := r.raft.CurrentTerm(); now != term {
-		return 0, store.Errorf(store.CodeUnavailable, "the Raft term changed from %d to %d during the request", term, now)
+		return 0, store.Errorf(store.CodeUnavailable, "the Raft term changed from %d to %d during the request",
+			term, now)
 	}
 	return index, nil
 }
 
-// confirmLeadership confirms leadership and waits until this node has applied everything that was committed
-// before the call.
+// confirmLeadership checks that this node is still the leader, and waits until it has applied
+// everything that was committed before the call.
 func (n *Node) confirmLeadership(ctx context.Context) error {
 	index, err := n.ReadIndex(ctx)
 	if err != nil {

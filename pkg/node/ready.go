@@ -27,7 +27,8 @@ func (n *Node) Ready(ctx context.Context, by access.Actor) (uint64, error) {
 	}
 	// Followers with a hung disk still confirm leadership, so check the age of pending entries.
 	if waited := n.proposer.InFlight.Oldest(); waited > stalled {
-		return 0, store.Errorf(store.CodeUnavailable, "changes have been waiting %s for a majority of the voters to store them", waited.Round(100*time.Millisecond))
+		return 0, store.Errorf(store.CodeUnavailable, "changes have been waiting %s for a majority of the voters to store them",
+			waited.Round(100*time.Millisecond))
 	}
 	if n.writer.Exhausted(by) {
 		return 0, store.Errorf(store.CodeUnavailable, "%s has made too many changes and is being rate limited", by)

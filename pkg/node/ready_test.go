@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -60,13 +62,14 @@ func TestReadinessPredictsWhetherAWriteIsAccepted(t *testing.T) {
 		c.ready(leader, access.Local("0"), "")
 
 		ana := access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:4711"}
-		large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)} // uses up the quota although it is rejected
+		// This request uses up the quota although it is rejected.
+		large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)}
 		if _, err := leader.Write(context.Background(), large, ana); err == nil {
 			t.Error("8 MiB of zeros were accepted as a client")
 		}
-		if _, err := leader.Ready(context.Background(), ana); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "has made too many changes") {
-			t.Errorf("a caller over its quota: %v", err)
-		}
+		_, err := leader.Ready(context.Background(), ana)
+		assert.ErrorIs(t, err, store.ErrUnavailable, "a caller over its quota")
+		assert.ErrorContains(t, err, "has made too many changes", "a caller over its quota")
 		c.ready(leader, access.Actor{Role: access.Operator, Name: "ben", Source: "10.0.0.9:4711"}, "")
 
 		for _, n := range c.others() { // the quorum is lost before the leader notices

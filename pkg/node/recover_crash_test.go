@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -24,13 +25,20 @@ import (
 // startsAs starts a node without Raft, checks that its state equals shown, and
 // returns its recovery generation.
 func startsAs(dir string, shown *store.Image) (generation uint64, err error) {
-	n, _, err := bootState(Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(err error) { panic(err) }})
+	n, _, err := bootState(Config{
+		Dir:    dir,
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		Stop:   func(err error) { panic(err) },
+	})
 	if err != nil {
 		return 0, err
 	}
 	img, now := n.Image(), n.self.Generation
 	if img.DataDigest() != shown.DataDigest() || img.Index < shown.Index {
-		err = fmt.Errorf("it shows %d, %.8s, and had shown %d, %.8s", img.Index, img.DataDigest(), shown.Index, shown.DataDigest())
+		err = fmt.Errorf("it shows %d, %.8s, and had shown %d, %.8s",
+			img.Index, img.DataDigest(), shown.Index, shown.DataDigest())
 	}
 	if f := records.ClusterInfo(img); err == nil && f.Generation != now {
 		err = fmt.Errorf("its state is of generation %d, it of %d", f.Generation, now)
@@ -96,9 +104,9 @@ func TestRecoverSurvivesAKillAtEveryStep(t *testing.T) {
 		os.RemoveAll(dir)
 		os.RemoveAll(start)
 	}
-	if seen[1] < 10 || seen[2] < 10 || len(seen) != 2 {
-		t.Errorf("starts by generation: %v", seen)
-	}
+	assert.GreaterOrEqual(t, seen[1], 10, "starts in generation 1")
+	assert.GreaterOrEqual(t, seen[2], 10, "starts in generation 2")
+	assert.Len(t, seen, 2, "starts by generation")
 }
 
 // Power is lost while the recovered files are being moved into place.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -40,9 +42,10 @@ func TestRecoverFindsRunningMembers(t *testing.T) {
 		before := dirContents(t, dir)
 		s := survey(t, dir)
 		both := fmt.Sprintf("n1 at %s of 1;n2 at %s of 1;", a1, a2)
-		if o, who := probeMembers(t, s, c.dial); who != both || !o.Lives() || o.Later() != nil {
-			t.Errorf("%q answer, want %q; lives %t", who, both, o.Lives())
-		}
+		found, responders := probeMembers(t, s, c.dial)
+		assert.Equal(t, both, responders)
+		assert.True(t, found.Lives(), "Lives")
+		assert.Nil(t, found.Later(), "Later")
 		if dirContents(t, dir) != before {
 			t.Error("asking changed the directory")
 		}

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -14,7 +17,10 @@ import (
 func TestRecoverRejectsAFormerMember(t *testing.T) {
 	t.Parallel()
 	whole, _ := aloneNode(t)
-	for phase, says := range map[string]string{nodedir.PhaseLeft: "it has left the cluster: as ana asked", nodedir.PhaseRemoved: "it was removed from the cluster: as ana asked"} {
+	for phase, says := range map[string]string{
+		nodedir.PhaseLeft:    "it has left the cluster: as ana asked",
+		nodedir.PhaseRemoved: "it was removed from the cluster: as ana asked",
+	} {
 		dir := copyDir(t, whole)
 		d := &nodedir.Dir{Path: dir, Disk: disk.Real{}}
 		id, err := d.Load()
@@ -26,11 +32,11 @@ func TestRecoverRejectsAFormerMember(t *testing.T) {
 		}
 		before := dirContents(t, dir)
 		s := survey(t, dir)
-		if s.Whole() || s.Gone != says || len(s.Faults) != 1 || s.Faults[0] != says {
-			t.Errorf("%s: whole %t, gone %q, faults %q", phase, s.Whole(), s.Gone, s.Faults)
-		}
-		if o, err := Judge([]*Survivor{s}); err != nil || o.Best != nil {
-			t.Errorf("%s: %+v, %v", phase, o, err)
+		assert.False(t, s.Whole(), "%s: Whole", phase)
+		assert.Equal(t, says, s.Gone, phase)
+		assert.Equal(t, []string{says}, s.Faults, phase)
+		if o, err := Judge([]*Survivor{s}); assert.NoError(t, err, phase) {
+			assert.Nil(t, o.Best, "%s: Best", phase)
 		}
 		if _, err := s.Recover(time.Now()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: recovered: %v", phase, err)
@@ -53,9 +59,10 @@ func TestRecoverRejectsTwoUnfinishedRecoveries(t *testing.T) {
 		t.Errorf("one: %+v, %v", o, err)
 	}
 	all[2].Begun, all[2].Generation = 2, 2 // simulates a recovery that was interrupted during its last steps
-	if _, err := Judge(all); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), all[1].Dir) || !strings.Contains(err.Error(), all[2].Dir) {
-		t.Errorf("two: %v", err)
-	}
+	_, err := Judge(all)
+	assert.ErrorIs(t, err, store.ErrRefused, "two interrupted recoveries")
+	assert.ErrorContains(t, err, all[1].Dir, "two interrupted recoveries")
+	assert.ErrorContains(t, err, all[2].Dir, "two interrupted recoveries")
 }
 
 // Logs that end at the same entry must yield the same state. Otherwise one of them is
@@ -73,9 +80,11 @@ func TestRecoverReportsDivergedStates(t *testing.T) {
 	tx.SetCounters(counters)
 	b.Image, _ = tx.Freeze(b.Image.Index, b.Image.Term)
 	o, err := Judge([]*Survivor{a, b, c})
-	if err != nil || len(o.Differ) != 1 || o.Differ[0] != [2]*Survivor{a, b} || !strings.Contains(o.Why, "their states differ") {
-		t.Errorf("%+v, %v", o, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, o.Differ, 1)
+	assert.Same(t, a, o.Differ[0][0])
+	assert.Same(t, b, o.Differ[0][1])
+	assert.Contains(t, o.Why, "their states differ")
 	b.LastIndex++ // logs of different lengths may yield different states
 	if o, err := Judge([]*Survivor{a, b, c}); err != nil || len(o.Differ) > 0 {
 		t.Errorf("with another end: %+v, %v", o, err)

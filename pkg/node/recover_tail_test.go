@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/node/internal/logtest"
 )
 
@@ -19,9 +21,10 @@ func TestRecoverHandlesUnacknowledgedEntries(t *testing.T) {
 	logtest.AppendEpoch(t, late, 8)
 	a, b, c := survey(t, early), survey(t, late), survey(t, shorter)
 	o, err := Judge([]*Survivor{a, b, c})
-	if err != nil || o.Best != b || o.Unsure != 1 || o.Costs() {
-		t.Fatalf("%+v, %v", o, err)
-	}
+	require.NoError(t, err)
+	require.Same(t, b, o.Best)
+	require.Equal(t, 1, o.Unsure, "Unsure")
+	require.False(t, o.Costs(), "Costs")
 	if len(o.Lost) != 1 || o.Lost[0] != (Loss{Of: a, From: last - 1, To: last, Never: true}) {
 		t.Errorf("lost %+v", o.Lost)
 	}
@@ -29,9 +32,8 @@ func TestRecoverHandlesUnacknowledgedEntries(t *testing.T) {
 		t.Errorf("because %s", o.Why)
 	}
 	r, err := b.Recover(time.Now())
-	if err != nil || r.Unsure != 1 {
-		t.Fatalf("%+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, 1, r.Unsure, "Unsure")
 	b.Close()
 	if generation, err := startsAs(late, shown); err != nil || generation != 2 {
 		t.Errorf("it starts as generation %d, %v", generation, err)

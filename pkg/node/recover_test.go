@@ -7,12 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -86,9 +87,12 @@ func TestRecoverRebuildsAClusterFromOneMember(t *testing.T) {
 		c, shown := lostTrio(t)
 		before := dirContents(t, c.dirs["n3"])
 		s := survey(t, c.dirs["n3"])
-		if !s.Whole() || s.Image.DataDigest() != shown.DataDigest() || s.Shown < shown.Index || s.Generation != 1 || len(s.Members) != 3 || len(s.Faults) > 0 {
-			t.Fatalf("generation %d, digest %.8s, shown %d, members %+v, faults %q, sealed %q", s.Generation, s.Image.DataDigest(), s.Shown, s.Members, s.Faults, s.Sealed)
-		}
+		require.Empty(t, s.Faults)
+		require.True(t, s.Whole(), "Whole; sealed: %q", s.Sealed)
+		require.Equal(t, shown.DataDigest(), s.Image.DataDigest())
+		require.GreaterOrEqual(t, s.Shown, shown.Index, "Shown")
+		require.Equal(t, uint64(1), s.Generation, "Generation")
+		require.Len(t, s.Members, 3)
 		if again := dirContents(t, c.dirs["n3"]); again != before {
 			t.Error("Survey changed the directory")
 		}
@@ -99,17 +103,18 @@ func TestRecoverRebuildsAClusterFromOneMember(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if r.Generation != 2 || !slices.Equal(r.Behind, []string{"n1", "n2"}) || r.Revision != shown.Revision() {
-			t.Errorf("%+v", r)
-		}
+		assert.Equal(t, uint64(2), r.Generation, "Generation")
+		assert.Equal(t, []string{"n1", "n2"}, r.Behind)
+		assert.Equal(t, shown.Revision(), r.Revision, "Revision")
 		if _, err := os.Stat(filepath.Join(r.Aside, "raft.db")); err != nil {
 			t.Errorf("the old log was not kept: %v", err)
 		}
 
 		n := c.open("n3", false)
-		if img := n.Image(); img.DataDigest() != shown.DataDigest() || img.Index < shown.Index || n.self.Generation != 2 {
-			t.Errorf("it is at %d of generation %d, with digest %.8s; it had shown %d, %.8s", img.Index, n.self.Generation, img.DataDigest(), shown.Index, shown.DataDigest())
-		}
+		recovered := n.Image()
+		assert.Equal(t, shown.DataDigest(), recovered.DataDigest())
+		assert.GreaterOrEqual(t, recovered.Index, shown.Index, "Index")
+		assert.Equal(t, uint64(2), n.self.Generation, "Generation")
 		c.leader()
 		c.must(clientNamed("acme", "after"))
 
@@ -159,16 +164,16 @@ func TestSeparatelyRecoveredNodesCannotConnect(t *testing.T) {
 			}
 			s.Close()
 		}
-		if _, err := Judge([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))}); !errors.Is(err, store.ErrInvalid) ||
-			!strings.Contains(err.Error(), "come from two separate recoveries of the same cluster (both are generation 2)") {
-			t.Errorf("judged together: %v", err)
-		}
+		_, err := Judge([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))})
+		assert.ErrorIs(t, err, store.ErrInvalid, "comparing both directories")
+		assert.ErrorContains(t, err, "come from two separate recoveries of the same cluster (both are generation 2)")
 		a, b := c.open("n2", false), c.open("n3", false)
-		_, err := a.Dial(t.Context(), cluster.Member{ID: b.ID(), Address: b.Address()}, ProtocolRPC)
+		_, err = a.Dial(t.Context(), cluster.Member{ID: b.ID(), Address: b.Address()}, ProtocolRPC)
 		var other *pki.OtherGeneration
-		if !errors.As(err, &other) || other.Later() || !strings.Contains(err.Error(), "this cluster was recovered twice") || !strings.Contains(err.Error(), "belongs to generation 2") {
-			t.Errorf("the one dials the other: %v", err)
-		}
+		require.ErrorAs(t, err, &other, "one node dials the other")
+		assert.False(t, other.Later(), "Later")
+		assert.ErrorContains(t, err, "this cluster was recovered twice")
+		assert.ErrorContains(t, err, "belongs to generation 2")
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if len(c.stops["n2"])+len(c.stops["n3"]) > 0 {
@@ -198,9 +203,14 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 		a, b := survey(t, c.dirs[short]), survey(t, c.dirs[long])
 		for _, all := range [][]*Survivor{{a, b}, {b, a}} {
 			o, err := Judge(all)
-			if err != nil || o.Best != b || o.Majority || o.Voters != 5 || len(o.Missing) != 3 || len(o.Lost) > 0 || o.Costs() {
-				t.Fatalf("%+v, %v", o, err)
-			}
+			require.NoError(t, err)
+			order := "starting with " + all[0].Dir
+			require.Same(t, b, o.Best, order)
+			require.False(t, o.Majority, "Majority, %s", order)
+			require.Equal(t, 5, o.Voters, "Voters, %s", order)
+			require.Len(t, o.Missing, 3, order)
+			require.Empty(t, o.Lost, order)
+			require.False(t, o.Costs(), "Costs, %s", order)
 			if !strings.Contains(o.Why, "it has the latest log entry") {
 				t.Errorf("because %s", o.Why)
 			}
@@ -217,9 +227,14 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 		}
 		d := survey(t, broken)
 		o, err := Judge([]*Survivor{a, d})
-		if err != nil || o.Best != a || d.Whole() || !o.Costs() || len(o.Lost) != 1 || o.Lost[0].To != d.Shown || d.Shown < shown.Index || o.Lost[0].From != a.LastIndex+1 {
-			t.Fatalf("%+v, %v, faults %v", o, err, d.Faults)
-		}
+		require.NoError(t, err)
+		require.Same(t, a, o.Best)
+		require.False(t, d.Whole(), "Whole of the damaged directory")
+		require.True(t, o.Costs(), "Costs; faults: %q", d.Faults)
+		require.Len(t, o.Lost, 1)
+		require.Equal(t, a.LastIndex+1, o.Lost[0].From, "the first lost entry")
+		require.Equal(t, d.Shown, o.Lost[0].To, "the last lost entry")
+		require.GreaterOrEqual(t, d.Shown, shown.Index, "Shown")
 		if _, err := d.Recover(time.Now()); !errors.Is(err, store.ErrIntegrity) {
 			t.Errorf("recovered from a damaged log: %v", err)
 		}
@@ -244,9 +259,9 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
-		if _, err := Survey(c.dirs["n1"]); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), fmt.Sprintf("is in use by process %d", os.Getpid())) {
-			t.Errorf("that of a running node: %v", err)
-		}
+		_, err := Survey(c.dirs["n1"])
+		assert.ErrorIs(t, err, store.ErrRefused, "a running node")
+		assert.ErrorContains(t, err, fmt.Sprintf("is in use by process %d", os.Getpid()), "a running node")
 		c.close("n1")
 		other := newTrio(t, "n1")
 		other.close("n1")
@@ -265,9 +280,11 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			}
 		}
 		a, b := survey(t, c.dirs["n1"]), survey(t, other.dirs["n1"])
-		if _, err := Judge([]*Survivor{a, b}); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), a.ClusterID) || !strings.Contains(err.Error(), b.ClusterID) || !strings.Contains(err.Error(), b.Dir) {
-			t.Errorf("of two clusters: %v", err)
-		}
+		_, err = Judge([]*Survivor{a, b})
+		assert.ErrorIs(t, err, store.ErrInvalid, "directories of two clusters")
+		assert.ErrorContains(t, err, a.ClusterID, "directories of two clusters")
+		assert.ErrorContains(t, err, b.ClusterID, "directories of two clusters")
+		assert.ErrorContains(t, err, b.Dir, "directories of two clusters")
 		if o, err := Judge([]*Survivor{a}); err != nil || !o.Majority {
 			t.Errorf("the only voter: %+v, %v", o, err)
 		}
@@ -278,23 +295,60 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			damage func(dir string) error
 			says   string // text expected in the reported problems (Faults or Sealed)
 		}{
-			{"no log", func(d string) error { return os.Remove(filepath.Join(d, "raft", "raft.db")) }, "raft/raft.db: no such file"},
-			{"no node.json", func(d string) error { return os.Remove(filepath.Join(d, "node.json")) }, "node.json is missing, but a Raft log exists"},
-			{"a log cut short", func(d string) error { return os.Truncate(filepath.Join(d, "raft", "raft.db"), 8192) }, "raft log raft/raft.db is damaged"},
-			{"a flipped bit in the log", func(d string) error { return flipIn(filepath.Join(d, "raft", "raft.db"), "sys.found") }, "raft log raft/raft.db is damaged"},
-			{"a flipped bit in node.json", func(d string) error { return flipIn(filepath.Join(d, "node.json"), "n1") }, "node.json is damaged"},
-			{"no cluster key", func(d string) error { return os.Remove(filepath.Join(d, "cluster.key")) }, "cluster.key is missing"},
-			{"the key of another cluster", func(d string) error {
-				b, err := os.ReadFile(filepath.Join(other.dirs["n1"], "cluster.key"))
-				return errors.Join(err, os.WriteFile(filepath.Join(d, "cluster.key"), b, 0o600))
-			}, "encrypted with cluster key"},
-			{"a drifted state", func(d string) error {
-				return (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
-			}, "differed from the majority at index 7"},
-			{"a flipped bit in the drift marker", func(d string) error {
-				err := (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
-				return errors.Join(err, flipIn(filepath.Join(d, check.File), "index"))
-			}, "drift.json is damaged"},
+			{
+				fact:   "no log",
+				damage: func(d string) error { return os.Remove(filepath.Join(d, "raft", "raft.db")) },
+				says:   "raft/raft.db: no such file",
+			},
+			{
+				fact:   "no node.json",
+				damage: func(d string) error { return os.Remove(filepath.Join(d, "node.json")) },
+				says:   "node.json is missing, but a Raft log exists",
+			},
+			{
+				fact:   "a log cut short",
+				damage: func(d string) error { return os.Truncate(filepath.Join(d, "raft", "raft.db"), 8192) },
+				says:   "raft log raft/raft.db is damaged",
+			},
+			{
+				fact:   "a flipped bit in the log",
+				damage: func(d string) error { return flipIn(filepath.Join(d, "raft", "raft.db"), "sys.found") },
+				says:   "raft log raft/raft.db is damaged",
+			},
+			{
+				fact:   "a flipped bit in node.json",
+				damage: func(d string) error { return flipIn(filepath.Join(d, "node.json"), "n1") },
+				says:   "node.json is damaged",
+			},
+			{
+				fact:   "no cluster key",
+				damage: func(d string) error { return os.Remove(filepath.Join(d, "cluster.key")) },
+				says:   "cluster.key is missing",
+			},
+			{
+				fact: "the key of another cluster",
+				damage: func(d string) error {
+					b, err := os.ReadFile(filepath.Join(other.dirs["n1"], "cluster.key"))
+					return errors.Join(err, os.WriteFile(filepath.Join(d, "cluster.key"), b, 0o600))
+				},
+				says: "encrypted with cluster key",
+			},
+			{
+				fact: "a drifted state",
+				damage: func(d string) error {
+					dir := &nodedir.Dir{Path: d, Disk: disk.Real{}}
+					return dir.SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
+				},
+				says: "differed from the majority at index 7",
+			},
+			{
+				fact: "a flipped bit in the drift marker",
+				damage: func(d string) error {
+					err := (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
+					return errors.Join(err, flipIn(filepath.Join(d, check.File), "index"))
+				},
+				says: "drift.json is damaged",
+			},
 		} {
 			dir := copyDir(t, c.dirs["n1"])
 			if err := tt.damage(dir); err != nil {
@@ -333,11 +387,12 @@ func TestRecoverStopsAtAnUnreadableEntry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(logs.StoreLog(&raft.Log{Index: last + 1, Term: 9, Data: []byte{99, 1, 2, 3}}), logs.Close()); err != nil {
+		unreadable := &raft.Log{Index: last + 1, Term: 9, Data: []byte{99, 1, 2, 3}}
+		if err := errors.Join(logs.StoreLog(unreadable), logs.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Survey(dir); ExitCode(err) != 12 || !strings.Contains(err.Error(), fmt.Sprintf("log entry %d", last+1)) {
-			t.Errorf("err = %v, exit %d, want 12", err, ExitCode(err))
-		}
+		_, err = Survey(dir)
+		assert.Equal(t, 12, ExitCode(err), "exit code of %v", err)
+		assert.ErrorContains(t, err, fmt.Sprintf("log entry %d", last+1))
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -34,12 +36,15 @@ func TestRecoverReissuesMissingCredentials(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := survey(t, dir)
-			if o, err := Judge([]*Survivor{s}); err != nil || o.Best != s || o.Majority || s.Starts() || !strings.Contains(strings.Join(s.Faults, "\n"), "run a recovery to replace the file") {
-				t.Fatalf("%s: %+v, %v, faults %q", fact, o, err, s.Faults)
-			}
+			o, err := Judge([]*Survivor{s})
+			require.NoError(t, err, fact)
+			require.Same(t, s, o.Best, fact)
+			require.False(t, o.Majority, "%s: Majority", fact)
+			require.False(t, s.Starts(), "%s: Starts", fact)
+			require.Contains(t, strings.Join(s.Faults, "\n"), "run a recovery to replace the file", fact)
 			var f faultdisk.Disk
 			was := f.KillAfter(n)
-			_, err := recovery.RecoverOn(&f, s, time.Now())
+			_, err = recovery.RecoverOn(&f, s, time.Now())
 			s.Close()
 			if killed = was(); killed != (err != nil) {
 				t.Fatalf("%s, killed after %d steps: %v, %v", fact, n, killed, err)

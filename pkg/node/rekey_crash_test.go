@@ -104,7 +104,11 @@ func (c *trio) withhold(r *clusterkeys.Call) {
 	key := r.Keys.Ring().Keys()[1]
 	id := key.ID()
 	c.withheld.Store(&id)
-	step := mutation.Rekey{Step: mutation.RekeyBegin, Roll: uuid.NewString(), Key: mutation.KeyName{ID: id, Check: key.Check()}}
+	step := mutation.Rekey{
+		Step: mutation.RekeyBegin,
+		Roll: uuid.NewString(),
+		Key:  mutation.KeyName{ID: id, Check: key.Check()},
+	}
 	if err := r.Step(context.Background(), step); err != nil {
 		c.t.Fatal(err)
 	}
@@ -148,7 +152,7 @@ func (c *trio) some(r *clusterkeys.Call) bool {
 		return false
 	}
 	if s := r.ProposeResealed(context.Background(), w); s.Err != nil || s.Result.Refusal != nil {
-		c.t.Fatal(s.Err, s.Result.Refusal)
+		c.t.Fatalf("proposing re-encrypted values: error %v, refusal %v, want neither", s.Err, s.Result.Refusal)
 	}
 	return true
 }
@@ -166,10 +170,42 @@ func TestRekeySurvivesFollowerLossAtEveryStep(t *testing.T) {
 		take func(c *trio, r *clusterkeys.Call)
 		then func(c *trio, r *clusterkeys.Call)
 	}{
-		{"before it begins", func(*trio, *clusterkeys.Call) {}, func(c *trio, r *clusterkeys.Call) { c.begun(r) }},
-		{"when it has the key", func(c *trio, r *clusterkeys.Call) { c.begun(r); c.handedOut(r) }, func(c *trio, r *clusterkeys.Call) { c.switchNow(r) }},
-		{"when it has the key, until the end", func(c *trio, r *clusterkeys.Call) { c.begun(r); c.handedOut(r) }, func(c *trio, r *clusterkeys.Call) { c.switchNow(r); c.all(r); c.retireNow(r) }},
-		{"when some values are re-encrypted, until the end", func(c *trio, r *clusterkeys.Call) { c.switched(r); c.some(r) }, func(c *trio, r *clusterkeys.Call) { c.all(r); c.retireNow(r) }},
+		{
+			step: "before it begins",
+			take: func(*trio, *clusterkeys.Call) {},
+			then: func(c *trio, r *clusterkeys.Call) { c.begun(r) },
+		},
+		{
+			step: "when it has the key",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.begun(r)
+				c.handedOut(r)
+			},
+			then: func(c *trio, r *clusterkeys.Call) { c.switchNow(r) },
+		},
+		{
+			step: "when it has the key, until the end",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.begun(r)
+				c.handedOut(r)
+			},
+			then: func(c *trio, r *clusterkeys.Call) {
+				c.switchNow(r)
+				c.all(r)
+				c.retireNow(r)
+			},
+		},
+		{
+			step: "when some values are re-encrypted, until the end",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.switched(r)
+				c.some(r)
+			},
+			then: func(c *trio, r *clusterkeys.Call) {
+				c.all(r)
+				c.retireNow(r)
+			},
+		},
 	} {
 		t.Run(tt.step, func(t *testing.T) {
 			t.Parallel()
@@ -206,7 +242,8 @@ func TestRekeySurvivesFollowerLossAtEveryStep(t *testing.T) {
 func (c *trio) switchNow(r *clusterkeys.Call) {
 	c.t.Helper()
 	state := records.Rollover(c.leader().Image())
-	if err := r.Step(context.Background(), mutation.Rekey{Step: mutation.RekeySwitch, Roll: state.Roll, Key: state.Next}); err != nil {
+	step := mutation.Rekey{Step: mutation.RekeySwitch, Roll: state.Roll, Key: state.Next}
+	if err := r.Step(context.Background(), step); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -214,7 +251,8 @@ func (c *trio) switchNow(r *clusterkeys.Call) {
 func (c *trio) retireNow(r *clusterkeys.Call) {
 	c.t.Helper()
 	state := records.Rollover(c.leader().Image())
-	if err := r.Step(context.Background(), mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old}); err != nil {
+	step := mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old}
+	if err := r.Step(context.Background(), step); err != nil {
 		c.t.Fatal(fmt.Errorf("retire: %w", err))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -50,7 +51,8 @@ func (d *keyDisk) Datasync(fd int) error {
 	err := d.Real.Datasync(fd)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.marker[fd] && !strings.Contains(string(debug.Stack()), "syncWrites") { // ignore background syncs, whose timing is not guaranteed
+	// Ignore background syncs, whose timing is not guaranteed.
+	if d.marker[fd] && !strings.Contains(string(debug.Stack()), "syncWrites") {
 		d.synced = true
 	}
 	return err
@@ -103,9 +105,10 @@ func TestRekeyKeepsTheOldKeyWhileFilesNeedIt(t *testing.T) {
 		if len(r.Waiting) != 1 || !strings.Contains(r.Waiting[0], "n1 still has the old key") {
 			t.Errorf("the rollover ends with %+v", r)
 		}
-		if _, kept := n.keys.Ring().Key(old.ID(), old.Check()); !kept || !strings.Contains(string(files.Read(t, filepath.Join(c.dirs["n1"], "data/keys/acme/keyset.json"))), old.ID()) {
-			t.Error("the old key is gone, or the files were written")
-		}
+		_, kept := n.keys.Ring().Key(old.ID(), old.Check())
+		assert.True(t, kept, "the old key must be kept")
+		keyset := files.Read(t, filepath.Join(c.dirs["n1"], "data/keys/acme/keyset.json"))
+		assert.Contains(t, string(keyset), old.ID(), "the files must not have been written")
 		d.mu.Lock()
 		d.files = nil
 		d.mu.Unlock()
@@ -172,7 +175,8 @@ func TestRekeyWaitsForAVoterThatCannotSaveTheKey(t *testing.T) {
 		c.disk = d
 		full = c.open(name, false)
 		c.disk = nil
-		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now().Add(-time.Hour)} // even after an hour, the rollover waits for a voter
+		// Even after an hour, the rollover waits for a voter.
+		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now().Add(-time.Hour)}
 		c.begun(r)
 		next := records.Rollover(c.leader().Image()).Next
 		c.until("the others to have it, and this one to try", func() error {
@@ -207,11 +211,43 @@ func TestRekeyFinishesWithAnyKeyFileACrashLeaves(t *testing.T) {
 		take  func(c *trio, r *clusterkeys.Call)
 		files []string // o: the old key, n: the new one
 	}{
-		{"before", func(*trio, *clusterkeys.Call) {}, []string{"o", "on", "no"}},
-		{"begun", func(c *trio, r *clusterkeys.Call) { c.begun(r) }, []string{"o", "on", "no"}},
-		{"switched", func(c *trio, r *clusterkeys.Call) { c.begun(r); c.switchNow(r) }, []string{"on", "no"}},
-		{"half", func(c *trio, r *clusterkeys.Call) { c.begun(r); c.switchNow(r); c.some(r) }, []string{"on", "no"}},
-		{"retired", func(c *trio, r *clusterkeys.Call) { c.begun(r); c.switchNow(r); c.all(r); c.retireNow(r) }, []string{"on", "no", "n"}},
+		{
+			phase: "before",
+			take:  func(*trio, *clusterkeys.Call) {},
+			files: []string{"o", "on", "no"},
+		},
+		{
+			phase: "begun",
+			take:  func(c *trio, r *clusterkeys.Call) { c.begun(r) },
+			files: []string{"o", "on", "no"},
+		},
+		{
+			phase: "switched",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.begun(r)
+				c.switchNow(r)
+			},
+			files: []string{"on", "no"},
+		},
+		{
+			phase: "half",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.begun(r)
+				c.switchNow(r)
+				c.some(r)
+			},
+			files: []string{"on", "no"},
+		},
+		{
+			phase: "retired",
+			take: func(c *trio, r *clusterkeys.Call) {
+				c.begun(r)
+				c.switchNow(r)
+				c.all(r)
+				c.retireNow(r)
+			},
+			files: []string{"on", "no", "n"},
+		},
 	} {
 		t.Run(tt.phase, func(t *testing.T) {
 			t.Parallel()
@@ -231,7 +267,8 @@ func TestRekeyFinishesWithAnyKeyFileACrashLeaves(t *testing.T) {
 				}
 				if other == old {
 					var err error
-					if other, err = pki.NewClusterKey(); err != nil { // this key was generated, but is not yet in the log
+					// This key was generated, but is not yet in the log.
+					if other, err = pki.NewClusterKey(); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -138,9 +139,11 @@ func TestLeaderWithoutTheClusterKeyHandsOver(t *testing.T) {
 			if l == keyless {
 				return nil
 			}
-			l.raft().LeadershipTransferToServer(raft.ServerID(keyless.ID()), records.JoinAddress(keyless.ID(), keyless.Address())).Error()
+			address := records.JoinAddress(keyless.ID(), keyless.Address())
+			l.raft().LeadershipTransferToServer(raft.ServerID(keyless.ID()), address).Error()
 			if keyless.Leads() {
-				if _, err := keyless.Write(ctx, &mutation.Request{ID: "poor", Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"}, access.Local("0")); err == nil || !errors.Is(err, store.ErrUnavailable) {
+				rotate := &mutation.Request{ID: "poor", Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"}
+				if _, err := keyless.Write(ctx, rotate, access.Local("0")); !errors.Is(err, store.ErrUnavailable) {
 					t.Errorf("a key was made without the cluster key: %v", err)
 				}
 				return nil
@@ -224,10 +227,11 @@ func TestRekeyWaitsForEveryVoter(t *testing.T) {
 			return nil
 		})
 		joined := c.callRekey(c.callRekey("second").Roll)
-		if joined.Roll != "first" || joined.KeyID != first.KeyID || joined.Phase != mutation.RollBegun || joined.Done ||
-			len(joined.Waiting) != 1 || joined.Waiting[0] != gone+" is not responding" {
-			t.Fatalf("the second call: %+v; the first one: %+v", joined, first)
-		}
+		require.Equal(t, "first", joined.Roll, "the second call must join the first rollover")
+		require.Equal(t, first.KeyID, joined.KeyID)
+		require.Equal(t, mutation.RollBegun, joined.Phase)
+		require.False(t, joined.Done, "Done")
+		require.Equal(t, []string{gone + " is not responding"}, joined.Waiting)
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		c.until("the voter to be removed", func() error {
 			_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: gone}, access.Local("0"))

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -95,7 +97,8 @@ func aloneCluster(t *testing.T, change func(*founding.Record), keyFile ...string
 		t.Fatal(err)
 	}
 	if len(keyFile) > 0 {
-		if err := os.WriteFile(filepath.Join(dir, "cluster.key"), []byte(strings.Join(keyFile, "")), 0o600); err != nil {
+		content := []byte(strings.Join(keyFile, ""))
+		if err := os.WriteFile(filepath.Join(dir, "cluster.key"), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -132,7 +135,8 @@ func TestRekeyMakesACommandWithTheOldKeyStale(t *testing.T) {
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		c.must(tenantNamed("globex"))
 		completer := complete.Completer{Keys: n.keys, Clock: n.clock.ForCommand}
-		d, err := completer.Begin(n.Image(), n.proposer.Now(), &mutation.Request{ID: "late", Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"}, access.Local("0").String())
+		late := &mutation.Request{ID: "late", Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"}
+		d, err := completer.Begin(n.Image(), n.proposer.Now(), late, access.Local("0").String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,11 +163,11 @@ func TestRekeyMakesACommandWithTheOldKeyStale(t *testing.T) {
 			}
 		}
 		if res := applier.Check(n.Image(), p.Command); res.Refusal != nil {
-			t.Error(res.Refusal)
+			t.Errorf("the command that was completed again is refused: %v", res.Refusal)
 		}
 		k := keys[0]
-		if private, err := n.keys.Ring().Open(*k.PrivateKey, complete.SigningKeyLabel("globex", k.KID, "EdDSA")...); err != nil || len(private) == 0 {
-			t.Errorf("it does not open: %v", err)
-		}
+		private, err := n.keys.Ring().Open(*k.PrivateKey, complete.SigningKeyLabel("globex", k.KID, "EdDSA")...)
+		assert.NoError(t, err, "decrypting the private key")
+		assert.NotEmpty(t, private)
 	})
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
@@ -35,7 +38,7 @@ func TestRestoreOfAnArchiveWithTheOldClusterKey(t *testing.T) {
 			t.Helper()
 			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 			if _, err := restoreArchive(n, archive, when, false); err != nil {
-				t.Errorf("%s: %v", when, err)
+				t.Errorf("restoring the archive (%s): %v", when, err)
 			}
 			if got := c.exported("acme"); got != before {
 				t.Errorf("%s: the private key changed", when)
@@ -48,7 +51,8 @@ func TestRestoreOfAnArchiveWithTheOldClusterKey(t *testing.T) {
 		c.all(r)
 		again("resealed")
 		state := records.Rollover(n.Image())
-		if err := r.Step(t.Context(), mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old}); !errors.Is(err, store.ErrRefused) {
+		retire := mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old}
+		if err := r.Step(t.Context(), retire); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("retired with values under it: %v, want it refused", err)
 		}
 		c.until("a file whose first key seals", func() error {
@@ -66,14 +70,16 @@ func TestRestoreOfAnArchiveWithTheOldClusterKey(t *testing.T) {
 		}
 		_, err := restoreArchive(n, archive, "later", false)
 		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeIntegrity || !strings.Contains(e.Message, done.OldKeyID) || !strings.Contains(e.Hint, done.OldKeyID) {
-			t.Errorf("an archive of the retired key: %v", err)
-		}
+		require.ErrorAs(t, err, &e, "restoring an archive of the retired key")
+		assert.Equal(t, store.CodeIntegrity, e.Code)
+		assert.Contains(t, e.Message, done.OldKeyID)
+		assert.Contains(t, e.Hint, done.OldKeyID)
 		if got := c.exported("acme"); got != before {
 			t.Error("a restore that was refused changed something")
 		}
 
-		for file, a := range map[string]string{oldFile: archive, both: mixed} { // restore with the key file that the error's hint asks for
+		// Restore with the key file that the error's hint asks for.
+		for file, a := range map[string]string{oldFile: archive, both: mixed} {
 			other := aloneCluster(t, func(*founding.Record) {}, file)
 			if _, err := restoreArchive(other.leader(), a, "there", false); err != nil {
 				t.Errorf("in a new cluster with the old key: %v", err)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -43,8 +45,9 @@ func (c *trio) callRekey(roll string) (r *cluster.Rekeyed) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		r, err = c.leader().Rekey(ctx, roll, access.Local("0"))
-		if err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
-			c.t.Fatal(err)
+		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
+		if err != nil && !retryable {
+			c.t.Fatalf("Rekey = %v, want success, ErrUnavailable or ErrUnknown", err)
 		}
 		return err
 	})
@@ -81,10 +84,10 @@ func (c *trio) wantOneKey(id string) {
 			c.t.Errorf("in %s things are sealed under %v, want %s", n.Name(), ids, id)
 		}
 		if _, err := records.Authority(n.Image(), n.keys.Ring()); err != nil {
-			c.t.Errorf("%s: %v", n.Name(), err)
+			c.t.Errorf("%s cannot load the CA: %v", n.Name(), err)
 		}
 		if _, err := n.keys.RequestKey(n.Image()); err != nil {
-			c.t.Errorf("%s: %v", n.Name(), err)
+			c.t.Errorf("%s cannot load the request key: %v", n.Name(), err)
 		}
 	}
 }
@@ -119,9 +122,9 @@ func TestRekeyReplacesTheKeyOnAllNodes(t *testing.T) {
 		}
 		before, old := c.exported("t0"), c.leader().keys.Ring().First().ID()
 		r := c.rekey()
-		if r.OldKeyID != old || r.KeyID == old || r.Values != 12 { // two keys per tenant, the CA key and the request key
-			t.Errorf("rekeyed: %+v, old key %s", r, old)
-		}
+		assert.Equal(t, old, r.OldKeyID)
+		assert.NotEqual(t, old, r.KeyID)
+		assert.Equal(t, 12, r.Values, "two keys per tenant, the CA key and the request key")
 		c.wantOneKey(r.KeyID)
 		if got := c.exported("t0"); got != before {
 			t.Error("the private key changed")
@@ -150,19 +153,22 @@ func TestRekeyReportsARolloverThatJustFinished(t *testing.T) {
 		if err := r.Begin(t.Context(), c.leader().Image(), "first", ""); err != nil {
 			t.Fatal(err)
 		}
-		if p := r.Progress("second", nil); p.Roll != "first" || p.Phase != mutation.RollBegun || p.Done {
-			t.Errorf("begun: %+v", p)
-		}
+		begun := r.Progress("second", nil)
+		assert.Equal(t, "first", begun.Roll)
+		assert.Equal(t, mutation.RollBegun, begun.Phase)
+		assert.False(t, begun.Done, "Done after the first step")
 		c.switchNow(r)
 		c.all(r)
 		c.retireNow(r)
 		p := r.Progress("first", nil)
-		if p.Roll != "first" || !p.Done || p.Phase != "retired" || p.KeyID != records.ClusterKeys(c.leader().Image())[0].ID {
-			t.Errorf("at its end: %+v", p)
-		}
-		if again, err := c.leader().Rekey(t.Context(), "first", access.Local("0")); err != nil || again.KeyID != p.KeyID || !again.Done {
-			t.Errorf("asked again: %+v, %v", again, err)
-		}
+		assert.Equal(t, "first", p.Roll)
+		assert.True(t, p.Done, "Done after the last step")
+		assert.Equal(t, "retired", p.Phase)
+		assert.Equal(t, records.ClusterKeys(c.leader().Image())[0].ID, p.KeyID)
+		again, err := c.leader().Rekey(t.Context(), "first", access.Local("0"))
+		require.NoError(t, err)
+		assert.Equal(t, p.KeyID, again.KeyID, "the key that a retry reports")
+		assert.True(t, again.Done, "Done of a retry")
 	})
 }
 

@@ -2,10 +2,11 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -13,7 +14,8 @@ import (
 )
 
 // errDismissal is the error with which a member rejects a removed node.
-var errDismissal = fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0"))
+var errDismissal = fmt.Errorf("%w: %w", ErrRemoved,
+	store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0"))
 
 // stopAndRestartErrors returns the error with which a node stopped, and the error from starting it
 // again.
@@ -26,7 +28,12 @@ func (c *trio) stopAndRestartErrors(name string) (stopped, again error) {
 		return nil, nil
 	}
 	c.close(name)
-	n, err := Open(context.Background(), Config{Dir: c.dirs[name], Name: name, Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+	n, err := Open(context.Background(), Config{
+		Dir:    c.dirs[name],
+		Name:   name,
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+	})
 	if err == nil {
 		err = n.Close()
 	}
@@ -52,9 +59,9 @@ func TestRemovalReportedByTwoMembersIsFinal(t *testing.T) {
 				t.Fatal("the node stopped after a report from only one member")
 			}
 		}
-		if stopped, again := c.stopAndRestartErrors(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
-			t.Errorf("it stops with %v, and started again: %v", stopped, again)
-		}
+		stopped, again := c.stopAndRestartErrors(n.Name())
+		assert.ErrorIs(t, stopped, ErrRemoved, "the error that stops the node")
+		assert.ErrorIs(t, again, ErrRemoved, "the error of the next start")
 	})
 }
 
@@ -65,8 +72,8 @@ func TestRemovalReportedByTheOnlyPeerIsFinal(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		n, says := c.others()[0], c.leader()
 		n.membership.HandleRefusal(cluster.Member{ID: says.ID()}, errDismissal)
-		if stopped, again := c.stopAndRestartErrors(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
-			t.Errorf("it stops with %v, and started again: %v", stopped, again)
-		}
+		stopped, again := c.stopAndRestartErrors(n.Name())
+		assert.ErrorIs(t, stopped, ErrRemoved, "the error that stops the node")
+		assert.ErrorIs(t, again, ErrRemoved, "the error of the next start")
 	})
 }

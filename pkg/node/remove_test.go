@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -106,13 +108,15 @@ func TestRemoveSurvivesLeaderLossAtEveryStep(t *testing.T) {
 						}
 						break
 					}
-					if err != nil && strings.Contains(err.Error(), "transferred") && strings.Contains(err.Error(), "nothing was changed") {
-						t.Errorf("a decided removal was reported as having no effect: %v", err)
+					if err != nil && strings.Contains(err.Error(), "transferred") {
+						assert.NotContains(t, err.Error(), "nothing was changed", "a decided removal has an effect")
 					}
 					// A leader that removes itself hands over first, so either this call or
 					// the next leader's background work reaches the step.
-					if err == nil && len(dead) == 0 || err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
-						t.Fatalf("it is not killed: %v", err)
+					if err == nil {
+						require.NotEmpty(t, dead, "the removal succeeded, but no node was killed")
+					} else if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
+						t.Fatalf("the removal failed with %v, want ErrUnavailable or ErrUnknown", err)
 					}
 					if len(dead) > 0 {
 						break
@@ -125,12 +129,14 @@ func TestRemoveSurvivesLeaderLossAtEveryStep(t *testing.T) {
 				if killed != gone.Name() {
 					spare = 0 // one of them is already down
 				}
-				if r, err := c.removal(req); err != nil || r.Gone.Name != gone.Name() || r.Voters != 3 || r.CanLose != spare {
-					t.Errorf("asked again: %+v, %v; want that of 3 voters %d may be lost", r, err, spare)
-				}
-				if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), "anymore: removed by unix/0") {
-					t.Errorf("asked under another id: %v", err)
-				}
+				retried, err := c.removal(req)
+				require.NoError(t, err, "retrying the removal")
+				assert.Equal(t, gone.Name(), retried.Gone.Name)
+				assert.Equal(t, 3, retried.Voters, "Voters")
+				assert.Equal(t, spare, retried.CanLose, "CanLose")
+				_, err = c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()})
+				assert.ErrorIs(t, err, store.ErrNotFound, "a removal with another ID")
+				assert.ErrorContains(t, err, "anymore: removed by unix/0", "a removal with another ID")
 				if _, err := c.removal(RemoveRequest{Name: "n9", ID: req.ID}); !errors.Is(err, store.ErrRequestReused) {
 					t.Errorf("of another node under the same id: %v", err)
 				}
@@ -207,7 +213,10 @@ func TestConcurrentRemovalsConflict(t *testing.T) {
 			t.Fatalf("%v and %v", errs[0], errs[1])
 		}
 		for i, err := range errs {
-			if want := fmt.Sprintf("there are 2 voters; without node %q there would be 1, of which 1 responds (%s), and 1 is needed for a quorum", followers[i].Name(), leader.Name()); err != nil && !strings.Contains(err.Error(), want) {
+			want := fmt.Sprintf(
+				"there are 2 voters; without node %q there would be 1, of which 1 responds (%s), and 1 is needed for a quorum",
+				followers[i].Name(), leader.Name())
+			if err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("refused with %q, want the voter counts: %q", err, want)
 			}
 		}
@@ -236,9 +245,9 @@ func TestConcurrentRemovalsConflictAcrossAnElection(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.close(<-dead)
-		if _, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the membership has changed") {
-			t.Errorf("the second removal: %v", err)
-		}
+		_, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen})
+		assert.ErrorIs(t, err, store.ErrRefused, "the second removal")
+		assert.ErrorContains(t, err, "the membership has changed", "the second removal")
 		if _, err := c.removal(first); err != nil {
 			t.Errorf("the first one, again: %v", err)
 		}
@@ -265,12 +274,13 @@ func TestRefusedRemovalIsNotExecutedLater(t *testing.T) {
 			}
 			return nil
 		})
-		once, twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}, RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
+		once := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}
+		twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
 		stranger := RemoveRequest{Name: "n9", ID: uuid.NewString(), Again: true}
 		for _, req := range []RemoveRequest{once, twice} {
-			if _, err := c.removal(req); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed for a quorum") {
-				t.Fatalf("with one of two away: %v", err)
-			}
+			_, err := c.removal(req)
+			require.ErrorIs(t, err, store.ErrRefused, "with one of two away")
+			require.ErrorContains(t, err, "2 are needed for a quorum", "with one of two away")
 		}
 		if _, err := c.removal(stranger); !errors.Is(err, store.ErrNotFound) {
 			t.Fatalf("a stranger: %v", err)
@@ -282,9 +292,9 @@ func TestRefusedRemovalIsNotExecutedLater(t *testing.T) {
 		c.mute = nil
 		c.mu.Unlock()
 		twice.Again = false
-		if _, err := c.removal(twice); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed for a quorum") {
-			t.Errorf("the attempt that comes late: %v", err)
-		}
+		_, err := c.removal(twice)
+		assert.ErrorIs(t, err, store.ErrRefused, "the attempt that comes late")
+		assert.ErrorContains(t, err, "2 are needed for a quorum", "the attempt that comes late")
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: stranger.ID}); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("under the id of another one: %v", err)
 		}
@@ -312,13 +322,15 @@ func TestRemoveDoesNotCountAVoterThatJustDied(t *testing.T) {
 		}
 		c.close(followers[0])
 		_, err := c.removal(RemoveRequest{Name: followers[1], ID: uuid.NewString()})
-		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 responds (%s) and 1 does not (%s), and 2 are needed for a quorum", followers[1], c.leader().Name(), followers[0])
+		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 responds (%s) and 1 does not (%s), and 2 are needed for a quorum",
+			followers[1], c.leader().Name(), followers[0])
 		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("refused with %v, want %q", err, want)
 		}
-		if r, err := c.removal(RemoveRequest{Name: followers[0], ID: uuid.NewString()}); err != nil || r.Voters != 2 || r.CanLose != 0 {
-			t.Errorf("the dead one: %+v, %v", r, err)
-		}
+		removed, err := c.removal(RemoveRequest{Name: followers[0], ID: uuid.NewString()})
+		require.NoError(t, err, "removing the dead node")
+		assert.Equal(t, 2, removed.Voters, "Voters")
+		assert.Zero(t, removed.CanLose, "CanLose")
 		c.must(tenantNamed("acme"))
 	})
 }
@@ -361,18 +373,19 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	req := RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString()}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if _, err := c.leader().Remove(ctx, req, access.Local("0")); !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "it was decided that node") || !strings.Contains(err.Error(), "too few voters would remain") {
-		t.Fatalf("with one of two away: %v", err)
-	}
+	_, err := c.leader().Remove(ctx, req, access.Local("0"))
+	require.ErrorIs(t, err, store.ErrUnknown, "with one of two away")
+	require.ErrorContains(t, err, "it was decided that node", "with one of two away")
+	require.ErrorContains(t, err, "too few voters would remain", "with one of two away")
 	if !c.leader().isMember(followers[1].ID()) || c.leader().nodeCertificates()[followers[1].ID()].Revoked {
 		t.Error("the removal was partly executed")
 	}
 	// The lost voter can be removed too, but only by a caller who has seen the pending
 	// removal.
 	away := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: c.indexOfMembers()}
-	if _, err := c.removal(away); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the membership has changed") {
-		t.Errorf("by a caller who has not seen the pending removal: %v", err)
-	}
+	_, err = c.removal(away)
+	assert.ErrorIs(t, err, store.ErrRefused, "by a caller who has not seen the pending removal")
+	assert.ErrorContains(t, err, "the membership has changed", "by a caller who has not seen the pending removal")
 	away.Decided = records.Leaving(c.leader().Image()).Nodes[0].At
 	if comesBack {
 		c.mu.Lock()

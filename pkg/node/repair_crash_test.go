@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -63,8 +65,9 @@ func TestRepairSurvivesACrashAtEveryStep(t *testing.T) {
 	close(points)
 	workers.Wait()
 	t.Logf("%d calls, %d crashes tried: %d left a drifted node, %d a sound one", len(ops)-from, tried, drifted, sound)
-	if *crashOp < 0 && (drifted < 50 || sound < 20) {
-		t.Error("too few crashes: the recording does not cover the repair")
+	if *crashOp < 0 { // a full run must cover the repair
+		assert.GreaterOrEqual(t, drifted, 50, "crashes that left a drifted node")
+		assert.GreaterOrEqual(t, sound, 20, "crashes that left a repaired node")
 	}
 }
 
@@ -77,8 +80,14 @@ func (m *remains) recoverDrifted(dir string, archives [][]byte) (drifted bool, e
 		}
 	}
 	var stopped error
-	n, _, err := bootState(Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), boot: m.boot,
-		Stop: func(err error) { stopped = err }})
+	n, _, err := bootState(Config{
+		Dir:    dir,
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		boot:   m.boot,
+		Stop:   func(err error) { stopped = err },
+	})
 	if err != nil {
 		return false, fmt.Errorf("it does not start: %w", err)
 	}
@@ -156,7 +165,10 @@ func (m *remains) stillSilent(n *Node, dir string) error {
 	if _, err := n.fsm.Snapshot(); err == nil {
 		return errors.New("it takes a snapshot")
 	}
-	if a, err := publish.ReadApplied(filepath.Join(dir, "data")); err == nil && a.BootID == m.boot || err != nil && !errors.Is(err, store.ErrNotFound) {
+	a, err := publish.ReadApplied(filepath.Join(dir, "data"))
+	inUse := err == nil && a.BootID == m.boot
+	unreadable := err != nil && !errors.Is(err, store.ErrNotFound)
+	if inUse || unreadable {
 		return fmt.Errorf("readers use its files: %+v, %v", a, err)
 	}
 	return nil

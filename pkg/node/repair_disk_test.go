@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/support/crash"
@@ -52,9 +53,10 @@ func TestRepairSurvivesDiskErrors(t *testing.T) {
 		os.RemoveAll(dir)
 	}
 	t.Logf("%d calls failed, %d of them ended the node", failures, ended)
-	if failures < 20 || ended == 0 || ended > failures/2 {
-		t.Error("implausible counts: the calls do not cover a repair")
-	}
+	// Other counts would mean that the calls do not cover a repair.
+	assert.GreaterOrEqual(t, failures, 20, "failed calls")
+	assert.NotZero(t, ended, "failures that stopped the node")
+	assert.LessOrEqual(t, ended, failures/2, "failures that stopped the node")
 }
 
 // repairOn repairs a node while its nth disk call fails, and then again without
@@ -64,8 +66,15 @@ func (m *remains) repairOn(dir string, nth int, archives [][]byte) (came, ended 
 		return false, false, err
 	}
 	fails := new(faultdisk.Disk)
-	n, _, err := bootState(Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), boot: m.boot, disk: fails,
-		Stop: func(error) { ended = true }})
+	n, _, err := bootState(Config{
+		Dir:    dir,
+		Name:   "n1",
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		boot:   m.boot,
+		disk:   fails,
+		Stop:   func(error) { ended = true },
+	})
 	if err != nil {
 		return false, false, fmt.Errorf("it does not start: %w", err)
 	}

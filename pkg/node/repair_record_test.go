@@ -50,7 +50,8 @@ func recordRepair(t *testing.T) (*recording, []*crash.Op, [][]byte) {
 	}
 	r.script = sundayScript(t, other)
 	s, n := r.script, r.node
-	wrong := uint64(slices.IndexFunc(s.entries, func(e *raft.Log) bool { return e != nil && bytes.Contains(e.Data, []byte("Sunday")) }))
+	mentionsSunday := func(e *raft.Log) bool { return e != nil && bytes.Contains(e.Data, []byte("Sunday")) }
+	wrong := uint64(slices.IndexFunc(s.entries, mentionsSunday))
 	archives := make([][]byte, len(s.entries))
 	for i, img := range s.images {
 		var b bytes.Buffer

@@ -131,7 +131,8 @@ func TestRaftRestartDuringASnapshotInstallIsSafe(t *testing.T) {
 
 				c.must(tenantNamed("later"))
 				c.agree()
-				if left, err := filepath.Glob(filepath.Join(c.dirs[away], "raft", "snapshots", "*.tmp")); err != nil || len(left) > 0 {
+				pattern := filepath.Join(c.dirs[away], "raft", "snapshots", "*.tmp")
+				if left, err := filepath.Glob(pattern); err != nil || len(left) > 0 {
 					t.Errorf("it leaves %q, %v", left, err)
 				}
 				c.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -66,8 +67,10 @@ func (c *trio) upToDate(open bool) {
 		want := c.leader().Image()
 		for _, n := range c.running() {
 			img := n.Image()
-			if img.StateDigest() != want.StateDigest() || (img.OpenStage() != nil) != open || (img.StageBytes() > 0) != open {
-				return fmt.Errorf("%s at %d has digest %.8s and %d bytes staged, the leader at %d %.8s", n.Name(), img.Index, img.StateDigest(), img.StageBytes(), want.Index, want.StateDigest())
+			stageMatches := (img.OpenStage() != nil) == open && (img.StageBytes() > 0) == open
+			if img.StateDigest() != want.StateDigest() || !stageMatches {
+				return fmt.Errorf("%s at %d has digest %.8s and %d bytes staged, the leader at %d %.8s",
+					n.Name(), img.Index, img.StateDigest(), img.StageBytes(), want.Index, want.StateDigest())
 			}
 		}
 		return nil
@@ -129,13 +132,15 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 		c.emptied()
 		now := c.leader().Image()
 		expecting := func(id string, revision uint64, dry bool) error {
-			_, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &revision, DryRun: dry}, access.Local("0"))
+			req := RestoreRequest{ID: id, Expect: &revision, DryRun: dry}
+			_, err := c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 			return err
 		}
 		for _, dry := range []bool{true, false} {
-			if err := expecting("early", now.Revision()-1, dry); !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), fmt.Sprintf("at revision %d, expected %d", now.Revision(), now.Revision()-1)) {
-				t.Errorf("over an earlier revision (dry %v): %v", dry, err)
-			}
+			want := fmt.Sprintf("at revision %d, expected %d", now.Revision(), now.Revision()-1)
+			err := expecting("early", now.Revision()-1, dry)
+			assert.ErrorIs(t, err, store.ErrConflict, "over an earlier revision (dry run: %v)", dry)
+			assert.ErrorContains(t, err, want, "over an earlier revision (dry run: %v)", dry)
 		}
 		if got := c.leader().Image(); got.StateDigest() != now.StateDigest() {
 			t.Error("a rejected restore changed the state")
@@ -145,22 +150,25 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 		for _, stop := range []mutation.Kind{mutation.SysStagePut, mutation.SysStageCommit} {
 			id := "late-" + string(stop)
 			h := c.halt(soon(t), archive, RestoreRequest{ID: id, Expect: &revision}, stop, 1)
-			if stop == mutation.SysStageCommit { // writers are blocked by now, so simulate one that was already in flight
+			// Writers are blocked by now, so simulate one that was already in flight.
+			if stop == mutation.SysStageCommit {
 				c.slip("slipped")
 			} else {
 				c.must(tenantNamed("meanwhile"))
 			}
 			before := c.leader().Image().DataDigest()
 			h.on()
-			if err := <-h.over; !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), "nothing was changed") {
-				t.Errorf("changed at %s: %v, want a conflict", stop, err)
-			}
+			err := <-h.over
+			assert.ErrorIs(t, err, store.ErrConflict, "changed at %s", stop)
+			assert.ErrorContains(t, err, "nothing was changed", "changed at %s", stop)
 			if got := c.leader().Image(); got.DataDigest() != before {
 				t.Errorf("changed at %s: it was restored", stop)
 			}
 			c.upToDate(false)
 			other := revision + 1
-			if _, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &other}, access.Local("0")); !errors.Is(err, store.ErrRequestReused) {
+			req := RestoreRequest{ID: id, Expect: &other}
+			_, err = c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
+			if !errors.Is(err, store.ErrRequestReused) {
 				t.Errorf("the same request with another expectation: %v", err)
 			}
 			revision = c.leader().Image().Revision()
@@ -182,7 +190,9 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 func (c *trio) slip(slug string) {
 	c.t.Helper()
 	leader := c.leader()
-	d, err := (complete.Completer{Keys: leader.keys, Clock: leader.clock.ForCommand}).Begin(leader.Image(), leader.proposer.Now(), &mutation.Request{ID: "slip-" + slug, Op: mutation.OpTenantCreate, Name: slug}, access.Local("0").String())
+	completer := complete.Completer{Keys: leader.keys, Clock: leader.clock.ForCommand}
+	req := &mutation.Request{ID: "slip-" + slug, Op: mutation.OpTenantCreate, Name: slug}
+	d, err := completer.Begin(leader.Image(), leader.proposer.Now(), req, access.Local("0").String())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -194,7 +204,7 @@ func (c *trio) slip(slug string) {
 		return p.Command, nil
 	})
 	if s.Err != nil || s.Result.Refusal != nil {
-		c.t.Fatal(s.Err, s.Result.Refusal)
+		c.t.Fatalf("creating tenant %s: error %v, refusal %v, want neither", slug, s.Err, s.Result.Refusal)
 	}
 }
 
@@ -265,7 +275,8 @@ func TestRestoreUploadIsReplicatedState(t *testing.T) {
 			}
 			return nil
 		})
-		for _, name := range []string{away.Name(), other.Name()} { // one restarts from a snapshot that includes the stage, the other from its log
+		// One restarts from a snapshot that includes the stage, the other from its log.
+		for _, name := range []string{away.Name(), other.Name()} {
 			c.close(name)
 			c.open(name, false)
 			c.upToDate(true)
@@ -279,9 +290,10 @@ func TestRestoreUploadIsReplicatedState(t *testing.T) {
 		}
 		c.agree()
 		for _, n := range c.running() {
-			if got := n.Image(); got.DataDigest() != want || got.OpenStage() != nil || got.StageBytes() != 0 {
-				t.Errorf("%s does not hold the archive's state", n.Name())
-			}
+			got := n.Image()
+			assert.Equal(t, want, got.DataDigest(), "%s must hold the archive's state", n.Name())
+			assert.Nil(t, got.OpenStage(), "the open stage of %s", n.Name())
+			assert.Zero(t, got.StageBytes(), "bytes staged on %s", n.Name())
 		}
 	})
 }
@@ -371,9 +383,9 @@ func TestRestoreChecksDiskSpaceUpFront(t *testing.T) {
 					_, err = restoreArchive(c.leader(), archive, "r-"+name, dry)
 				}
 				want := fmt.Sprintf("node %q has too little disk space for the restore: it needs about ", name)
-				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), " MiB is free beyond the 64.0 MiB") {
-					t.Errorf("dry %v: %v, want it refused for the disk of %s", dry, err, name)
-				}
+				assert.ErrorIs(t, err, store.ErrRefused, "disk of %s (dry run: %v)", name, dry)
+				assert.ErrorContains(t, err, want, "disk of %s (dry run: %v)", name, dry)
+				assert.ErrorContains(t, err, " MiB is free beyond the 64.0 MiB", "disk of %s (dry run: %v)", name, dry)
 				if now := c.leader().Image(); now.DataDigest() != before.DataDigest() || now.OpenStage() != nil {
 					t.Errorf("something was staged though the disk of %s is full", name)
 				}

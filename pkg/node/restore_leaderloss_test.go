@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -25,7 +26,11 @@ func (c *trio) large(tenants int) {
 	c.t.Helper()
 	note, _ := json.Marshal(strings.Repeat("x", 50<<10))
 	for i := range tenants {
-		c.must(&mutation.Request{Op: mutation.OpTenantCreate, Name: fmt.Sprintf("large-%d", i), Patch: json.RawMessage(`{"settings":{"note":` + string(note) + `}}`)})
+		c.must(&mutation.Request{
+			Op:    mutation.OpTenantCreate,
+			Name:  fmt.Sprintf("large-%d", i),
+			Patch: json.RawMessage(`{"settings":{"note":` + string(note) + `}}`),
+		})
 	}
 }
 
@@ -117,7 +122,12 @@ func TestRestoreSurvivesLeaderLossAtEveryStep(t *testing.T) {
 // loseLeader restores into an empty state, and loses the leader just before it
 // proposes the given step, or after it has applied the last one. It returns the
 // caller's first result and whether the restore had taken effect.
-func (c *trio) loseLeader(archive, want string, step, steps int, how string, lose func(*trio, *Node) <-chan struct{}) string {
+func (c *trio) loseLeader(
+	archive, want string,
+	step, steps int,
+	how string,
+	lose func(*trio, *Node) <-chan struct{},
+) string {
 	t := c.t
 	c.emptied()
 	c.agree()
@@ -131,7 +141,8 @@ func (c *trio) loseLeader(archive, want string, step, steps int, how string, los
 	lost := make(chan struct{})
 	var ended <-chan struct{}
 	count := func(name string, m *mutation.Command) {
-		staged := m.Op == restore.Operation || strings.HasPrefix(m.Op, "sys.stage.") && m.Op != string(mutation.SysStageAbort)
+		stageStep := strings.HasPrefix(m.Op, "sys.stage.") && m.Op != string(mutation.SysStageAbort)
+		staged := m.Op == restore.Operation || stageStep
 		if name == leader.Name() && staged && proposed.Add(1) == int64(step) {
 			ended = lose(c, leader)
 			close(lost)
@@ -201,9 +212,11 @@ func (c *trio) loseLeader(archive, want string, step, steps int, how string, los
 	c.finish(archive, id, revision)
 	c.agree()
 	for _, n := range c.running() {
-		if img := n.Image(); img.DataDigest() != want || img.Revision() != revision+1 || img.OpenStage() != nil || img.StageBytes() != 0 {
-			t.Errorf("%s ends at revision %d (began at %d), digest %.8s (want %.8s), %d bytes staged", n.Name(), img.Revision(), revision, img.DataDigest(), want, img.StageBytes())
-		}
+		img := n.Image()
+		assert.Equal(t, want, img.DataDigest(), "digest of %s", n.Name())
+		assert.Equal(t, revision+1, img.Revision(), "revision of %s", n.Name())
+		assert.Nil(t, img.OpenStage(), "the open stage of %s", n.Name())
+		assert.Zero(t, img.StageBytes(), "bytes staged on %s", n.Name())
 	}
 	watched()
 	outcome := "not done"

@@ -1,11 +1,13 @@
 package node
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -30,7 +32,8 @@ func signing(t *testing.T, slugs ...string) *trio {
 
 func withoutKeys(t *testing.T, n *Node, archive, id string, dryRun bool) (*cluster.Restored, error) {
 	t.Helper()
-	return n.Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, DryRun: dryRun, WithoutKeys: true}, access.Local("0"))
+	req := RestoreRequest{ID: id, DryRun: dryRun, WithoutKeys: true}
+	return n.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 }
 
 // documentsBelow returns the documents below a prefix, by path.
@@ -55,9 +58,10 @@ func TestRestoreWithoutKeysKeepsTheClustersKeys(t *testing.T) {
 		acme := documentsBelow(n.Image(), "keys/acme/")
 		_, err := restoreArchive(n, archive, "whole", false)
 		var refusal *store.Error
-		if !errors.As(err, &refusal) || refusal.Code != store.CodeIntegrity || !strings.Contains(refusal.Hint, "--without-keys") || !strings.Contains(refusal.Hint, "--offline") {
-			t.Fatalf("with its keys: %v, want a refusal that names both ways", err)
-		}
+		require.ErrorAs(t, err, &refusal, "restoring the archive with its keys")
+		require.Equal(t, store.CodeIntegrity, refusal.Code)
+		require.Contains(t, refusal.Hint, "--without-keys")
+		require.Contains(t, refusal.Hint, "--offline")
 
 		dry, err := withoutKeys(t, n, archive, "first", true)
 		if err != nil {
@@ -68,7 +72,8 @@ func TestRestoreWithoutKeysKeepsTheClustersKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.Equal(dry.Changes, done.Changes) || dry.After != done.After {
-			t.Errorf("a dry run says %v and %v, the restore did %v and %v", dry.Changes, dry.After, done.Changes, done.After)
+			t.Errorf("a dry run says %v and %v, the restore did %v and %v",
+				dry.Changes, dry.After, done.Changes, done.After)
 		}
 
 		img := n.Image()
@@ -91,9 +96,9 @@ func TestRestoreWithoutKeysKeepsTheClustersKeys(t *testing.T) {
 				t.Errorf("%s has keys", slug)
 			}
 		}
-		if got := img.Counts(); got != done.After || done.NewKeys != 2 || done.Digest != img.DataDigest() {
-			t.Errorf("it says %+v with %d new keysets, digest %.8s; the state has %+v, digest %.8s", done.After, done.NewKeys, done.Digest, got, img.DataDigest())
-		}
+		assert.Equal(t, img.Counts(), done.After)
+		assert.Equal(t, 2, done.NewKeys, "NewKeys")
+		assert.Equal(t, img.DataDigest(), done.Digest)
 
 		again, err := withoutKeys(t, n, archive, "first", false)
 		if err != nil || !again.Replayed {

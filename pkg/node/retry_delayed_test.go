@@ -2,9 +2,11 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -21,7 +23,12 @@ func TestDelayedFirstAttemptGetsTheRetrysResponse(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		web := func() *mutation.Request { return clientNamed("acme", "web") }
 		renamed := func(name string) *mutation.Request {
-			return &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: json.RawMessage(`{"client_name":"` + name + `"}`)}
+			return &mutation.Request{
+				Op:     mutation.OpClientUpdate,
+				Tenant: "acme",
+				Name:   "web",
+				Patch:  json.RawMessage(`{"client_name":"` + name + `"}`),
+			}
 		}
 		gone := func() *mutation.Request {
 			return &mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "web", IgnoreNotFound: true}
@@ -39,13 +46,48 @@ func TestDelayedFirstAttemptGetsTheRetrysResponse(t *testing.T) {
 			wantErr error               // the retry's error; nil if the retry succeeds without changing anything
 			after   []*mutation.Request // changes that would let the request succeed
 		}{
-			{"create an existing client", []*mutation.Request{web()}, web(), store.ErrExists, []*mutation.Request{gone()}},
-			{"create if not exists", []*mutation.Request{web()}, unlessThere, nil, []*mutation.Request{gone()}},
-			{"create with a missing scope", nil, scoped, store.ErrInvalid, []*mutation.Request{{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"}}},
-			{"update a missing client", nil, renamed("Web"), store.ErrNotFound, []*mutation.Request{web()}},
-			{"an update that changes nothing", []*mutation.Request{web(), renamed("Web")}, renamed("Web"), nil, []*mutation.Request{renamed("Shop")}},
-			{"delete a missing client", nil, strictly, store.ErrNotFound, []*mutation.Request{web()}},
-			{"delete and ignore not found", nil, gone(), nil, []*mutation.Request{web()}},
+			{
+				fact:    "create an existing client",
+				before:  []*mutation.Request{web()},
+				request: web(),
+				wantErr: store.ErrExists,
+				after:   []*mutation.Request{gone()},
+			},
+			{
+				fact:    "create if not exists",
+				before:  []*mutation.Request{web()},
+				request: unlessThere,
+				after:   []*mutation.Request{gone()},
+			},
+			{
+				fact:    "create with a missing scope",
+				request: scoped,
+				wantErr: store.ErrInvalid,
+				after:   []*mutation.Request{{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"}},
+			},
+			{
+				fact:    "update a missing client",
+				request: renamed("Web"),
+				wantErr: store.ErrNotFound,
+				after:   []*mutation.Request{web()},
+			},
+			{
+				fact:    "an update that changes nothing",
+				before:  []*mutation.Request{web(), renamed("Web")},
+				request: renamed("Web"),
+				after:   []*mutation.Request{renamed("Shop")},
+			},
+			{
+				fact:    "delete a missing client",
+				request: strictly,
+				wantErr: store.ErrNotFound,
+				after:   []*mutation.Request{web()},
+			},
+			{
+				fact:    "delete and ignore not found",
+				request: gone(),
+				after:   []*mutation.Request{web()},
+			},
 		} {
 			c.must(gone())
 			for _, r := range tt.before {
@@ -55,20 +97,28 @@ func TestDelayedFirstAttemptGetsTheRetrysResponse(t *testing.T) {
 			again := *tt.request
 			again.Again = true
 			a, err := c.write(&again)
-			if !errors.Is(err, tt.wantErr) || err == nil && (a.Outcome != mutation.Unchanged || a.Name != "client/acme/web" || a.Replayed) {
-				t.Fatalf("%s: %+v, %v, want %v", tt.fact, a, err, tt.wantErr)
+			require.ErrorIs(t, err, tt.wantErr, "%s: the retry", tt.fact)
+			if err == nil {
+				require.Equal(t, mutation.Unchanged, a.Outcome, "%s: the retry", tt.fact)
+				require.Equal(t, "client/acme/web", a.Name, "%s: the retry", tt.fact)
+				require.False(t, a.Replayed, "%s: Replayed of the retry", tt.fact)
 			}
 			var revision uint64
 			for _, r := range tt.after {
 				revision = c.must(r).Revision
 			}
 			a, err = c.write(tt.request)
-			if !errors.Is(err, tt.wantErr) || err == nil && (a.Outcome != mutation.Unchanged || a.Name != "client/acme/web" || !a.Replayed) {
-				t.Errorf("%s, and the first attempt arrives: done: %v, %v, want %v", tt.fact, err == nil, err, tt.wantErr)
+			assert.ErrorIs(t, err, tt.wantErr, "%s: the delayed first attempt", tt.fact)
+			if err == nil {
+				assert.Equal(t, mutation.Unchanged, a.Outcome, "%s: the delayed first attempt", tt.fact)
+				assert.Equal(t, "client/acme/web", a.Name, "%s: the delayed first attempt", tt.fact)
+				assert.True(t, a.Replayed, "%s: Replayed of the delayed first attempt", tt.fact)
 			}
-			if is := c.must(gone()); is.Outcome == mutation.Deleted && is.Revision != revision+1 || is.Outcome != mutation.Deleted && is.Revision != revision {
-				t.Errorf("%s: then the state was changed at %d, before that at %d", tt.fact, is.Revision, revision)
+			cleanup, wantRevision := c.must(gone()), revision
+			if cleanup.Outcome == mutation.Deleted {
+				wantRevision++
 			}
+			assert.Equal(t, wantRevision, cleanup.Revision, "%s: the delayed attempt must change nothing", tt.fact)
 		}
 	})
 }

@@ -24,7 +24,13 @@ func TestConcurrentRetriesGetTheSameResponse(t *testing.T) {
 		c.must(clientNamed("acme", "web"))
 		for i := range 10 { // a duplicate rotation would fail, because two secrets are already valid
 			rotate := func() *mutation.Request {
-				return &mutation.Request{ID: fmt.Sprintf("rotate-%d", i), Seed: []byte(strings.Repeat("s", 32)), Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web"}
+				return &mutation.Request{
+					ID:     fmt.Sprintf("rotate-%d", i),
+					Seed:   []byte(strings.Repeat("s", 32)),
+					Op:     mutation.OpClientSecretRotate,
+					Tenant: "acme",
+					Name:   "web",
+				}
 			}
 			var twins sync.WaitGroup
 			secrets := make(chan string, 4)
@@ -60,7 +66,8 @@ func TestUndecodableCommandIsNotProposed(t *testing.T) {
 		defer cancel()
 		req := tenantNamed("acme")
 		req.ID = "x"
-		if _, err := c.leader().Write(ctx, req, access.Actor{Role: access.Admin, Name: strings.Repeat("a", 300)}); !errors.Is(err, store.ErrInvalid) {
+		longName := access.Actor{Role: access.Admin, Name: strings.Repeat("a", 300)}
+		if _, err := c.leader().Write(ctx, req, longName); !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("an actor of 300 bytes: %v, want invalid", err)
 		}
 		c.must(tenantNamed("acme"))
@@ -81,7 +88,8 @@ func TestTimedOutRestoreLeavesNoPartialUpload(t *testing.T) {
 	unfinished := 0
 	for d := 2 * time.Millisecond; unfinished < 40 && d < patience; d += d / 8 {
 		ctx, cancel := context.WithTimeout(context.Background(), d)
-		_, err := c.leader().Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: fmt.Sprintf("restore-%d", unfinished)}, access.Local("0"))
+		req := RestoreRequest{ID: fmt.Sprintf("restore-%d", unfinished)}
+		_, err := c.leader().Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
 		cancel()
 		if err == nil {
 			break
@@ -122,7 +130,8 @@ func TestRestoreRejectsALateRetry(t *testing.T) {
 		c.must(tenantNamed("newer"))
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		_, err := c.leader().Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (25 * time.Minute).Microseconds()}, access.Local("0"))
+		req := RestoreRequest{ID: "r", AgeUS: (25 * time.Minute).Microseconds()}
+		_, err := c.leader().Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
 		if !errors.Is(err, store.ErrRequestReused) {
 			t.Errorf("got %v, want it refused", err)
 		}
@@ -146,7 +155,8 @@ func TestRestoreMayOutlastTheDeduplicationWindow(t *testing.T) {
 		if err := <-h.over; err != nil {
 			t.Fatal(err)
 		}
-		r, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (26 * time.Minute).Microseconds()}, access.Local("0"))
+		req := RestoreRequest{ID: "r", AgeUS: (26 * time.Minute).Microseconds()}
+		r, err := c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 		if err != nil || !r.Replayed {
 			t.Errorf("the same request again: %+v, %v", r, err)
 		}

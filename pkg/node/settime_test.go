@@ -27,9 +27,19 @@ func TestRepairSetsBackAClusterTimeThatIsAhead(t *testing.T) {
 		c.clock.Store(int64(ahead))
 		c.must(tenantNamed("acme"))
 		c.must(&mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
-		c.must(&mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "api", Patch: []byte(`{"grant_types": ["client_credentials"], "scopes": ["orders"]}`)})
+		c.must(&mutation.Request{
+			Op:     mutation.OpClientCreate,
+			Tenant: "acme",
+			Name:   "api",
+			Patch:  []byte(`{"grant_types": ["client_credentials"], "scopes": ["orders"]}`),
+		})
 		rotate := func(age time.Duration) (*mutation.Answer, error) {
-			return c.write(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme"})
+			return c.write(&mutation.Request{
+				ID:     "rotate",
+				AgeUS:  age.Microseconds(),
+				Op:     mutation.OpKeyRotate,
+				Tenant: "acme",
+			})
 		}
 		first, err := rotate(0)
 		if err != nil {
@@ -41,7 +51,14 @@ func TestRepairSetsBackAClusterTimeThatIsAhead(t *testing.T) {
 		}
 
 		// 2. A token created now expires on time.
-		made, err := n.CreateToken(t.Context(), cluster.TokenRequest{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Role: "reader", Name: "ana", TTL: store.Duration(time.Hour)}, access.Local("0"))
+		tokenRequest := cluster.TokenRequest{
+			ID:   "00112233445566ff",
+			Hash: strings.Repeat("ab", 32),
+			Role: "reader",
+			Name: "ana",
+			TTL:  store.Duration(time.Hour),
+		}
+		made, err := n.CreateToken(t.Context(), tokenRequest, access.Local("0"))
 		if err != nil {
 			t.Fatal(err)
 		}

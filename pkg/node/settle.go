@@ -34,9 +34,11 @@ func (n *Node) checkSettled() error {
 	case n.settled.Load():
 		return nil
 	case n.newcomer:
-		return store.Errorf(store.CodeUnavailable, "node %s is joining the cluster, and has not caught up yet", n.self.Name)
+		return store.Errorf(store.CodeUnavailable, "node %s is joining the cluster, and has not caught up yet",
+			n.self.Name)
 	}
-	return store.Errorf(store.CodeUnavailable, "node %s must contact a leader first: it cannot verify that it has reapplied all the changes that it had before its restart", n.self.Name)
+	return store.Errorf(store.CodeUnavailable, "node %s must contact a leader first: it cannot verify that it has reapplied all the changes that it had before its restart",
+		n.self.Name)
 }
 
 // noteApplied records that the state includes a Raft configuration.

@@ -7,11 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -63,7 +63,12 @@ func (l lostEnrollment) Enrol(ctx context.Context, req cluster.EnrolRequest) (*c
 func (c *trio) abandonJoin(name string) {
 	c.t.Helper()
 	c.dirs[name] = filepath.Join(filepath.Dir(c.dirs["n1"]), name)
-	_, err := Open(c.t.Context(), Config{Dir: c.dirs[name], Name: name, Listen: c.listen(name), Join: lostEnrollment{c}})
+	_, err := Open(c.t.Context(), Config{
+		Dir:    c.dirs[name],
+		Name:   name,
+		Listen: c.listen(name),
+		Join:   lostEnrollment{c},
+	})
 	if !errors.Is(err, errLostResponse) {
 		c.t.Fatalf("Open = %v, want %v", err, errLostResponse)
 	}
@@ -103,7 +108,12 @@ func TestJoinSurvivesARekeyDuringItsEnrollment(t *testing.T) {
 		}
 
 		// Version 1.2.0 recorded such a state as served, and then refused to start with it.
-		err := n.committed.Write(publish.Committed{Index: old.Index, Term: old.Term, Digest: old.StateDigest(), ClusterID: n.ClusterID()})
+		err := n.committed.Write(publish.Committed{
+			Index:     old.Index,
+			Term:      old.Term,
+			Digest:    old.StateDigest(),
+			ClusterID: n.ClusterID(),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,9 +161,8 @@ func wantForeign(t *testing.T, n *Node, file string) {
 	case <-time.After(patience):
 		t.Fatalf("the node runs with a foreign %s", file)
 	}
-	if want := file + " belongs to another cluster"; ExitCode(n.failure) != 11 || !strings.Contains(n.failure.Error(), want) {
-		t.Errorf("the node stops with %v, want exit code 11 and %q", n.failure, want)
-	}
+	assert.Equal(t, 11, ExitCode(n.failure), "exit code of %v", n.failure)
+	assert.ErrorContains(t, n.failure, file+" belongs to another cluster")
 	if n.Readable() == nil {
 		t.Error("the node has served its state")
 	}
@@ -183,7 +192,11 @@ func TestLostCommitMarkerDoesNotHideAForeignLog(t *testing.T) {
 		c := keyed(t)
 		c.close("n3")
 		log := filepath.Join(c.dirs["n3"], "raft")
-		err := errors.Join(os.RemoveAll(log), files.CopyDir(filepath.Join(other.dirs["other"], "raft"), log), os.Remove(filepath.Join(log, "committed")))
+		err := errors.Join(
+			os.RemoveAll(log),
+			files.CopyDir(filepath.Join(other.dirs["other"], "raft"), log),
+			os.Remove(filepath.Join(log, "committed")),
+		)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,11 @@ func TestSlowDiskWarning(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			timer := syncTimer{electionTimeout: tt.timeout, log: slog.New(slog.NewTextHandler(&log, nil)), noteSync: func(time.Duration) {}}
+			timer := syncTimer{
+				electionTimeout: tt.timeout,
+				log:             slog.New(slog.NewTextHandler(&log, nil)),
+				noteSync:        func(time.Duration) {},
+			}
 			for period := 1; period <= 2; period++ {
 				for _, d := range append(tt.writes, 0) {
 					if err := timer.measure(tt.syncs, func() error { time.Sleep(d); return nil }); err != nil {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -90,11 +92,16 @@ func TestDamagedSnapshotWithoutLogFailsWithAHint(t *testing.T) {
 		}
 		c.close("n1")
 		damageSnapshots(t, c.dirs["n1"], "state.bin")
-		_, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
+		_, err := Open(context.Background(), Config{
+			Dir:    c.dirs["n1"],
+			Listen: "127.0.0.1:0",
+			Log:    slog.New(slog.DiscardHandler),
+			Stop:   func(error) {},
+		})
 		var refusal *store.Error
-		if !errors.As(err, &refusal) || refusal.Code != store.CodeIntegrity || refusal.Hint == "" {
-			t.Fatalf("err = %v, want one of %s that says what to do", err, store.CodeIntegrity)
-		}
+		require.ErrorAs(t, err, &refusal)
+		require.Equal(t, store.CodeIntegrity, refusal.Code, "code of %v", err)
+		require.NotEmpty(t, refusal.Hint, "hint of %v", err)
 	})
 }
 
@@ -119,7 +126,12 @@ func TestSetAsideSnapshotIsRetriedAtStart(t *testing.T) {
 
 		damageSnapshots(t, c.dirs["n1"], "state.bin")
 		for range 2 {
-			_, err = Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
+			_, err = Open(context.Background(), Config{
+				Dir:    c.dirs["n1"],
+				Listen: "127.0.0.1:0",
+				Log:    slog.New(slog.DiscardHandler),
+				Stop:   func(error) {},
+			})
 			if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "is damaged") {
 				t.Fatalf("%v, want the snapshot that is damaged", err)
 			}

@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -156,9 +159,9 @@ func TestDeletedSnapshotsAreNotReplacedByADriftedState(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		faults := n.Check(ctx, true).Faults
-		if len(faults) != 2 || faults[1].Path != "raft/snapshots" || faults[1].Repaired {
-			t.Errorf("found %+v", faults)
-		}
+		require.Len(t, faults, 2)
+		assert.Equal(t, "raft/snapshots", faults[1].Path)
+		assert.False(t, faults[1].Repaired, "Repaired")
 		if digests := snapshotsOf(t, n); len(digests) != 0 {
 			t.Errorf("the drifted state is in the snapshots %q", digests)
 		}

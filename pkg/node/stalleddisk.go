@@ -33,7 +33,8 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if stands < n.cfg.standstill || !n.Leads() || time.Now().Before(next) || !n.othersCanElect() {
 			continue
 		}
-		n.cfg.Log.Error("the log's disk is not responding; letting another voter take over leadership", "for", stands.Round(time.Second))
+		n.cfg.Log.Error("the log's disk is not responding; letting another voter take over leadership",
+			"for", stands.Round(time.Second))
 		silent := n.cfg.standBackTime()
 		next = time.Now().Add(silent + standBackPause)
 		n.raftInstance.Load().transport.StandBack(silent)

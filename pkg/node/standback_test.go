@@ -39,8 +39,10 @@ func TestLeaderWithAHungDiskIsReplaced(t *testing.T) {
 		return nil
 	})
 	c.must(tenantNamed("later"))
-	if err := <-answered; err != nil && !errors.Is(err, store.ErrUnknown) && !errors.Is(err, store.ErrUnavailable) {
-		t.Errorf("the change that waited for the disk: %v", err)
+	err := <-answered
+	retryable := errors.Is(err, store.ErrUnknown) || errors.Is(err, store.ErrUnavailable)
+	if err != nil && !retryable {
+		t.Errorf("the change that waited for the disk: %v, want success, ErrUnknown or ErrUnavailable", err)
 	}
 
 	disk.heal()
@@ -58,7 +60,8 @@ func TestHeartbeatPauseOutlastsAnElection(t *testing.T) {
 	} {
 		cfg := Config{Name: "n1", HeartbeatTimeout: tt.heartbeat, ElectionTimeout: tt.election}.withDefaults()
 		if got := cfg.standBackTime(); got != tt.want {
-			t.Errorf("with timeouts of %s and %s it is silent for %s, want %s", cfg.HeartbeatTimeout, cfg.ElectionTimeout, got, tt.want)
+			t.Errorf("with timeouts of %s and %s it is silent for %s, want %s",
+				cfg.HeartbeatTimeout, cfg.ElectionTimeout, got, tt.want)
 		}
 	}
 }

@@ -202,15 +202,23 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	host{n}.Go(n.keepFresh)
 	host{n}.Go(n.replaceDeletedSnapshots)
 	host{n}.Go(n.handover.WatchTransfers)
-	host{n}.Go(leadership.Reporter{Self: n.self.NodeID, Leader: n.Leader, NameOf: n.NameOf, Term: host{n}.Term, Log: cfg.Log}.Run)
+	reporter := leadership.Reporter{
+		Self:   n.self.NodeID,
+		Leader: n.Leader,
+		NameOf: n.NameOf,
+		Term:   host{n}.Term,
+		Log:    cfg.Log,
+	}
+	host{n}.Go(reporter.Run)
 	n.done.Go(func() { n.ownCertificate.CloseRevoked(n.alive) })
 	host{n}.Go(raftlog.Limit{
 		Store:    n.logs,
 		Kept:     cfg.keptLog,
 		Snapshot: n.snapshotNow,
 		Due:      n.fsm.SnapshotDue,
-		Paused:   func() bool { return n.Image().OpenStage() != nil }, // a snapshot taken now would include the staged documents
-		Log:      cfg.Log,
+		// A snapshot taken now would include the staged documents.
+		Paused: func() bool { return n.Image().OpenStage() != nil },
+		Log:    cfg.Log,
 	}.Run)
 	n.done.Go(func() { n.ownCertificate.KeepValid(n.alive, n.issuer.RenewOwn) })
 	host{n}.Go(n.keys.Watch)
@@ -263,9 +271,11 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
+	// With fewer entries, a slow follower could need one snapshot after another.
+	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects an election timeout below the heartbeat timeout
+	// Raft rejects an election timeout below the heartbeat timeout.
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout))
 	c.standstill = cmp.Or(c.standstill, standstillPatience)
 	c.behind = cmp.Or(c.behind, members.DefaultLagPatience)
 	c.CertTTL = cmp.Or(c.CertTTL, founding.DefaultCertTTL)
@@ -286,7 +296,8 @@ func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, erro
 		return nil, err
 	}
 	if recovered != nil {
-		n.cfg.Log.Warn("finished an interrupted recovery", "cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
+		n.cfg.Log.Warn("finished an interrupted recovery",
+			"cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
 	}
 
 	if err := n.checkStopMarkers(); err != nil {
@@ -310,7 +321,8 @@ func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, erro
 	if err := members.CheckNotGone(n.dir, id); err != nil {
 		return nil, err
 	}
-	if id != nil && id.Phase != nodedir.PhaseFounding { // a crash right after initialization may have left founding.json behind
+	// A crash right after initialization may have left founding.json behind.
+	if id != nil && id.Phase != nodedir.PhaseFounding {
 		if err := disk.Remove(n.cfg.disk, n.dir.File(founding.File)); err != nil {
 			return nil, err
 		}
@@ -339,7 +351,8 @@ func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, erro
 	var birth *founding.Record
 	switch {
 	case id == nil && n.cfg.Join == nil && n.cfg.NonVoter:
-		return nil, store.Errorf(store.CodeInvalid, "a non-voter cannot create a cluster").WithHint("use --join to join an existing cluster")
+		return nil, store.Errorf(store.CodeInvalid, "a non-voter cannot create a cluster").
+			WithHint("use --join to join an existing cluster")
 	case id == nil && n.cfg.Join == nil:
 		n.port, err = port.Open(n.network(), n.cfg.Listen) // do not create a cluster if the port is unavailable
 		if err != nil {
@@ -360,11 +373,13 @@ func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, erro
 			return nil, err
 		}
 	case n.cfg.Join != nil && id.Phase != nodedir.PhaseJoining:
-		n.cfg.Log.Info("this data directory already belongs to a cluster: --token-file is ignored, and --join is used only to find other members", "cluster", id.ClusterID, "node", id.NodeID)
+		n.cfg.Log.Info("this data directory already belongs to a cluster: --token-file is ignored, and --join is used only to find other members",
+			"cluster", id.ClusterID, "node", id.NodeID)
 	}
 
 	if id.Phase == nodedir.PhaseJoining && n.cfg.Join == nil {
-		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining", id.ClusterID)
+		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining",
+			id.ClusterID)
 	}
 	if id.Phase == nodedir.PhaseFounding && birth == nil {
 		birth = new(founding.Record)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -34,16 +36,22 @@ const moveAside = "move the contents of its data directory aside"
 func refuses(t *testing.T, dir, file, hint string) {
 	t.Helper()
 	stopped := 0
-	n, err := Open(context.Background(), Config{Dir: dir, Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) { stopped++ }})
+	n, err := Open(context.Background(), Config{
+		Dir:    dir,
+		Listen: "127.0.0.1:0",
+		Log:    slog.New(slog.DiscardHandler),
+		Stop:   func(error) { stopped++ },
+	})
 	if err == nil {
 		n.Close()
 		t.Fatalf("a node starts on damage to %s", file)
 	}
 	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeIntegrity || ExitCode(err) != 11 || !strings.Contains(e.Message, filepath.Join(dir, file)) {
-		t.Errorf("err = %v, want one of %s that names %s", err, store.CodeIntegrity, file)
-	} else if !strings.Contains(e.Hint, hint) {
-		t.Errorf("hint %q, want one with %q", e.Hint, hint)
+	if assert.ErrorAs(t, err, &e, "damage to %s", file) {
+		assert.Equal(t, store.CodeIntegrity, e.Code, "code of %v", err)
+		assert.Equal(t, 11, ExitCode(err), "exit code of %v", err)
+		assert.Contains(t, e.Message, filepath.Join(dir, file))
+		assert.Contains(t, e.Hint, hint, "damage to %s", file)
 	}
 	if stopped > 0 {
 		t.Errorf("Stop was called %d times by a node that did not start", stopped)
@@ -86,7 +94,7 @@ func copyDir(t *testing.T, dir string) string {
 func copyTo(t *testing.T, to, dir string) {
 	t.Helper()
 	if out, err := exec.Command("cp", "-a", dir, to).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("copying %s: %v: %s", dir, err, out)
 	}
 }
 
@@ -102,6 +110,7 @@ func TestStartNamesMissingOrDamagedFiles(t *testing.T) {
 	write := func(name, text string) func(string) error {
 		return func(d string) error { return os.WriteFile(filepath.Join(d, name), []byte(text), 0o600) }
 	}
+	garbage := strings.Repeat("x", 1024)
 	for _, c := range []struct {
 		fact       string
 		damage     func(dir string) error
@@ -112,8 +121,8 @@ func TestStartNamesMissingOrDamagedFiles(t *testing.T) {
 		{"a log cut in half", cut("raft/raft.db", 16<<10), "raft/raft.db", moveAside},
 		{"another file in its place", write("raft/raft.db", "hello"), "raft/raft.db", moveAside},
 		{"no snapshot for a compacted log", remove("raft/snapshots"), "raft/raft.db", moveAside},
-		{"both records in committed damaged", write("raft/committed", strings.Repeat("x", 1024)), "raft/committed", moveAside},
-		{"both records in tail damaged", write("raft/tail", strings.Repeat("x", 1024)), "raft/tail", moveAside},
+		{"both records in committed damaged", write("raft/committed", garbage), "raft/committed", moveAside},
+		{"both records in tail damaged", write("raft/tail", garbage), "raft/tail", moveAside},
 		{"no node.json", remove("node.json"), "node.json", moveAside},
 		{"an empty node.json", cut("node.json", 0), "node.json", moveAside},
 		{"no cluster key", remove("cluster.key"), "cluster.key", moveAside},
@@ -167,7 +176,8 @@ func wantSettled(t *testing.T, dir string, shown *store.Image) {
 	}
 	c.until("it can be read", n.Readable)
 	if img := n.Image(); img.Index < shown.Index || img.DataDigest() != shown.DataDigest() {
-		t.Errorf("index %d, digest %.8s; it has shown %d, %.8s", img.Index, img.DataDigest(), shown.Index, shown.DataDigest())
+		t.Errorf("index %d, digest %.8s; it has shown %d, %.8s",
+			img.Index, img.DataDigest(), shown.Index, shown.DataDigest())
 	}
 	c.agree()
 }
@@ -293,7 +303,8 @@ func TestStartRejectsAnotherClustersKey(t *testing.T) {
 	one, _ := aloneNode(t)
 	other, _ := aloneNode(t)
 	dir := copyDir(t, one)
-	if err := os.WriteFile(filepath.Join(dir, "cluster.key"), files.Read(t, filepath.Join(other, "cluster.key")), 0o600); err != nil {
+	otherKey := files.Read(t, filepath.Join(other, "cluster.key"))
+	if err := os.WriteFile(filepath.Join(dir, "cluster.key"), otherKey, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	refuses(t, dir, "cluster.key", aloneHint)
@@ -358,9 +369,10 @@ func TestLogDamageStopsARunningNode(t *testing.T) {
 	})
 	err := c.stops["n1"][0]
 	var e *store.Error
-	if ExitCode(err) != 11 || !errors.As(err, &e) || !strings.Contains(e.Message, "raft.db") || !strings.Contains(e.Hint, aloneHint) {
-		t.Errorf("stopped with %v (hint %q), want exit 11, raft.db and a hint", err, e.Hint)
-	}
+	assert.Equal(t, 11, ExitCode(err), "exit code of %v", err)
+	require.ErrorAs(t, err, &e)
+	assert.Contains(t, e.Message, "raft.db")
+	assert.Contains(t, e.Hint, aloneHint)
 }
 
 // The log also holds the node's votes, so it is required even if the snapshot has the
@@ -374,7 +386,8 @@ func TestStartRejectsASnapshotWithoutALog(t *testing.T) {
 	}
 	c.close("n1")
 	dir := c.dirs["n1"]
-	if err := errors.Join(os.Remove(filepath.Join(dir, "raft/raft.db")), os.Remove(filepath.Join(dir, "raft/tail"))); err != nil {
+	err := errors.Join(os.Remove(filepath.Join(dir, "raft/raft.db")), os.Remove(filepath.Join(dir, "raft/tail")))
+	if err != nil {
 		t.Fatal(err)
 	}
 	refuses(t, dir, "raft/raft.db", moveAside)

@@ -68,7 +68,8 @@ func (n *Node) openState() error {
 
 	var shown publish.Committed
 	var known bool
-	n.committed, shown, known, err = publish.OpenCommitted(n.cfg.disk, filepath.Join(raftDir, "committed"), n.self.ClusterID)
+	committedPath := filepath.Join(raftDir, "committed")
+	n.committed, shown, known, err = publish.OpenCommitted(n.cfg.disk, committedPath, n.self.ClusterID)
 	if err != nil {
 		if errors.Is(err, store.ErrIntegrity) {
 			return err
@@ -85,8 +86,21 @@ func (n *Node) openState() error {
 	}
 
 	loaded := time.Now()
-	n.filesLocation, err = diskspace.ChooseFilesDir(diskspace.FilesOptions{DataDir: n.cfg.Dir, Wanted: n.cfg.FilesDir, Group: n.cfg.Group, Budget: n.disk, Space: n.cfg.space},
-		publish.Config{ClusterID: n.self.ClusterID, Log: n.cfg.Log, BootID: n.cfg.boot, Disk: n.cfg.disk, Owned: true}, img)
+	filesOptions := diskspace.FilesOptions{
+		DataDir: n.cfg.Dir,
+		Wanted:  n.cfg.FilesDir,
+		Group:   n.cfg.Group,
+		Budget:  n.disk,
+		Space:   n.cfg.space,
+	}
+	publishConfig := publish.Config{
+		ClusterID: n.self.ClusterID,
+		Log:       n.cfg.Log,
+		BootID:    n.cfg.boot,
+		Disk:      n.cfg.disk,
+		Owned:     true,
+	}
+	n.filesLocation, err = diskspace.ChooseFilesDir(filesOptions, publishConfig, img)
 	if err != nil {
 		return err
 	}
@@ -94,11 +108,27 @@ func (n *Node) openState() error {
 	if err != nil {
 		return diskspace.ExplainGroup(err, n.cfg.Group)
 	}
-	n.fresh = freshness.NewWriter(freshness.Config{Dir: n.filesLocation.Config.Dir, Group: n.filesLocation.Config.Group, BootID: n.cfg.boot, Log: n.cfg.Log})
+	n.fresh = freshness.NewWriter(freshness.Config{
+		Dir:    n.filesLocation.Config.Dir,
+		Group:  n.filesLocation.Config.Group,
+		BootID: n.cfg.boot,
+		Log:    n.cfg.Log,
+	})
 	if why := n.Sound(); why != nil {
 		n.files.Withdraw(why.Message)
 	}
-	n.fsm = fsm.New(fsm.Config{Image: img, ClusterID: func() string { return n.self.ClusterID }, Commit: n.recordCommitted, Files: n.files, Hold: n.allowSnapshot, Trust: n.ownCertificate.TrustChanged, Stop: n.fail, Replayed: n.cfg.replayed, Changed: n.recordChanges, Observe: n.images.notify})
+	n.fsm = fsm.New(fsm.Config{
+		Image:     img,
+		ClusterID: func() string { return n.self.ClusterID },
+		Commit:    n.recordCommitted,
+		Files:     n.files,
+		Hold:      n.allowSnapshot,
+		Trust:     n.ownCertificate.TrustChanged,
+		Stop:      n.fail,
+		Replayed:  n.cfg.replayed,
+		Changed:   n.recordChanges,
+		Observe:   n.images.notify,
+	})
 	n.divergence.Attach(n.stores())
 	if err := n.findLogEnd(img, aside); err != nil {
 		return err
@@ -149,7 +179,8 @@ func (n *Node) checkLostLog() error {
 	}
 
 	had := n.self.Phase == nodedir.PhaseMember
-	for _, name := range []string{"committed", "tail"} { // these files are created after the log, so they prove that it existed
+	// These files are created after the log, so they prove that it existed.
+	for _, name := range []string{"committed", "tail"} {
 		_, err := os.Lstat(n.dir.File("raft", name))
 		had = had || err == nil
 	}
@@ -167,7 +198,8 @@ func (n *Node) findLogEnd(img *store.Image, aside []string) error {
 	}
 	if last == 0 {
 		if len(aside) > 0 { // the snapshot may have been the only copy of the state
-			return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged and the log is empty: the snapshot's data is lost", aside[0])
+			return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged and the log is empty: the snapshot's data is lost",
+				aside[0])
 		}
 		return nil
 	}
@@ -182,7 +214,8 @@ func (n *Node) findLogEnd(img *store.Image, aside []string) error {
 	case first <= img.Index+1:
 		return nil
 	case len(aside) > 0:
-		return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged, and the log begins at entry %d: the earlier entries are lost", aside[0], first)
+		return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged, and the log begins at entry %d: the earlier entries are lost",
+			aside[0], first)
 	}
 
 	return store.Errorf(store.CodeIntegrity, "%s begins at entry %d, and no snapshot in %s reaches that far: the earlier entries are lost",
@@ -193,7 +226,8 @@ func (n *Node) findLogEnd(img *store.Image, aside []string) error {
 // committed.
 func (n *Node) replay(shown publish.Committed) error {
 	if n.lastEntryAtStart.index < shown.Index {
-		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has already served entry %d: the log was truncated or replaced", n.logs.Path(), n.lastEntryAtStart.index, shown.Index)
+		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has already served entry %d: the log was truncated or replaced",
+			n.logs.Path(), n.lastEntryAtStart.index, shown.Index)
 	}
 
 	var term uint64
@@ -221,7 +255,8 @@ func (n *Node) replay(shown publish.Committed) error {
 	switch {
 	case term == shown.Term && img.StateDigest() == shown.Digest:
 	case term == shown.Term && n.Drifted() != nil: // expected, because the state was known to have diverged
-		n.cfg.Log.Warn("replaying the log produced a different state than before the restart; this is expected, because the earlier state differed from the majority", "index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
+		n.cfg.Log.Warn("replaying the log produced a different state than before the restart; this is expected, because the earlier state differed from the majority",
+			"index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
 	default:
 		return store.Errorf(store.CodeIntegrity, "replaying %s to entry %d produces a different state than this node had before: got digest %.12s (term %d), expected digest %.12s (term %d)",
 			n.logs.Path(), shown.Index, img.StateDigest(), term, shown.Digest, shown.Term)

@@ -23,7 +23,8 @@ type stopRecord struct {
 func (n *Node) saveStopMarker(file string, marker stopRecord) {
 	marker.DetectedAt = store.TimeOf(n.cfg.Now())
 	if err := n.dir.SaveRecord(file, marker); err != nil {
-		n.cfg.Log.Error("cannot record that this node must stay stopped; keep it from restarting", "file", file, "error", err)
+		n.cfg.Log.Error("cannot record that this node must stay stopped; keep it from restarting",
+			"file", file, "error", err)
 	}
 }
 
@@ -33,8 +34,14 @@ func (n *Node) checkStopMarkers() error {
 		file    string
 		refusal error
 	}{
-		{nodedir.AheadFile, n.aheadError("this node stays stopped, because its leader lacked log entries that it has applied")},
-		{nodedir.CopyFile, n.copyError("it stays stopped, because an earlier start found the original running")},
+		{
+			file:    nodedir.AheadFile,
+			refusal: n.aheadError("this node stays stopped, because its leader lacked log entries that it has applied"),
+		},
+		{
+			file:    nodedir.CopyFile,
+			refusal: n.copyError("it stays stopped, because an earlier start found the original running"),
+		},
 	} {
 		_, err := os.Lstat(n.dir.File(marker.file))
 		if err == nil {

@@ -73,7 +73,8 @@ func TestTransferSkipsAVoterWithAHungDisk(t *testing.T) {
 		if err := refused(); err != nil {
 			return err
 		}
-		if err := leader.handover.HandTo(cluster.Member{ID: hung.ID(), Address: hung.Address()}); !errors.Is(err, leadership.ErrNoEntries) {
+		err := leader.handover.HandTo(cluster.Member{ID: hung.ID(), Address: hung.Address()})
+		if !errors.Is(err, leadership.ErrNoEntries) {
 			return fmt.Errorf("without a look at it before: %v", err)
 		}
 		return refused() // the reason would differ if the voter had been asked and had declined

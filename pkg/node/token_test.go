@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -23,7 +25,15 @@ func (c *trio) makeToken(role access.Role, name, tenant string) pki.Token {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	a, err := c.leader().CreateToken(c.soon(), cluster.TokenRequest{ID: t.ID, Hash: t.Hash(), Role: string(role), Name: name, Tenant: tenant, TTL: store.Duration(time.Hour)}, access.Local("0"))
+	req := cluster.TokenRequest{
+		ID:     t.ID,
+		Hash:   t.Hash(),
+		Role:   string(role),
+		Name:   name,
+		Tenant: tenant,
+		TTL:    store.Duration(time.Hour),
+	}
+	a, err := c.leader().CreateToken(c.soon(), req, access.Local("0"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -46,7 +56,14 @@ func show(t *testing.T, token pki.Token, nodeID, name string) cluster.EnrolReque
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster.EnrolRequest{NodeID: nodeID, Name: name, CSR: csr, Voter: nodeID != "", Token: token.ID, Secret: token.Secret[:]}
+	return cluster.EnrolRequest{
+		NodeID: nodeID,
+		Name:   name,
+		CSR:    csr,
+		Voter:  nodeID != "",
+		Token:  token.ID,
+		Secret: token.Secret[:],
+	}
 }
 
 func (c *trio) use(req cluster.EnrolRequest) (*cluster.Enrolment, error) {
@@ -84,8 +101,8 @@ func TestTokenSecretIsNeverStored(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || files < 5 || len(hashes) != 2 {
-			t.Errorf("%d files, %v; the hashes of %d tokens are there, want 2", files, err, len(hashes))
-		}
+		assert.NoError(t, err)
+		assert.GreaterOrEqual(t, files, 5, "files searched")
+		assert.Len(t, hashes, 2, "token hashes found")
 	})
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
@@ -55,9 +58,12 @@ func TestTransferGoesToTheNamedVoter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !moved.Changed || moved.From != was.Name() || moved.Leader != to.Name() || moved.Term <= term || was.Image().Term != moved.Term || was.Image().Index < moved.Index {
-			t.Errorf("got %+v, term %d before, %d now", moved, term, was.Image().Term)
-		}
+		assert.True(t, moved.Changed, "Changed")
+		assert.Equal(t, was.Name(), moved.From)
+		assert.Equal(t, to.Name(), moved.Leader)
+		assert.Greater(t, moved.Term, term, "Term")
+		assert.Equal(t, moved.Term, was.Image().Term, "the former leader's term")
+		assert.GreaterOrEqual(t, was.Image().Index, moved.Index, "the former leader's index")
 		if got := c.leader(); got != to {
 			t.Errorf("%s leads", got.Name())
 		}
@@ -69,17 +75,21 @@ func TestTransferGoesToTheNamedVoter(t *testing.T) {
 			"a retry, to the new leader":           {From: was.Name(), Name: to.Name()},
 		} {
 			again, err := c.transfer(req)
-			if changed := req.From != ""; err != nil || again.Changed != changed || again.Leader != to.Name() || again.Term != moved.Term {
-				t.Errorf("%s: %+v, %v", what, again, err)
+			if !assert.NoError(t, err, what) {
+				continue
 			}
+			assert.Equal(t, req.From != "", again.Changed, "%s: Changed", what)
+			assert.Equal(t, to.Name(), again.Leader, what)
+			assert.Equal(t, moved.Term, again.Term, "%s: Term", what)
 		}
 		third := c.others()[0]
 		if third == was {
 			third = c.others()[1]
 		}
-		if _, err := c.transfer(cluster.TransferRequest{From: was.Name(), Name: third.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), fmt.Sprintf("node %q has replaced node %q as the leader", to.Name(), was.Name())) {
-			t.Errorf("from the former leader to a third node: %v", err)
-		}
+		replaced := fmt.Sprintf("node %q has replaced node %q as the leader", to.Name(), was.Name())
+		_, err = c.transfer(cluster.TransferRequest{From: was.Name(), Name: third.Name()})
+		assert.ErrorIs(t, err, store.ErrRefused, "from the former leader to a third node")
+		assert.ErrorContains(t, err, replaced, "from the former leader to a third node")
 		if got := c.leader(); got != to {
 			t.Errorf("%s leads after that", got.Name())
 		}
@@ -116,10 +126,26 @@ func TestTransferRejectsIneligibleNodes(t *testing.T) {
 			what, words string
 			change      func(*cluster.Progress)
 		}{
-			{"files that cannot be written", "degraded: its files cannot be written (io_error)", func(p *cluster.Progress) { p.Degraded, p.Reason = true, "io_error" }},
-			{"no key", "does not have the active cluster key", func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil }},
-			{"a certificate that has expired", "certificate_expired", func(p *cluster.Progress) { p.Standing = "certificate_expired" }},
-			{"a clock that is wrong", "has a clock skew of +1h0m0s", func(p *cluster.Progress) { p.SkewMS = time.Hour.Milliseconds() }},
+			{
+				what:   "files that cannot be written",
+				words:  "degraded: its files cannot be written (io_error)",
+				change: func(p *cluster.Progress) { p.Degraded, p.Reason = true, "io_error" },
+			},
+			{
+				what:   "no key",
+				words:  "does not have the active cluster key",
+				change: func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil },
+			},
+			{
+				what:   "a certificate that has expired",
+				words:  "certificate_expired",
+				change: func(p *cluster.Progress) { p.Standing = "certificate_expired" },
+			},
+			{
+				what:   "a clock that is wrong",
+				words:  "has a clock skew of +1h0m0s",
+				change: func(p *cluster.Progress) { p.SkewMS = time.Hour.Milliseconds() },
+			},
 		} {
 			c.says.Store(unfit.Name(), lie.change)
 			refused(lie.what, unfit.Name(), store.ErrRefused, lie.words)
@@ -128,7 +154,9 @@ func TestTransferRejectsIneligibleNodes(t *testing.T) {
 			c.must(tenantNamed(fmt.Sprintf("t%d", i)))
 		}
 		c.says.Store(unfit.Name(), func(p *cluster.Progress) { p.Applied = 1 })
-		refused("too little of the log", unfit.Name(), store.ErrRefused, fmt.Sprintf("too far behind: it has applied log entry 1 of %d, and may lag by at most 64 entries", leader.raft().CommitIndex()))
+		behind := fmt.Sprintf("too far behind: it has applied log entry 1 of %d, and may lag by at most 64 entries",
+			leader.raft().CommitIndex())
+		refused("too little of the log", unfit.Name(), store.ErrRefused, behind)
 
 		// If the request names no target, the healthy voter is chosen.
 		if moved, err := c.transfer(cluster.TransferRequest{}); err != nil || moved.Leader != good.Name() {
@@ -151,9 +179,10 @@ func TestTransferFailsIfNoVoterIsEligible(t *testing.T) {
 		}
 		_, err := c.transfer(cluster.TransferRequest{})
 		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeRefused || strings.Count(e.Hint, "is degraded: its files cannot be written (disk_full)") != 2 {
-			t.Errorf("got %v, hint %q", err, e.Hint)
-		}
+		require.ErrorAs(t, err, &e)
+		assert.Equal(t, store.CodeRefused, e.Code)
+		const degraded = "is degraded: its files cannot be written (disk_full)"
+		assert.Equal(t, 2, strings.Count(e.Hint, degraded), "degraded nodes in the hint %q", e.Hint)
 		// A stopping leader hands over anyway, because its followers would elect one of
 		// themselves.
 		c.close(leader.Name())
@@ -180,7 +209,8 @@ func TestTransferIsDeniedToReaders(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
-		_, err := c.leader().Transfer(context.Background(), cluster.TransferRequest{Name: "n1"}, access.Actor{Role: access.Reader, Name: "eve"})
+		reader := access.Actor{Role: access.Reader, Name: "eve"}
+		_, err := c.leader().Transfer(context.Background(), cluster.TransferRequest{Name: "n1"}, reader)
 		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("got %v, want denied", err)
 		}
@@ -207,7 +237,7 @@ func TestTransferNeitherLosesNorDuplicatesWrites(t *testing.T) {
 					id := fmt.Sprintf("w%d-%d", w, i)
 					a, err := c.write(clientNamed("acme", id))
 					if err != nil {
-						t.Errorf("%s: %v", id, err)
+						t.Errorf("creating client %s: %v", id, err)
 						return
 					}
 					mu.Lock()

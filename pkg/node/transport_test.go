@@ -28,7 +28,12 @@ func TestVoteRequestsSurviveStaleConnections(t *testing.T) {
 		vote := func() error {
 			n := c.nodes[away]
 			at := records.JoinAddress(n.self.NodeID, n.Address())
-			args := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(asks.self.NodeID), Addr: []byte(at)}} // term 0, so the vote is denied
+			// The term is 0, so the vote is denied.
+			args := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{
+				ProtocolVersion: raft.ProtocolVersionMax,
+				ID:              []byte(asks.self.NodeID),
+				Addr:            []byte(at),
+			}}
 			if err := tr.RequestVote(raft.ServerID(n.self.NodeID), at, args, &raft.RequestVoteResponse{}); err != nil {
 				return err
 			}

@@ -83,11 +83,14 @@ type trio struct {
 	step  func(n *Node, at string) error // called at each step of a removal
 	mute  map[string]bool                // nodes that do not respond to probes
 
-	before   atomic.Pointer[func(string, *mutation.Command)] // called with the node's name before each proposal; may block
-	disk     disk.FS                                         // for nodes opened from now on; nil means the real disk
-	stale    []byte                                          // the cluster.key given to joining nodes; nil means the leader's
-	withheld atomic.Pointer[string]                          // ID of a cluster key that nodes refuse to share
-	recorded map[audit.Event]int                             // counts of audit events; nonzero indexes and revisions are replaced by 1
+	// before is called with the node's name before each proposal, and may block.
+	before atomic.Pointer[func(string, *mutation.Command)]
+	disk   disk.FS // for nodes opened from now on; nil means the real disk
+	// stale is the cluster.key given to joining nodes; nil means the leader's.
+	stale    []byte
+	withheld atomic.Pointer[string] // ID of a cluster key that nodes refuse to share
+	// recorded counts audit events. Nonzero indexes and revisions are replaced by 1.
+	recorded map[audit.Event]int
 	between  map[string]func(raft.BatchingFSM) raft.BatchingFSM
 }
 
@@ -143,15 +146,36 @@ func (c *trio) found(names ...string) *trio {
 }
 
 func (c *trio) config(name string) Config {
-	cfg := Config{Dir: c.dirs[name], Name: name, Listen: c.listen(name), Log: slog.New(slog.DiscardHandler), SnapshotInterval: time.Hour, NonVoter: c.quiet[name], disk: c.disk, steady: time.Millisecond,
-		HeartbeatTimeout: c.timeout, ElectionTimeout: c.timeout,
+	cfg := Config{
+		Dir:              c.dirs[name],
+		Name:             name,
+		Listen:           c.listen(name),
+		Log:              slog.New(slog.DiscardHandler),
+		SnapshotInterval: time.Hour,
+		NonVoter:         c.quiet[name],
+		disk:             c.disk,
+		steady:           time.Millisecond,
+		HeartbeatTimeout: c.timeout,
+		ElectionTimeout:  c.timeout,
 		Now: func() time.Time {
 			off, _ := c.off.LoadOrStore(name, time.Duration(0))
 			return time.Now().Add(time.Duration(c.clock.Load()) + off.(time.Duration))
 		},
-		Stop:  func(err error) { c.mu.Lock(); c.stops[name] = append(c.stops[name], err); c.mu.Unlock() },
-		Probe: c.probe, ReadIndex: c.readIndex(name), FetchKey: c.fetchKey, DigestAt: c.digestAt, FetchState: c.fetchState, wrapFSM: c.between[name], Move: c.move, stepHook: c.stepped, Seek: c.seek[name],
-		Lookup: func(_ context.Context, host string) ([]string, error) { return c.names[host], nil },
+		Stop: func(err error) {
+			c.mu.Lock()
+			c.stops[name] = append(c.stops[name], err)
+			c.mu.Unlock()
+		},
+		Probe:      c.probe,
+		ReadIndex:  c.readIndex(name),
+		FetchKey:   c.fetchKey,
+		DigestAt:   c.digestAt,
+		FetchState: c.fetchState,
+		wrapFSM:    c.between[name],
+		Move:       c.move,
+		stepHook:   c.stepped,
+		Seek:       c.seek[name],
+		Lookup:     func(_ context.Context, host string) ([]string, error) { return c.names[host], nil },
 		Renew: func(ctx context.Context, _ cluster.Member, csr []byte) (*cluster.Enrolment, error) {
 			return c.renew(ctx, name, csr)
 		},
@@ -265,7 +289,13 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 		return nil, ErrNotLeader
 	}
 	for _, leader := range c.running() {
-		e, err := leader.Renew(ctx, csr, access.Actor{Role: access.Node, Name: name, Serial: n.ownCertificate.Credentials().ID.Serial, Source: "test"})
+		caller := access.Actor{
+			Role:   access.Node,
+			Name:   name,
+			Serial: n.ownCertificate.Credentials().ID.Serial,
+			Source: "test",
+		}
+		e, err := leader.Renew(ctx, csr, caller)
 		if err == nil || !errors.Is(err, store.ErrUnavailable) {
 			return e, err
 		}
@@ -274,7 +304,8 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 }
 
 func (c *trio) probe(_ context.Context, m cluster.Member) (cluster.Progress, error) {
-	time.Sleep(2 * simnet.DefaultLatency) // simulate a round trip, because callers ignore responses that are not newer than the request
+	// Simulate a round trip, because callers ignore responses that are not newer than the request.
+	time.Sleep(2 * simnet.DefaultLatency)
 	for _, n := range c.running() {
 		c.mu.Lock()
 		mute := c.mute[n.Name()]
@@ -435,7 +466,8 @@ func (c *trio) agree() {
 				first = n
 			}
 			if a, b := first.Image(), n.Image(); a.StateDigest() != b.StateDigest() || a.Index != b.Index {
-				return fmt.Errorf("%s at %d %.8s, %s at %d %.8s", first.Name(), a.Index, a.StateDigest(), n.Name(), b.Index, b.StateDigest())
+				return fmt.Errorf("%s at %d %.8s, %s at %d %.8s",
+					first.Name(), a.Index, a.StateDigest(), n.Name(), b.Index, b.StateDigest())
 			}
 			if s := n.files.Status(); !s.Ready || s.PublishedIndex < n.Image().Index {
 				return fmt.Errorf("%s has published %d of %d", n.Name(), s.PublishedIndex, n.Image().Index)

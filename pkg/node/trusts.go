@@ -19,7 +19,11 @@ func (n *Node) DeleteTrust(ctx context.Context, ref cluster.TrustRef, by access.
 }
 
 // TestTrust reports whether a trust would accept a JWT. It runs only on the leader.
-func (n *Node) TestTrust(ctx context.Context, req cluster.TrustTestRequest, by access.Actor) (*cluster.TrustTest, error) {
+func (n *Node) TestTrust(
+	ctx context.Context,
+	req cluster.TrustTestRequest,
+	by access.Actor,
+) (*cluster.TrustTest, error) {
 	return n.trusts.Test(ctx, req, by)
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
@@ -21,8 +22,14 @@ func TestStartDoesNotApplyUncommittedEntries(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		c.agree()
 		shown := c.nodes["n2"].Image()
-		deletion := mutation.Command{ID: "never-committed", Op: "tenant.delete", Actor: "test", Time: shown.Counters().Time + 1, Level: 1,
-			Mutations: []mutation.Mutation{{Kind: mutation.TenantDelete, Tenant: "acme"}}}
+		deletion := mutation.Command{
+			ID:        "never-committed",
+			Op:        "tenant.delete",
+			Actor:     "test",
+			Time:      shown.Counters().Time + 1,
+			Level:     1,
+			Mutations: []mutation.Mutation{{Kind: mutation.TenantDelete, Tenant: "acme"}},
+		}
 		c.close("n1")
 		c.close("n2")
 
@@ -39,7 +46,12 @@ func TestStartDoesNotApplyUncommittedEntries(t *testing.T) {
 		if err := log.GetLog(last, &end); err != nil {
 			t.Fatal(err)
 		}
-		tail := &raft.Log{Index: last + 1, Term: end.Term, Type: raft.LogCommand, Data: mutation.EncodeEntry([][]byte{mutation.AppendCommand(nil, &deletion)})}
+		tail := &raft.Log{
+			Index: last + 1,
+			Term:  end.Term,
+			Type:  raft.LogCommand,
+			Data:  mutation.EncodeEntry([][]byte{mutation.AppendCommand(nil, &deletion)}),
+		}
 		if err := log.StoreLog(tail); err != nil {
 			t.Fatal(err)
 		}
@@ -48,8 +60,9 @@ func TestStartDoesNotApplyUncommittedEntries(t *testing.T) {
 		}
 
 		alone := c.open("n2", false)
-		if img := alone.Image(); img.Index > last || img.Request("never-committed") != nil || img.Get(store.TenantPath("acme")) == nil {
-			t.Errorf("without a quorum it shows index %d, and the log ends at %d with one entry that was not committed", img.Index, last+1)
-		}
+		img := alone.Image()
+		assert.LessOrEqual(t, img.Index, last, "without a quorum, the node must not apply the uncommitted entry")
+		assert.Nil(t, img.Request("never-committed"), "the record of the uncommitted request")
+		assert.NotNil(t, img.Get(store.TenantPath("acme")), "the tenant that the uncommitted entry deletes")
 	})
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -117,7 +120,8 @@ func (c *trio) exploitCopy(dir string, peer *Node, secret []byte) (decrypts, aut
 
 	tlsFile := func(name string) []byte { return files.Read(c.t, filepath.Join(dir, "tls", name)) }
 	for _, key := range append(privateKeyPEM.FindAll(all, -1), tlsFile("node.key")) {
-		if _, err := c.calls(pki.Credentials{CertPEM: tlsFile("node.crt"), KeyPEM: key, CAPEM: tlsFile("ca.crt")}, peer); err == nil {
+		credentials := pki.Credentials{CertPEM: tlsFile("node.crt"), KeyPEM: key, CAPEM: tlsFile("ca.crt")}
+		if _, err := c.calls(credentials, peer); err == nil {
 			authenticates = true
 		}
 	}
@@ -144,24 +148,27 @@ func TestCopiedDataDirIsUselessWithoutUnlockFile(t *testing.T) {
 		}
 
 		// 1. Without an unlock file, a copy of the directory exposes all keys.
-		if decrypts, authenticates, contains := c.exploitCopy(stopAndCopy(), peer, clusterKey[:]); !decrypts || !authenticates || !contains {
-			t.Fatalf("plain copy: decrypts %v, authenticates %v, contains the cluster key %v", decrypts, authenticates, contains)
-		}
+		decrypts, authenticates, contains := c.exploitCopy(stopAndCopy(), peer, clusterKey[:])
+		require.True(t, decrypts, "a plain copy decrypts")
+		require.True(t, authenticates, "a plain copy authenticates")
+		require.True(t, contains, "a plain copy contains the cluster key")
 
 		// 2. Once the key files are encrypted, a copy exposes nothing.
 		c.unlock = unlockKey(t, "aa")
 		c.open("n2", false)
 		c.agree()
 		dir := stopAndCopy()
-		if decrypts, authenticates, contains := c.exploitCopy(dir, peer, clusterKey[:]); decrypts || authenticates || contains {
-			t.Errorf("encrypted copy: decrypts %v, authenticates %v, contains the cluster key %v", decrypts, authenticates, contains)
-		}
+		decrypts, authenticates, contains = c.exploitCopy(dir, peer, clusterKey[:])
+		assert.False(t, decrypts, "an encrypted copy decrypts")
+		assert.False(t, authenticates, "an encrypted copy authenticates")
+		assert.False(t, contains, "an encrypted copy contains the cluster key")
 
 		// 3. The copy can neither be started nor recovered, and the attempts change
 		// nothing.
 		before := dirContents(t, dir)
 		for _, wrong := range []*unlock.Keys{nil, unlockKey(t, "bb"), unlockKey(t, "bb").DecryptOnly()} {
-			if _, err := Open(t.Context(), Config{Dir: dir, Listen: c.listen("n2"), Unlock: wrong}); !errors.Is(err, store.ErrInvalid) {
+			_, err := Open(t.Context(), Config{Dir: dir, Listen: c.listen("n2"), Unlock: wrong})
+			if !errors.Is(err, store.ErrInvalid) {
 				t.Errorf("start: %v", err)
 			}
 			if _, err := SurveyUnlocked(dir, wrong); !errors.Is(err, store.ErrInvalid) {

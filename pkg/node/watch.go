@@ -18,7 +18,9 @@ import (
 const (
 	watchEvery = 500 * time.Millisecond
 
-	followerTurns = 6 // followers poll the members only every sixth tick, because they need the results only for status output
+	// followerTurns is the number of ticks between a follower's polls of the members. Followers need
+	// the results only for status output.
+	followerTurns = 6
 
 	// relayLevel is the lowest KnownLevel of the versions that relay the members' reports to non-voters.
 	relayLevel = 4
@@ -42,12 +44,38 @@ func (n *Node) Progress() cluster.Progress {
 	files := n.files.Status()
 	disk := n.disk.LogDisk()
 	ring := n.keys.Ring()
-	p := cluster.Progress{Name: n.self.Name, ID: n.self.NodeID, Address: n.self.Advertise, Version: n.cfg.Version, Leads: n.Leads(),
-		Term: n.raft().CurrentTerm(), Commit: host{n}.CommitIndex(), Applied: img.Index, Published: files.PublishedIndex,
-		Revision: img.Revision(), Digest: img.DataDigest(), StateDigest: img.StateDigest(), Degraded: files.Degraded, Reason: files.Reason,
-		KeyCheck: ring.First().Check(), KeyChecks: ring.Checks(), KeyLess: n.keys.Missing(img), LogDir: disk.Dir, LogFree: disk.Free, LogTotal: disk.Total, Short: disk.Left(diskspace.Changes) <= 0,
-		ContactMS: n.SinceContact().Milliseconds(), Standing: n.certificateProblem(), Clock: n.cfg.Now().UnixMicro(), SkewMS: n.clock.Skew().Milliseconds(), Drifted: n.Drifted() != nil, Split: n.divergence.Split(), Level: n.levels.Ready(), KnownLevel: mutation.Level,
-		AheadMS: n.clock.Ahead(img.Counters().Time).Milliseconds()}
+	p := cluster.Progress{
+		Name:        n.self.Name,
+		ID:          n.self.NodeID,
+		Address:     n.self.Advertise,
+		Version:     n.cfg.Version,
+		Leads:       n.Leads(),
+		Term:        n.raft().CurrentTerm(),
+		Commit:      host{n}.CommitIndex(),
+		Applied:     img.Index,
+		Published:   files.PublishedIndex,
+		Revision:    img.Revision(),
+		Digest:      img.DataDigest(),
+		StateDigest: img.StateDigest(),
+		Degraded:    files.Degraded,
+		Reason:      files.Reason,
+		KeyCheck:    ring.First().Check(),
+		KeyChecks:   ring.Checks(),
+		KeyLess:     n.keys.Missing(img),
+		LogDir:      disk.Dir,
+		LogFree:     disk.Free,
+		LogTotal:    disk.Total,
+		Short:       disk.Left(diskspace.Changes) <= 0,
+		ContactMS:   n.SinceContact().Milliseconds(),
+		Standing:    n.certificateProblem(),
+		Clock:       n.cfg.Now().UnixMicro(),
+		SkewMS:      n.clock.Skew().Milliseconds(),
+		Drifted:     n.Drifted() != nil,
+		Split:       n.divergence.Split(),
+		Level:       n.levels.Ready(),
+		KnownLevel:  mutation.Level,
+		AheadMS:     n.clock.Ahead(img.Counters().Time).Milliseconds(),
+	}
 	if !p.Degraded && n.readBack.Failed() != nil {
 		p.Reason = "snapshot"
 	}

@@ -39,12 +39,22 @@ func (n *Node) Write(ctx context.Context, req *mutation.Request, by access.Actor
 
 // Apply changes the state to match the manifests, atomically and at a single revision. It runs only
 // on the leader.
-func (n *Node) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted []plan.Wanted, by access.Actor) (*cluster.Applied, error) {
+func (n *Node) Apply(
+	ctx context.Context,
+	req *cluster.ApplyRequest,
+	wanted []plan.Wanted,
+	by access.Actor,
+) (*cluster.Applied, error) {
 	return n.manifests.Apply(ctx, req, wanted, by)
 }
 
 // Restore atomically replaces tenants/ and keys/ with the contents of an archive, and leaves system/
 // unchanged. It runs only on the leader.
-func (n *Node) Restore(ctx context.Context, archive io.Reader, req restore.Request, by access.Actor) (*cluster.Restored, error) {
+func (n *Node) Restore(
+	ctx context.Context,
+	archive io.Reader,
+	req restore.Request,
+	by access.Actor,
+) (*cluster.Restored, error) {
 	return n.restorer.Restore(ctx, archive, req, by)
 }

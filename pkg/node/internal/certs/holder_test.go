@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
@@ -21,9 +23,9 @@ func (l *leader) wantFiles() {
 		l.t.Fatal(err)
 	}
 	inUse := l.holder.Credentials()
-	if string(files.CertPEM) != string(inUse.CertPEM) || string(files.KeyPEM) != string(inUse.KeyPEM) || string(files.CAPEM) != string(inUse.CAPEM) {
-		l.t.Error("the credentials in tls/ are not those in use")
-	}
+	assert.Equal(l.t, string(inUse.CertPEM), string(files.CertPEM), "the certificate in tls/")
+	assert.Equal(l.t, string(inUse.KeyPEM), string(files.KeyPEM), "the key in tls/")
+	assert.Equal(l.t, string(inUse.CAPEM), string(files.CAPEM), "the CA in tls/")
 }
 
 func TestNodeCertIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
@@ -59,9 +61,9 @@ func TestNodeSelfSignsAfterItsCertificateExpires(t *testing.T) {
 
 	l.holder.Prepare()
 	c := l.holder.Credentials()
-	if !l.holder.IsSelfSigned() || !l.holder.IsDue() || c.Ends.Sub(l.Clock()) > time.Hour {
-		t.Errorf("self-signed %v, due %v, expires %s", l.holder.IsSelfSigned(), l.holder.IsDue(), c.Ends)
-	}
+	assert.True(t, l.holder.IsSelfSigned(), "IsSelfSigned")
+	assert.True(t, l.holder.IsDue(), "IsDue")
+	assert.LessOrEqual(t, c.Ends.Sub(l.Clock()), time.Hour, "remaining lifetime")
 	if got := l.holder.Standing(); got != "" {
 		t.Errorf("standing %q, want none", got)
 	}
@@ -147,7 +149,8 @@ func TestSingleNodeReplacesAnExpiredCA(t *testing.T) {
 		}
 	}
 	f := records.ClusterInfo(l.Image())
-	if got := l.holder.Standing(); got != "" || f.OldCA != "" || f.NextCA != "" || l.holder.IsSelfSigned() {
-		t.Errorf("standing %q, and the rollover is not over: %+v", got, f)
-	}
+	assert.Empty(t, l.holder.Standing(), "Standing")
+	assert.Empty(t, f.OldCA, "OldCA after the rollover")
+	assert.Empty(t, f.NextCA, "NextCA after the rollover")
+	assert.False(t, l.holder.IsSelfSigned(), "IsSelfSigned")
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
@@ -36,9 +39,11 @@ func TestRenewRequiresAValidCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, err := pki.Credentials{CertPEM: e.CertPEM}.Identity()
-	if err != nil || id.Role != access.Operator || id.Name != "ana" || id.Tenant != "acme" || len(e.ClusterKey) != 0 {
-		t.Errorf("%+v, %v, with %d bytes of the cluster key", id, err, len(e.ClusterKey))
-	}
+	require.NoError(t, err)
+	assert.Equal(t, access.Operator, id.Role)
+	assert.Equal(t, "ana", id.Name)
+	assert.Equal(t, "acme", id.Tenant)
+	assert.Empty(t, e.ClusterKey, "a user must not get the cluster key")
 	if record := records.Certificate(l.Image(), id.Serial); record.LineOf() != "c1" || record.Tenant != "acme" {
 		t.Errorf("the record is %+v", record)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -30,9 +32,10 @@ func TestTokenEnrollsOnlyOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, err := pki.CheckEnrolment(token.CA, req.CSR, e.CertPEM, e.CAPEM)
-	if err != nil || id.String() != "operator/ana@acme" || id.ClusterID != l.Identity.ClusterID || id.Generation != e.Generation {
-		t.Errorf("the certificate is of %s, %v", id, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "operator/ana@acme", id.String())
+	assert.Equal(t, l.Identity.ClusterID, id.ClusterID)
+	assert.Equal(t, e.Generation, id.Generation, "Generation")
 	if e.ClusterKey != nil {
 		t.Error("a person got the cluster key")
 	}
@@ -56,9 +59,9 @@ func TestTokenEnrollsOnlyOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, err = pki.CheckEnrolment(token.CA, req.CSR, e.CertPEM, e.CAPEM)
-	if err != nil || id.String() != "node/n2" || id.NodeID != req.NodeID {
-		t.Errorf("the certificate is of %s, %v", id, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "node/n2", id.String())
+	assert.Equal(t, req.NodeID, id.NodeID)
 	if !bytes.Equal(e.ClusterKey, l.Keys.Encode()) {
 		t.Error("a node did not get the cluster key")
 	}
@@ -163,9 +166,10 @@ func TestEnrolRejectsInvalidTokens(t *testing.T) {
 			before := l.Image()
 			_, err := l.enrol(req)
 			var refusal *store.Error
-			if !errors.As(err, &refusal) || refusal.Code != tt.code || !strings.Contains(refusal.Message, tt.says) || !strings.Contains(refusal.Hint, tt.hint) {
-				t.Fatalf("%#v, want %s that says %q and %q", err, tt.code, tt.says, tt.hint)
-			}
+			require.ErrorAs(t, err, &refusal)
+			require.Equal(t, tt.code, refusal.Code, "code of %v", err)
+			require.Contains(t, refusal.Message, tt.says)
+			require.Contains(t, refusal.Hint, tt.hint)
 			if after := l.Image(); after.StateDigest() != before.StateDigest() {
 				t.Error("the rejected request changed the state")
 			}
@@ -194,9 +198,9 @@ func TestCreateTokenChecksRoleAndInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := l.issuer.CreateToken(t.Context(), good, access.Local("0"))
-	if err != nil || again.Record != first.Record || again.Record.CreatedBy != "unix/0" {
-		t.Errorf("the retry returned %+v, want %+v, %v", again, first, err)
-	}
+	require.NoError(t, err, "the retry")
+	assert.Equal(t, first.Record, again.Record)
+	assert.Equal(t, "unix/0", again.Record.CreatedBy)
 	for fact, edit := range map[string]func(*cluster.TokenRequest){
 		"no id":                       func(r *cluster.TokenRequest) { r.ID = "" },
 		"a path for an id":            func(r *cluster.TokenRequest) { r.ID = "../certs/0" },
@@ -218,7 +222,7 @@ func TestCreateTokenChecksRoleAndInput(t *testing.T) {
 		req := good
 		edit(&req)
 		if _, err := l.issuer.CreateToken(t.Context(), req, access.Local("0")); !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("%s: %v", fact, err)
+			t.Errorf("%s: CreateToken = %v, want ErrInvalid", fact, err)
 		}
 	}
 	bound := good

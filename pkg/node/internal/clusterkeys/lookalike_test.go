@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
@@ -61,8 +63,10 @@ func TestLookalikesAreRefusedUnlessStoredAndDoNotStopARekey(t *testing.T) {
 		_, err := complete.ValidateStaged(img, []mutation.StageDoc{{Path: path, Bytes: b}})
 		refusal, _ := errors.AsType[*store.Error](err)
 		refused := refusal != nil && strings.HasSuffix(refusal.Fields[0].Path, "x_extra[0].private_key")
-		if refused != want || (!want && err != nil) {
-			t.Errorf("Accept(%s of %s) = %#v, want a refusal: %t", what, path, err, want)
+		if want {
+			assert.True(t, refused, "ValidateStaged(%s of %s) = %#v, want a refusal of the key", what, path, err)
+		} else {
+			assert.NoError(t, err, "ValidateStaged(%s of %s)", what, path)
 		}
 	}
 	for _, path := range []string{tenant, oldKey} {

@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -34,8 +37,9 @@ func TestClusterTimeIsTheMedianOfTheClocks(t *testing.T) {
 		{"a single voter", at(100), 1, 0, false},
 	} {
 		got, known := medianOf(tt.shown, tt.voters)
-		if known != tt.known || known && got.Unix() != tt.want {
-			t.Errorf("%s: %v, %v, want %d, %v", tt.name, got.Unix(), known, tt.want, tt.known)
+		assert.Equal(t, tt.known, known, "%s: known", tt.name)
+		if known {
+			assert.Equal(t, tt.want, got.Unix(), tt.name)
 		}
 	}
 }
@@ -47,9 +51,10 @@ func TestClockReadingAddsHalfTheRoundTrip(t *testing.T) {
 		shown := time.Now().Add(time.Hour).Truncate(time.Microsecond) // the precision on the wire
 		c.read("a", shown.UnixMicro(), time.Now().Add(-800*time.Millisecond))
 		r, ok := c.of("a")
-		if got := r.now().Sub(shown); !ok || got < 400*time.Millisecond || got > 500*time.Millisecond {
-			t.Errorf("a clock read in 800 ms is %s further, want half of that", got)
-		}
+		require.True(t, ok, "the clock of a is known")
+		advance := r.now().Sub(shown)
+		assert.GreaterOrEqual(t, advance, 400*time.Millisecond, "a clock read in 800 ms advances by half of that")
+		assert.LessOrEqual(t, advance, 500*time.Millisecond, "a clock read in 800 ms advances by half of that")
 		c.read("b", shown.UnixMicro(), time.Now().Add(-1100*time.Millisecond))
 		if _, ok := c.of("b"); ok {
 			t.Error("accepted a reading with a round trip of more than a second")

@@ -69,7 +69,7 @@ func (w *world) apply(c *Completion) *mutation.Answer {
 	index := w.img.Index + 1
 	result := applier.Apply(tx, index, c.Command)
 	if result.Refusal != nil {
-		w.t.Fatal(result.Refusal)
+		w.t.Fatalf("the command was refused: %v", result.Refusal)
 	}
 	w.img, _ = tx.Freeze(index, 1)
 	answer, err := c.Answer(w.img, index, result)

@@ -16,6 +16,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -131,8 +134,10 @@ func TestKeyImportOrdersTheChainLeafFirst(t *testing.T) {
 			if got := w.keyset("acme").Keys[0].X5C; !slices.Equal(got, want) {
 				t.Errorf("%d certificates, want %d: %s", len(got), len(want), got)
 			}
-			if c.note == "" && answer.Note != "" || !strings.Contains(answer.Note, c.note) {
-				t.Errorf("note %q, want %q", answer.Note, c.note)
+			if c.note == "" {
+				assert.Empty(t, answer.Note)
+			} else {
+				assert.Contains(t, answer.Note, c.note)
 			}
 			path := store.JWKSPath("acme")
 			if _, err := store.DecodeDoc(path, w.img.Get(path).Bytes); err != nil {
@@ -192,9 +197,9 @@ func TestKeyImportLeavesRoomForRotations(t *testing.T) {
 		}
 	}
 	var refusal *store.Error
-	if !errors.As(err, &refusal) || refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Fields[0].Message, "without their certificates") {
-		t.Fatalf("%v, want a refusal that says what to do", err)
-	}
+	require.ErrorAs(t, err, &refusal)
+	require.Equal(t, store.CodeInvalid, refusal.Code)
+	require.Contains(t, refusal.Fields[0].Message, "without their certificates")
 
 	for i := range 12 {
 		w.do(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Name: fmt.Sprint(i)})

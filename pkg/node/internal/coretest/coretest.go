@@ -135,7 +135,7 @@ func (l *Leader) Write(req mutation.Request) {
 		l.t.Fatal(out.Err)
 	}
 	if out.Result.Refusal != nil {
-		l.t.Fatal(out.Result.Refusal)
+		l.t.Fatalf("the command was refused: %v", out.Result.Refusal)
 	}
 }
 

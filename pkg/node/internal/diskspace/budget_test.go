@@ -1,7 +1,6 @@
 package diskspace
 
 import (
-	"errors"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/stretchr/testify/assert"
 	"go.etcd.io/bbolt"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -47,9 +47,9 @@ func TestUnwrittenCommandsCountAgainstFreeSpace(t *testing.T) {
 		for {
 			got, err := b.Charge(c, 64<<10)
 			if err != nil {
-				if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), `"n1"`) || !strings.Contains(err.Error(), "raft") {
-					t.Errorf("refused with %v", err)
-				}
+				assert.ErrorIs(t, err, store.ErrUnavailable)
+				assert.ErrorContains(t, err, `"n1"`)
+				assert.ErrorContains(t, err, "raft")
 				return sum, taken
 			}
 			sum, taken = sum+got, taken+1
@@ -79,9 +79,9 @@ func TestUnwrittenCommandsCountAgainstFreeSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err != nil {
-			if !strings.Contains(err.Error(), `"n2"`) || !strings.Contains(err.Error(), "/far/raft") || i > 3 {
-				t.Errorf("refused after %d with %v", i, err)
-			}
+			assert.ErrorContains(t, err, `"n2"`)
+			assert.ErrorContains(t, err, "/far/raft")
+			assert.LessOrEqual(t, i, 3, "charges before the refusal")
 			break
 		}
 	}

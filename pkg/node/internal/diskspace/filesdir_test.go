@@ -1,12 +1,15 @@
 package diskspace
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish"
@@ -43,9 +46,7 @@ func TestMovingTheFilesDirRemovesTheOldFiles(t *testing.T) {
 			t.Fatalf("from %s to %q: %v", before, wanted, err)
 		}
 		now := place.Config.Dir
-		if wanted != "" && now != wanted || wanted == "" && now != dataDir {
-			t.Errorf("wanted %q, got %s", wanted, now)
-		}
+		assert.Equal(t, cmp.Or(wanted, dataDir), now, "from %s to %q", before, wanted)
 		if now != before && exists(before, "data") {
 			t.Errorf("from %s to %s: the old files are there", before, now)
 		}
@@ -175,9 +176,10 @@ func TestFilesDirWithUnrelatedFilesIsRefused(t *testing.T) {
 
 		put(t, filepath.Join(dataDir, "node.json"))
 		publishIn(t, dataDir)
-		if _, err := choose(dataDir, other); !errors.Is(err, store.ErrRefused) || !exists(other, name) || !exists(dataDir, "data") {
-			t.Errorf("%s in the way of a node that moves: %v", name, err)
-		}
+		_, err := choose(dataDir, other)
+		assert.ErrorIs(t, err, store.ErrRefused, "%s is in the way of a node that moves", name)
+		assert.True(t, exists(other, name), "%s must be kept", name)
+		assert.True(t, exists(dataDir, "data"), "data must be kept if %s is in the way", name)
 	}
 }
 

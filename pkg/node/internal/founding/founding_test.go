@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -31,9 +33,9 @@ func TestBootstrapKeepsAnExistingClusterKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Found.KeyID != key.ID() || f.Found.KeyCheck != key.Check() || string(files.Read(t, path)) != string(key.Encode()) {
-		t.Errorf("it is founded with key %s, want %s", f.Found.KeyID, key.ID())
-	}
+	assert.Equal(t, key.ID(), f.Found.KeyID)
+	assert.Equal(t, key.Check(), f.Found.KeyCheck)
+	assert.Equal(t, string(key.Encode()), string(files.Read(t, path)))
 
 	files.FlipBit(t, path, 300)
 	damaged := files.Read(t, path)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -103,8 +104,10 @@ func TestLeaderCheckRequiresAMajority(t *testing.T) {
 			servers, answers[id] = append(servers, raft.Server{ID: id}), err
 		}
 		q := &Voters{Ask: func(s raft.Server, term uint64) error { return answers[s.ID] }}
-		if err := q.Confirm("self", servers, 1, nil, nil); (err == nil) != c.ok || err != nil && !errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("%s: %v", c.fact, err)
+		if err := q.Confirm("self", servers, 1, nil, nil); c.ok {
+			assert.NoError(t, err, c.fact)
+		} else {
+			assert.ErrorIs(t, err, store.ErrUnavailable, c.fact)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
@@ -82,9 +84,9 @@ func TestLevelIsRaisedWhenEveryMemberSupportsIt(t *testing.T) {
 		if got := complete.Level(w.leader.Image()); got != 2 {
 			t.Errorf("the cluster is at level %d, want 2", got)
 		}
-		if len(w.events) != 1 || w.asked != 1 || w.locked {
-			t.Errorf("%d audit events, %d polls, locked %v; want 1, 1 and false", len(w.events), w.asked, w.locked)
-		}
+		assert.Len(t, w.events, 1, "audit events")
+		assert.Equal(t, 1, w.asked, "polls")
+		assert.False(t, w.locked, "locked")
 	})
 }
 
@@ -180,8 +182,9 @@ func TestJoiningNodeMustSupportTheClusterLevel(t *testing.T) {
 				t.Errorf("one that knows level %d: %v", known, err)
 			}
 			var refusal *store.Error
-			if errors.As(err, &refusal) && (refusal.Code != store.CodeRefused || !strings.Contains(refusal.Hint, "v2.0.0")) {
-				t.Errorf("refused with %s %v, hint %q; want a refusal that names the version to install", refusal.Code, refusal, refusal.Hint)
+			if errors.As(err, &refusal) {
+				assert.Equal(t, store.CodeRefused, refusal.Code, "a node that knows level %d", known)
+				assert.Contains(t, refusal.Hint, "v2.0.0", "the hint must name the version to install")
 			}
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/nodedir"
@@ -43,9 +45,9 @@ func TestJoiningNodeGetsANewIdentityAfterARename(t *testing.T) {
 		t.Errorf("asks as %s with the key %s, and before as %s with %s", again.NodeID, key, first.NodeID, firstKey)
 	}
 	other, key := ask("n3")
-	if other.NodeID == first.NodeID || key == firstKey || other.Name != "n3" {
-		t.Errorf("as n3 it asks as %s with the key %s", other.NodeID, key)
-	}
+	assert.NotEqual(t, first.NodeID, other.NodeID, "another name needs another node ID")
+	assert.NotEqual(t, firstKey, key, "another name needs another key")
+	assert.Equal(t, "n3", other.Name)
 	file := dir.File(ApplicantFile)
 	b, err := os.ReadFile(file)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -45,7 +47,8 @@ func TestHealthCountsOnlyContinuousObservation(t *testing.T) {
 			t.Errorf("%s: watched for %s, want %s", tt.what, got, tt.watched)
 		}
 	}
-	if h.SilentFor(first, "b") != 0 || h.SilentFor(nil, "b") != 0 || h.SilentFor(second, "nobody") != 0 {
-		t.Error("reports silence that it did not observe")
-	}
+	// Silence that was not observed is not reported.
+	assert.Zero(t, h.SilentFor(first, "b"), "SilentFor(first, b)")
+	assert.Zero(t, h.SilentFor(nil, "b"), "SilentFor(nil, b)")
+	assert.Zero(t, h.SilentFor(second, "nobody"), "SilentFor(second, nobody)")
 }

@@ -1,6 +1,10 @@
 package members
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestQuorumMessageShowsTheVoterCounts(t *testing.T) {
 	for _, tt := range []struct {
@@ -24,8 +28,8 @@ func TestQuorumMessageShowsTheVoterCounts(t *testing.T) {
 		{quorum{without: "n2", voters: 3, answering: []string{"n1"}, full: []string{"n3"}},
 			`there are 3 voters; without node "n2" there would be 2, of which 1 responds (n1), 1 has too little disk space (n3), and 2 are needed for a quorum`, false, 0},
 	} {
-		if tt.q.String() != tt.says || tt.q.holds() != tt.holds || tt.q.canLose() != tt.lose {
-			t.Errorf("%q, holds %v, can lose %d; want %q, %v, %d", tt.q.String(), tt.q.holds(), tt.q.canLose(), tt.says, tt.holds, tt.lose)
-		}
+		assert.Equal(t, tt.says, tt.q.String())
+		assert.Equal(t, tt.holds, tt.q.holds(), "holds, if %s", tt.says)
+		assert.Equal(t, tt.lose, tt.q.canLose(), "canLose, if %s", tt.says)
 	}
 }

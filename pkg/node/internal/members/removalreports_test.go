@@ -1,13 +1,14 @@
 package members
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -73,10 +74,10 @@ func TestRemovalReportedByOneMemberIsNotFinal(t *testing.T) {
 	}
 	stopped := node.failed[0]
 	var e *store.Error
-	if !errors.Is(stopped, ErrRemoved) || !errors.As(stopped, &e) || !strings.Contains(e.Hint, "restart the node to check again") ||
-		!strings.Contains(stopped.Error(), "removed by unix/0; reported by node \"n2\", and no other member responds") {
-		t.Errorf("it stops with %v", stopped)
-	}
+	assert.ErrorIs(t, stopped, ErrRemoved)
+	assert.ErrorContains(t, stopped, `removed by unix/0; reported by node "n2", and no other member responds`)
+	require.ErrorAs(t, stopped, &e)
+	assert.Contains(t, e.Hint, "restart the node to check again")
 	if kept, err := dir.Load(); err != nil || CheckNotGone(dir, kept) != nil {
 		t.Errorf("a later start is refused: %+v, %v", kept, err)
 	}

@@ -215,7 +215,7 @@ func TestUnlockKeyIsCheckedDuringJoinAndRecovery(t *testing.T) {
 		must(t, CheckUnlock(d.Path, d.Unlock))
 		for _, wrong := range []*unlock.Keys{nil, unlockKey(t, "bb")} {
 			if err := CheckUnlock(d.Path, wrong); !errors.Is(err, store.ErrInvalid) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: CheckUnlock with a wrong key = %v, want ErrInvalid", name, err)
 			}
 		}
 	}

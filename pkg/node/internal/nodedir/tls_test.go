@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -82,8 +83,10 @@ func crashInARenewal(t *testing.T, kind func(*crash.Recorder) disk.FS) {
 				found := startOn(t, filepath.Join(base, "wreck"), self, tree)
 				tried++
 				isNew, isOld := same(found, after), same(found, before)
-				if !isNew && (!isOld || done) {
-					t.Errorf("call %d (%s), %s: the files are neither (renewed %v)", k, o, what, done)
+				oldAllowed := isOld && !done
+				if !isNew && !oldAllowed {
+					t.Errorf("call %d (%s), %s: new files %t, old files %t, renewed %t; want the new files, "+
+						"or the old ones before the renewal", k, o, what, isNew, isOld, done)
 				}
 				seen[isNew]++
 			}
@@ -94,9 +97,9 @@ func crashInARenewal(t *testing.T, kind func(*crash.Recorder) disk.FS) {
 		}
 		state.Apply(o)
 	}
-	if seen[true] == 0 || seen[false] == 0 || tried < 200 {
-		t.Errorf("%d crashes, %v", tried, seen)
-	}
+	assert.NotZero(t, seen[true], "crashes by outcome: %v", seen)
+	assert.NotZero(t, seen[false], "crashes by outcome: %v", seen)
+	assert.GreaterOrEqual(t, tried, 200, "crashes tried")
 }
 
 func newAuthority(t *testing.T) *pki.Authority {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -25,12 +26,13 @@ func TestStateMachineResultReachesTheCaller(t *testing.T) {
 		return got
 	}
 	got := ask(&fsm.Outcome{Index: 7, Results: []applier.Result{{Revision: 3}, refused}}, nil)
-	if got[0].Err != nil || got[0].Index != 7 || got[0].Result.Revision != 3 || got[0].Result.Refusal != nil {
-		t.Errorf("an accepted command: %+v", got[0])
-	}
-	if got[1].Err != nil || got[1].Index != 7 || got[1].Result.Refusal != refused.Refusal {
-		t.Errorf("a refused command: %+v", got[1])
-	}
+	assert.NoError(t, got[0].Err, "the accepted command")
+	assert.Equal(t, uint64(7), got[0].Index, "index of the accepted command")
+	assert.Equal(t, uint64(3), got[0].Result.Revision, "revision of the accepted command")
+	assert.Nil(t, got[0].Result.Refusal, "the accepted command")
+	assert.NoError(t, got[1].Err, "the refused command")
+	assert.Equal(t, uint64(7), got[1].Index, "index of the refused command")
+	assert.Same(t, refused.Refusal, got[1].Result.Refusal)
 	for what, c := range map[string]struct {
 		response any
 		ended    error

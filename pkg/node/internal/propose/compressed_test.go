@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -34,8 +36,11 @@ func TestEntriesAreNotCompressedAtClusterLevel1(t *testing.T) {
 		p.Close()
 
 		commands, err := mutation.DecodeEntry(entry)
-		if outcome.Err != nil || err != nil || !bytes.Equal(commands[0].Mutations[0].Payload, payload) {
-			t.Fatalf("level %d: %v, %v", level, outcome.Err, err)
+		require.NoError(t, outcome.Err, "level %d", level)
+		require.NoError(t, err, "level %d", level)
+		if got := commands[0].Mutations[0].Payload; !bytes.Equal(got, payload) {
+			t.Fatalf("level %d: the payload is %.40q (%d bytes), want %.40q (%d bytes)",
+				level, got, len(got), payload, len(payload))
 		}
 		if compressed := len(entry) < len(payload); compressed != want {
 			t.Errorf("level %d: compressed: %t, want %t", level, compressed, want)

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -73,7 +75,7 @@ func TestOvertakenCommandNeedsANewTimestamp(t *testing.T) {
 		q.slots <- struct{}{}
 	}
 	if late, err := q.put(fast, admit); late || err != nil {
-		t.Fatal(late, err)
+		t.Fatalf("put = %t, %v, want false, nil", late, err)
 	}
 	if late, _ := q.put(slow, admit); late {
 		t.Error("it is late before anything left")
@@ -105,11 +107,11 @@ func TestNewLeaderStartsWithAnEmptyQueue(t *testing.T) {
 	}
 	q.Resume(0)
 	if late, err := put(q.Now()); late || err != nil {
-		t.Error(late, err)
+		t.Errorf("put = %t, %v, want false, nil", late, err)
 	}
-	if waited := q.suspend(); len(waited) != 1 || len(q.slots) != 0 || q.take() != nil {
-		t.Errorf("%d waited, %d tokens are left", len(waited), len(q.slots))
-	}
+	assert.Len(t, q.suspend(), 1, "proposals that were waiting")
+	assert.Zero(t, len(q.slots), "slots in use")
+	assert.Nil(t, q.take())
 	if _, err := put(q.Now()); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("when it leads no longer: %v", err)
 	}
@@ -155,12 +157,15 @@ func TestEnqueueRebuildsAnOvertakenCommand(t *testing.T) {
 			last = now
 			return command(now), nil
 		})
-		if err != nil || pr.time != last || built != min(overtaken, maxLateRetries+1)+1 && overtaken <= maxLateRetries {
-			t.Errorf("overtaken %d times: %v, completed %d times, of %d, last for %d", overtaken, err, built, pr.time, last)
+		assert.NoError(t, err, "overtaken %d times", overtaken)
+		assert.Equal(t, last, pr.time, "the proposal's time when overtaken %d times", overtaken)
+		if overtaken <= maxLateRetries {
+			assert.Equal(t, overtaken+1, built, "commands built when overtaken %d times", overtaken)
 		}
-		if batch := p.take(); len(batch) != 1 || batch[0] != pr || len(p.slots) != 0 {
-			t.Errorf("overtaken %d times: %d commands left, %d tokens", overtaken, len(batch), len(p.slots))
+		if batch := p.take(); assert.Len(t, batch, 1, "overtaken %d times", overtaken) {
+			assert.Same(t, pr, batch[0], "overtaken %d times", overtaken)
 		}
+		assert.Zero(t, len(p.slots), "slots in use when overtaken %d times", overtaken)
 	}
 
 	p.options.Level = func() uint32 { return 0 }
@@ -171,9 +176,10 @@ func TestEnqueueRebuildsAnOvertakenCommand(t *testing.T) {
 
 	refused := store.Errorf(store.CodeRefused, "no room")
 	p.options.Charge = func(*mutation.Command, int) (uint64, error) { return 0, refused }
-	if err := p.enqueue(t.Context(), &proposal{}, func(now store.Time) (*mutation.Command, error) { return command(now), nil }); err != refused || len(p.slots) != 0 || len(p.waiting) != 0 {
-		t.Errorf("refused: %v, %d tokens, %d wait", err, len(p.slots), len(p.waiting))
-	}
+	build := func(now store.Time) (*mutation.Command, error) { return command(now), nil }
+	assert.Same(t, refused, p.enqueue(t.Context(), &proposal{}, build))
+	assert.Zero(t, len(p.slots), "slots in use after a refusal")
+	assert.Empty(t, p.waiting, "proposals waiting after a refusal")
 }
 
 // An entry is limited in bytes and in commands. An oversized command gets its own
@@ -185,7 +191,7 @@ func TestQueueLimitsTheBatchSize(t *testing.T) {
 	put := func(size int) {
 		q.slots <- struct{}{}
 		if late, err := q.put(&proposal{time: q.Now(), command: make([]byte, size)}, func() error { return nil }); late || err != nil {
-			t.Fatal(late, err)
+			t.Fatalf("put = %t, %v, want false, nil", late, err)
 		}
 	}
 	for _, size := range []int{batchBytes + 1, batchBytes / 2, batchBytes / 2, 1} {
@@ -215,7 +221,7 @@ func TestQueueBatchesWhileManyCommandsAreInFlight(t *testing.T) {
 		for range commands {
 			q.slots <- struct{}{}
 			if late, err := q.put(&proposal{time: q.Now()}, func() error { return nil }); late || err != nil {
-				t.Fatal(late, err)
+				t.Fatalf("put = %t, %v, want false, nil", late, err)
 			}
 		}
 	}

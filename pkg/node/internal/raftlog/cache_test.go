@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // wantLog checks that the entries from first to last can be read, from memory or from
@@ -15,9 +16,10 @@ func wantLog(t *testing.T, c *Cache, first, last, term uint64) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		var l raft.Log
-		if err := c.GetLog(i, &l); err != nil || l.Index != i || l.Term != term || string(l.Data[:5]) != "entry" {
-			t.Fatalf("entry %d: %+v, %v", i, l, err)
-		}
+		require.NoError(t, c.GetLog(i, &l), "entry %d", i)
+		require.Equal(t, i, l.Index, "Index")
+		require.Equal(t, term, l.Term, "term of entry %d", i)
+		require.Equal(t, "entry", string(l.Data[:5]), "data of entry %d", i)
 	}
 }
 
@@ -51,9 +53,10 @@ func TestCacheIsBounded(t *testing.T) {
 		if err := c.StoreLog(l); err != nil {
 			t.Fatal(err)
 		}
-		if n, bytes := cachedNow(c); bytes > cachedBytes || bytes != c.bytes || n == 0 {
-			t.Fatalf("after entry %d: %d entries of %d bytes are held, the cache counts %d bytes", l.Index, n, bytes, c.bytes)
-		}
+		n, bytes := cachedNow(c)
+		require.LessOrEqual(t, bytes, cachedBytes, "bytes held after entry %d", l.Index)
+		require.Equal(t, bytes, c.bytes, "bytes that the cache counts after entry %d", l.Index)
+		require.NotZero(t, n, "entries held after entry %d", l.Index)
 	}
 	if n, _ := cachedNow(c); n < 30 {
 		t.Errorf("%d entries of 200 KiB are held", n)

@@ -1,10 +1,10 @@
 package raftlog
 
 import (
-	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // FuzzStoredEntry checks that an entry survives a round trip, and that the checksum
@@ -25,9 +25,11 @@ func FuzzStoredEntry(f *testing.F) {
 		before := uint32(index + term)
 		stored, sum := withChecksum(&original, before)
 		back := *stored
-		if got, link, ok := takeChecksum(&back); !ok || got != sum || link != before || !reflect.DeepEqual(back, original) {
-			t.Fatalf("%+v came back as %+v", original, back)
-		}
+		got, link, ok := takeChecksum(&back)
+		require.True(t, ok, "the checksum of %+v is valid", original)
+		require.Equal(t, sum, got, "checksum of %+v", original)
+		require.Equal(t, before, link, "link of %+v", original)
+		require.Equal(t, original, back)
 		corrupted := *stored
 		corrupted.Data, corrupted.Extensions = append([]byte(nil), data...), append([]byte(nil), stored.Extensions...)
 		switch at := int(bit) / 8 % (17 + len(data) + len(corrupted.Extensions)); {

@@ -9,13 +9,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -486,9 +486,9 @@ func TestTruncatingAnOpenLogStopsTheNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			err := call.do(s)
-			if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), path) || !reflect.DeepEqual(st.errs, []error{err}) {
-				t.Errorf("err = %v, stopped with %v", err, st.errs)
-			}
+			assert.ErrorIs(t, err, store.ErrIntegrity)
+			assert.ErrorContains(t, err, path)
+			assert.Equal(t, []error{err}, st.errs, "errors that stopped the node")
 		})
 	}
 }

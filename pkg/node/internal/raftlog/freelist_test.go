@@ -51,9 +51,9 @@ func (a *agedLog) writeOn(t *testing.T, what string, file []byte) {
 	if err := errors.Join(os.WriteFile(path, file, 0o600), os.WriteFile(filepath.Join(a.dir, "tail"), a.tail, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(nil, path, func(err error) { t.Errorf("%s: %v", what, err) })
+	s, err := Open(nil, path, func(err error) { t.Errorf("%s: the log stopped the node: %v", what, err) })
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s: Open: %v", what, err)
 	}
 	_, last, err := s.Bounds()
 	for i := range uint64(20) {
@@ -61,7 +61,7 @@ func (a *agedLog) writeOn(t *testing.T, what string, file []byte) {
 	}
 	err = errors.Join(err, s.DeleteRange(last+1, last+20), s.Verify(), s.Close())
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		t.Fatalf("%s: writing to the log: %v", what, err)
 	}
 	if s, err = Open(nil, path, func(error) {}); err != nil {
 		t.Fatalf("%s, after it was written to: %v", what, err)
@@ -100,7 +100,7 @@ func TestDamagedFreelistOverwritesNothing(t *testing.T) {
 			refused++
 			continue
 		} else if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: read = %v, want success or ErrIntegrity", what, err)
 		}
 		a.writeOn(t, what, damaged)
 		harmless++

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/crash"
@@ -59,8 +60,10 @@ func wantEntries(t *testing.T, s *Store, want []*raft.Log) {
 		if err := s.GetLog(e.Index, &got); err != nil {
 			t.Fatal(err)
 		}
-		if got.Term != e.Term || got.Type != e.Type || !bytes.Equal(got.Data, e.Data) {
-			t.Fatalf("entry %d differs", e.Index)
+		require.Equal(t, e.Term, got.Term, "term of entry %d", e.Index)
+		require.Equal(t, e.Type, got.Type, "type of entry %d", e.Index)
+		if !bytes.Equal(got.Data, e.Data) {
+			t.Fatalf("entry %d has the data %.40q, want %.40q", e.Index, got.Data, e.Data)
 		}
 	}
 }

@@ -3,11 +3,11 @@ package raftlog
 import (
 	"errors"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeSnapshots is a raft.SnapshotStore that implements only List.
@@ -179,9 +179,9 @@ func TestGetLogFallsBackToTheSnapshotsLastEntry(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || got.Index != c.asked || got.Term != c.term {
-				t.Errorf("entry %+v, error %v, want term %d", got, err, c.term)
-			}
+			require.NoError(t, err)
+			assert.Equal(t, c.asked, got.Index, "Index")
+			assert.Equal(t, c.term, got.Term, "Term")
 			if len(st.errs) != 0 {
 				t.Errorf("it stopped: %v", st.errs)
 			}
@@ -211,8 +211,12 @@ func TestEmptyLogMustStartRightAfterTheSnapshot(t *testing.T) {
 				snaps.install("s", c.snap, 3) // raft deletes nothing from an empty log
 			}
 			err := s.StoreLogs(entries(c.first, c.first, 4))
-			if c.ok && (err != nil || len(st.errs) != 0) || !c.ok && (!errors.Is(err, errGap) || len(st.errs) != 1) {
-				t.Errorf("error %v, stopped with %v", err, st.errs)
+			if c.ok {
+				assert.NoError(t, err)
+				assert.Empty(t, st.errs, "errors that stopped the node")
+			} else {
+				assert.ErrorIs(t, err, errGap)
+				assert.Len(t, st.errs, 1, "errors that stopped the node")
 			}
 		})
 	}
@@ -263,9 +267,8 @@ func TestUnreadableSnapshotsStopTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	snaps.err = errors.New("input/output error")
-	if err := s.DeleteRange(1, 5); err == nil || !strings.Contains(err.Error(), "list snapshots: input/output error") || len(st.errs) != 1 {
-		t.Errorf("error %v, stopped with %v", err, st.errs)
-	}
+	assert.ErrorContains(t, s.DeleteRange(1, 5), "list snapshots: input/output error")
+	assert.Len(t, st.errs, 1, "errors that stopped the node")
 	if err := s.FollowSnapshots(snaps, func() {}); err == nil {
 		t.Error("a log follows snapshots that cannot be listed")
 	}
@@ -303,9 +306,10 @@ func TestMembershipIsCached(t *testing.T) {
 	want := func(when string, index uint64, address raft.ServerAddress) {
 		t.Helper()
 		known := func() {
-			if got, err := s.Membership(); err != nil || got.Index != index || !slices.Equal(got.Configuration.Servers, at(address).Servers) {
-				t.Fatalf("%s the members are of %+v, %v, want entry %d with %s", when, got, err, index, address)
-			}
+			got, err := s.Membership()
+			require.NoError(t, err, when)
+			require.Equal(t, index, got.Index, "%s: index of the membership", when)
+			require.Equal(t, at(address).Servers, got.Configuration.Servers, when)
 		}
 		known()
 		if n := testing.AllocsPerRun(5, known); n > 20 { // reading the log would allocate for every entry
@@ -362,9 +366,10 @@ func TestNewerMembershipInTheLogOverridesASnapshot(t *testing.T) {
 			t.Errorf("with members of entry %d raft was called stale %d times, want %d", c.at, stale, c.stale)
 		}
 		for range 2 {
-			if got, err := s.Membership(); err != nil || got.Index != c.at || len(got.Configuration.Servers) != 1 {
-				t.Errorf("the members are of %+v, %v, want entry %d", got, err, c.at)
-			}
+			got, err := s.Membership()
+			require.NoError(t, err, "members of entry %d", c.at)
+			assert.Equal(t, c.at, got.Index, "index of the membership")
+			assert.Len(t, got.Configuration.Servers, 1, "members of entry %d", c.at)
 			s.members = nil
 		}
 		if err := s.DeleteRange(c.at, 60); err != nil { // delete the end of the log, as a new leader does

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
@@ -47,9 +48,10 @@ func wantEnds(t *testing.T, s *Store, first, last uint64) {
 	t.Helper()
 	f, err1 := s.FirstIndex()
 	l, err2 := s.LastIndex()
-	if f != first || l != last || err1 != nil || err2 != nil {
-		t.Errorf("the log goes from %d (%v) to %d (%v), want %d to %d", f, err1, l, err2, first, last)
-	}
+	assert.NoError(t, err1)
+	assert.NoError(t, err2)
+	assert.Equal(t, first, f, "FirstIndex")
+	assert.Equal(t, last, l, "LastIndex")
 }
 
 func TestLogRoundTrip(t *testing.T) {
@@ -85,10 +87,10 @@ func TestLogRoundTrip(t *testing.T) {
 	}
 	wantEnds(t, s, 1, 3)
 	if v, err := s.Get([]byte("k")); string(v) != "v" || err != nil {
-		t.Errorf("k = %q, %v", v, err)
+		t.Errorf(`Get(k) = %q, %v, want "v"`, v, err)
 	}
 	if n, err := s.GetUint64([]byte("n")); n != 7 || err != nil {
-		t.Errorf("n = %d, %v", n, err)
+		t.Errorf("GetUint64(n) = %d, %v, want 7", n, err)
 	}
 	// Raft depends on this exact message and on this error value.
 	if _, err := s.Get([]byte("none")); err == nil || err.Error() != "not found" {
@@ -149,8 +151,10 @@ func TestFailedWriteStopsTheLogPermanently(t *testing.T) {
 			}
 			s.db.Close() // simulates a disk failure
 			err := c.call(s)
-			if len(st.errs) != 1 || err == nil || st.errs[0] != err {
-				t.Fatalf("error %v, stopped with %v", err, st.errs)
+			require.Error(t, err)
+			require.Len(t, st.errs, 1, "errors that stopped the node")
+			if st.errs[0] != err {
+				t.Fatalf("stopped with %v, want the returned error %v", st.errs[0], err)
 			}
 			for _, again := range []error{
 				c.call(s), s.StoreLogs(entries(4, 4, 1)), s.GetLog(1, new(raft.Log)), s.SetUint64([]byte("n"), 1),
@@ -192,8 +196,10 @@ func TestFailedWriteStopsTheLogEvenIfReadsWork(t *testing.T) {
 				t.Fatalf("the log ends at %d, %v: it cannot be read", last, err)
 			}
 			err := c.call(s)
-			if err == nil || len(st.errs) != 1 || st.errs[0] != err {
-				t.Fatalf("error %v, stopped with %v", err, st.errs)
+			require.Error(t, err)
+			require.Len(t, st.errs, 1, "errors that stopped the node")
+			if st.errs[0] != err {
+				t.Fatalf("stopped with %v, want the returned error %v", st.errs[0], err)
 			}
 			if _, again := s.LastIndex(); again != err {
 				t.Errorf("afterwards: %v, want %v", again, err)
@@ -342,8 +348,11 @@ func TestDamagedEntryStopsTheLog(t *testing.T) {
 			}
 			got := raft.Log{}
 			err := s.GetLog(7, &got)
-			if !errors.Is(err, store.ErrIntegrity) || !regexp.MustCompile(`entry 7\b`).MatchString(err.Error()) || len(st.errs) != 1 || st.errs[0] != err {
-				t.Errorf("error %v, stopped with %v; want one of code integrity that names entry 7", err, st.errs)
+			require.ErrorIs(t, err, store.ErrIntegrity)
+			assert.Regexp(t, `entry 7\b`, err.Error())
+			require.Len(t, st.errs, 1, "errors that stopped the node")
+			if st.errs[0] != err {
+				t.Errorf("stopped with %v, want the returned error %v", st.errs[0], err)
 			}
 			if !reflect.DeepEqual(got, raft.Log{}) {
 				t.Errorf("it gave out %+v", got)

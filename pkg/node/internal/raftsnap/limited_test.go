@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -41,7 +42,6 @@ func TestSnapshotLeavesDiskSpaceForTheLog(t *testing.T) {
 	if err == nil {
 		err = sink.Close()
 	}
-	if got := listed(t, s); err != nil || len(got) != 1 || got[0] != 40 {
-		t.Errorf("with room: %v, %v", got, err)
-	}
+	assert.NoError(t, err, "with enough disk space")
+	assert.Equal(t, []uint64{40}, listed(t, s))
 }

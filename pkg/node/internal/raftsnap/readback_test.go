@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -41,9 +42,9 @@ func TestSnapshotsBackOffAfterFailedVerification(t *testing.T) {
 			}
 		}
 
-		if err := b.Check(meta, &archive); err != nil || b.Failed() != nil || b.Hold() != nil {
-			t.Errorf("a good archive: %v, %v", err, b.Failed())
-		}
+		assert.NoError(t, b.Check(meta, &archive), "a valid archive")
+		assert.NoError(t, b.Failed())
+		assert.NoError(t, b.Hold())
 		if err := b.Check(&raft.SnapshotMeta{Index: 8}, strings.NewReader("of the leader")); err != nil {
 			t.Errorf("a snapshot that raft will restore: %v", err)
 		}

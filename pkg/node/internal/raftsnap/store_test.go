@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -92,10 +94,13 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if !bytes.Equal(b, testState(40)) {
 		t.Errorf("%d bytes differ from the %d that were written", len(b), len(testState(40)))
 	}
-	if m.ID != id || m.Index != 40 || m.Term != 3 || m.ConfigurationIndex != 39 || m.Size != int64(len(b)) || m.Version != 1 ||
-		fmt.Sprint(m.Configuration) != fmt.Sprint(testMembers) {
-		t.Errorf("meta %+v", m)
-	}
+	assert.Equal(t, id, m.ID)
+	assert.Equal(t, uint64(40), m.Index, "Index")
+	assert.Equal(t, uint64(3), m.Term, "Term")
+	assert.Equal(t, uint64(39), m.ConfigurationIndex, "ConfigurationIndex")
+	assert.Equal(t, int64(len(b)), m.Size, "Size")
+	assert.Equal(t, raft.SnapshotVersion(1), m.Version, "Version")
+	assert.Equal(t, testMembers, m.Configuration)
 	err = filepath.WalkDir(s.path, func(path string, e fs.DirEntry, err error) error {
 		if st, serr := e.Info(); serr != nil || st.Mode().Perm()&0o077 != 0 {
 			t.Errorf("%s: mode %v, %v: others can read it", path, st.Mode(), serr)
@@ -216,9 +221,10 @@ func TestFlippedBitInMetadataIsDetected(t *testing.T) {
 	size := len(files.Read(t, path))
 	for bit := range 8 * size {
 		restore := files.FlipBit(t, path, bit)
-		if _, bad, err := s.Scan(); err != nil || len(bad) != 1 || bad[0].ID != id {
-			t.Fatalf("bit %d: %d bad, %v", bit, len(bad), err)
-		}
+		_, bad, err := s.Scan()
+		require.NoError(t, err, "bit %d", bit)
+		require.Len(t, bad, 1, "damaged snapshots after flipping bit %d", bit)
+		require.Equal(t, id, bad[0].ID, "bit %d", bit)
 		if _, _, err := s.Open(id); !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), id) {
 			t.Fatalf("bit %d: err = %v, want one of integrity that names %s", bit, err, id)
 		}
@@ -321,11 +327,12 @@ func TestOldSnapshotsAreDeletedWithoutRename(t *testing.T) {
 			t.Fatal(err)
 		}
 		good, bad, err := s.Scan()
-		if err != nil || len(bad) > 0 || len(good) < maxSnapshots {
-			t.Fatalf("killed after %d steps: %d snapshots, damaged %v, %v", n, len(good), bad, err)
-		}
-		if !killed && (len(good) != maxSnapshots || good[maxSnapshots-1].ID == first) {
-			t.Errorf("the oldest of %d snapshots is still there", len(good))
+		require.NoError(t, err, "killed after %d steps", n)
+		require.Empty(t, bad, "killed after %d steps", n)
+		require.GreaterOrEqual(t, len(good), maxSnapshots, "snapshots left when killed after %d steps", n)
+		if !killed {
+			assert.Len(t, good, maxSnapshots)
+			assert.NotEqual(t, first, good[maxSnapshots-1].ID, "the oldest snapshot must be deleted")
 		}
 	}
 }

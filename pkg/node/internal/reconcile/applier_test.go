@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -98,9 +100,12 @@ func TestApplyHashesEachSecretOnce(t *testing.T) {
 	// 2. The first retry reuses the hashes. The second finds nothing to change.
 	for _, want := range []cluster.Applied{{Created: clients + 1}, {Unchanged: clients + 1}} {
 		got, err := apply(t.Context())
-		if err != nil || got.Created != want.Created || got.Updated != 0 || got.Unchanged != want.Unchanged || hashed.Load() != clients || verified.Load() != 0 {
-			t.Fatalf("%+v, %v, with %d hashes and %d checks of some; want one hash for each of %d clients", got, err, hashed.Load(), verified.Load(), clients)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want.Created, got.Created, "Created")
+		require.Zero(t, got.Updated, "Updated")
+		require.Equal(t, want.Unchanged, got.Unchanged, "Unchanged")
+		require.Equal(t, int32(clients), hashed.Load(), "one hash for each client")
+		require.Zero(t, verified.Load(), "verified hashes")
 	}
 
 	// 3. A secret that was imported as a hash has no fingerprint, so it is verified
@@ -113,9 +118,10 @@ func TestApplyHashesEachSecretOnce(t *testing.T) {
 	}
 	wanted[len(wanted)-1] = plan.Wanted{Kind: "client", Tenant: "acme", Name: "typed", Secret: &typed, Manifest: patch}
 	for range 2 {
-		if _, err := apply(t.Context()); err != nil || hashed.Load() != clients || verified.Load() != 1 {
-			t.Errorf("%v, with %d hashes and %d checks; want no further hash and one check", err, hashed.Load(), verified.Load())
-		}
+		_, err := apply(t.Context())
+		assert.NoError(t, err)
+		assert.Equal(t, int32(clients), hashed.Load(), "no further hash")
+		assert.Equal(t, int32(1), verified.Load(), "verified hashes")
 	}
 }
 
@@ -141,8 +147,12 @@ func TestApplyRejectsAnOversizedClientUpFront(t *testing.T) {
 	for _, dry := range []bool{true, false} {
 		_, err := a.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dry, Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 		var refusal *store.Error
-		if !errors.As(err, &refusal) || refusal.Code != store.CodeInvalid || len(refusal.Fields) != 1 || refusal.Fields[0].Object != "client/acme/big" {
-			t.Errorf("dry run %t: %v, want a refusal that names the client", dry, err)
+		if !assert.ErrorAs(t, err, &refusal, "dry run %t", dry) {
+			continue
+		}
+		assert.Equal(t, store.CodeInvalid, refusal.Code, "dry run %t", dry)
+		if assert.Len(t, refusal.Fields, 1, "dry run %t", dry) {
+			assert.Equal(t, "client/acme/big", refusal.Fields[0].Object, "dry run %t", dry)
 		}
 	}
 	if leader.Image().Get(store.TenantPath("acme")) != nil {

@@ -3,6 +3,8 @@ package reconcile
 import (
 	"strconv"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestCacheEvictsLeastRecentlyUsedKeys(t *testing.T) {
@@ -22,8 +24,10 @@ func TestCacheEvictsLeastRecentlyUsedKeys(t *testing.T) {
 		key  int
 		want bool
 	}{{99, true}, {92, true}, {50, false}, {100, false}} {
-		if got, ok := r.get(c.key); ok != c.want || ok && got != strconv.Itoa(c.key) {
-			t.Errorf("key %d: %q, %v; want it remembered: %v", c.key, got, ok, c.want)
+		got, ok := r.get(c.key)
+		assert.Equal(t, c.want, ok, "whether key %d is cached", c.key)
+		if ok {
+			assert.Equal(t, strconv.Itoa(c.key), got)
 		}
 	}
 }

@@ -1,12 +1,12 @@
 package records_test
 
 import (
-	"errors"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -30,9 +30,9 @@ func TestNodeListUsesEachNodesNewestCertificate(t *testing.T) {
 	}
 
 	nodes := records.Nodes(l.Image())
-	if len(nodes) != 2 || nodes["id-2"].Serial != "0b" || nodes[l.ID()].Name != "n1" {
-		t.Errorf("the nodes are %+v", nodes)
-	}
+	assert.Len(t, nodes, 2)
+	assert.Equal(t, "0b", nodes["id-2"].Serial)
+	assert.Equal(t, "n1", nodes[l.ID()].Name)
 	members := records.Members(raft.Configuration{Servers: []raft.Server{
 		{ID: "id-2", Address: records.JoinAddress("id-2", "b:1"), Suffrage: raft.Nonvoter},
 		{ID: raft.ServerID(l.ID()), Address: records.JoinAddress(l.ID(), "a:1")},
@@ -91,8 +91,10 @@ func TestCheckNodeName(t *testing.T) {
 		"n1": true, "web-1.example_org": true, "7": true, strings.Repeat("n", 64): true,
 		"": false, "-n1": false, ".n1": false, "n 1": false, "n/1": false, "nö": false, "n\n": false, strings.Repeat("n", 65): false,
 	} {
-		if err := records.CheckNodeName(name); (err == nil) != good || err != nil && !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("%q: %v, want valid: %v", name, err, good)
+		if err := records.CheckNodeName(name); good {
+			assert.NoError(t, err, "name %q", name)
+		} else {
+			assert.ErrorIs(t, err, store.ErrInvalid, "name %q", name)
 		}
 	}
 }

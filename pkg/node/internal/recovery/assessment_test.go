@@ -2,8 +2,10 @@ package recovery
 
 import (
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/node/internal/logtest"
 )
@@ -36,13 +38,16 @@ func TestRecoveryPrefersTheDirWithTheLongestLog(t *testing.T) {
 	logtest.AppendEpoch(t, goesOn, 9)
 	longer := survey(t, goesOn)
 	longer.raft.shownKnown, longer.Shown = false, 0 // its published index is unknown
-	if o, err := Judge([]*Survivor{behind, ahead, longer}); err != nil || o.Best != longer || len(o.Lost) > 0 || o.Unsure != 1 {
-		t.Errorf("%+v, %v", o, err)
+	if o, err := Judge([]*Survivor{behind, ahead, longer}); assert.NoError(t, err) {
+		assert.Same(t, longer, o.Best)
+		assert.Empty(t, o.Lost)
+		assert.Equal(t, 1, o.Unsure, "Unsure")
 	}
 	// In a tie, a voter is preferred.
 	behind.Members = nil
-	if o, err := Judge([]*Survivor{behind, ahead}); err != nil || o.Best != ahead || !strings.Contains(o.Why, "all intact directories end at the same entry") {
-		t.Errorf("%+v, %v", o, err)
+	if o, err := Judge([]*Survivor{behind, ahead}); assert.NoError(t, err) {
+		assert.Same(t, ahead, o.Best)
+		assert.Contains(t, o.Why, "all intact directories end at the same entry")
 	}
 }
 
@@ -58,9 +63,9 @@ func TestChoosingAnOlderDirReportsTheLostEntries(t *testing.T) {
 	shorter, a, b := survey(t, whole), survey(t, early), survey(t, late)
 	judge := func(chosen *Survivor) *Outlook {
 		o, err := Judge([]*Survivor{shorter, a, b})
-		if err != nil || o.Best != b || o.From() != b {
-			t.Fatalf("%+v, %v", o, err)
-		}
+		require.NoError(t, err)
+		require.Same(t, b, o.Best)
+		require.Same(t, b, o.From())
 		o.Choose(chosen)
 		if o.Best != b || o.From() != chosen {
 			t.Errorf("the best is %s, taken is %s", o.Best.Dir, o.From().Dir)
@@ -84,8 +89,12 @@ func TestChoosingAnOlderDirReportsTheLostEntries(t *testing.T) {
 	// The newest log is in an unusable directory. Its extra entries may have been
 	// committed.
 	b.Sealed = "its key is missing"
-	if o, err := Judge([]*Survivor{shorter, a, b}); err != nil || o.Best != a || !slices.Equal(o.Lost, []Loss{{Of: b, From: first, To: last}}) || !strings.HasPrefix(o.Why, "it has the latest log entry among the intact directories") {
-		t.Errorf("%v: %+v, %s", err, o.Lost, o.Why)
+	if o, err := Judge([]*Survivor{shorter, a, b}); assert.NoError(t, err) {
+		assert.Same(t, a, o.Best)
+		if want := []Loss{{Of: b, From: first, To: last}}; !slices.Equal(o.Lost, want) {
+			t.Errorf("Lost = %+v, want %+v", o.Lost, want)
+		}
+		assert.Regexp(t, "^it has the latest log entry among the intact directories", o.Why)
 	}
 	b.Sealed = ""
 
@@ -105,7 +114,10 @@ func TestChoosingAnOlderDirReportsTheLostEntries(t *testing.T) {
 	if o := judge(shorter); o.Unsure != 0 {
 		t.Errorf("of %d changes it is not known whether they were committed", o.Unsure)
 	}
-	if o := judge(shorter); !o.Costs() || shorter.LastIndex < 2 || !slices.Equal(o.Lost[1:], []Loss{{Of: b, From: first, To: last, Acknowledged: true}}) {
-		t.Errorf("lost %+v", o.Lost)
+	costly := judge(shorter)
+	assert.True(t, costly.Costs(), "Costs")
+	assert.GreaterOrEqual(t, shorter.LastIndex, uint64(2), "LastIndex")
+	if want := []Loss{{Of: b, From: first, To: last, Acknowledged: true}}; !slices.Equal(costly.Lost[1:], want) {
+		t.Errorf("Lost[1:] = %+v, want %+v", costly.Lost[1:], want)
 	}
 }

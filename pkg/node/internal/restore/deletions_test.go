@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
@@ -73,9 +75,9 @@ func TestArchiveBeforeADeletionReportsAFullDisk(t *testing.T) {
 	d := newDeletions(t)
 	d.Keeper.HasRoom = func() bool { return false }
 	saved, reason := d.Save(stateAt(t, 1), "first", []string{"acme"})
-	if saved != nil || !strings.Contains(reason, errNoRoom.Error()) || len(namesIn(t, d.Keeper.Dir)) > 0 {
-		t.Errorf("saved %v, reason %q, files %q", saved, reason, namesIn(t, d.Keeper.Dir))
-	}
+	assert.Nil(t, saved)
+	assert.Contains(t, reason, errNoRoom.Error())
+	assert.Empty(t, namesIn(t, d.Keeper.Dir))
 }
 
 func TestSavedArchivesAreLimitedByCountAndSize(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -93,9 +96,9 @@ func TestRestoreReplacesTheState(t *testing.T) {
 		t.Errorf("by a reader: %v, want denied", err)
 	}
 	dry, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "dry", DryRun: true}, admin)
-	if err != nil || len(dry.Changes) == 0 || dry.Digest != want {
-		t.Errorf("a dry run: %+v, %v", dry, err)
-	}
+	require.NoError(t, err, "a dry run")
+	assert.NotEmpty(t, dry.Changes, "Changes")
+	assert.Equal(t, want, dry.Digest)
 	if w.Image().StateDigest() != before.StateDigest() {
 		t.Error("the state has changed")
 	}
@@ -110,9 +113,9 @@ func TestRestoreReplacesTheState(t *testing.T) {
 		t.Errorf("the digest is %s, want %s; stage %+v", restored.DataDigest(), want, restored.OpenStage())
 	}
 	again, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r"}, admin)
-	if err != nil || !again.Replayed || again.Revision != done.Revision {
-		t.Errorf("the same request again: %+v, %v, want revision %d", again, err, done.Revision)
-	}
+	require.NoError(t, err, "the same request again")
+	assert.True(t, again.Replayed, "Replayed")
+	assert.Equal(t, done.Revision, again.Revision, "Revision")
 	if w.Image().Revision() != done.Revision {
 		t.Error("the same request has changed the state twice")
 	}
@@ -132,9 +135,9 @@ func TestRestoreFromAnotherClusterMustOmitKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	img := w.Image()
-	if img.Get(store.TenantPath("acme")) != nil || img.Get(store.TenantPath("globex")) == nil || done.NewKeys != 1 {
-		t.Errorf("the tenants are not those of the archive, or %d new keysets are not one", done.NewKeys)
-	}
+	assert.Nil(t, img.Get(store.TenantPath("acme")), "acme is not in the archive")
+	assert.NotNil(t, img.Get(store.TenantPath("globex")), "globex is in the archive")
+	assert.Equal(t, 1, done.NewKeys, "NewKeys")
 	set, err := store.Stored[store.Keyset](img.Get(store.KeysetPath("globex")))
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -98,9 +101,9 @@ func TestRestoreHonorsRevocationsDuringTheUpload(t *testing.T) {
 			}
 			result := w.mustRestore(t, archive, "r")
 
-			if w.publishes(kid) || w.accepts(t, leakedSecret) || !w.accepts(t, goodSecret) {
-				t.Error("the restore reverted a revocation")
-			}
+			assert.False(t, w.publishes(kid), "the revoked key is published after the restore")
+			assert.False(t, w.accepts(t, leakedSecret), "the revoked secret is accepted after the restore")
+			assert.True(t, w.accepts(t, goodSecret), "the valid secret is accepted after the restore")
 			if len(result.StillRevoked) != 2 || w.Image().Get(store.TenantPath("later")) != nil {
 				t.Errorf("want the state of the archive and two revocations, got %+v", result.StillRevoked)
 			}
@@ -121,8 +124,9 @@ func TestRestoreDoesNotReviveAnExpiredSecret(t *testing.T) {
 		}
 
 		result := w.mustRestore(t, archive, "r")
-		if w.accepts(t, leakedSecret) || len(result.StillRevoked) != 1 || !strings.HasPrefix(result.StillRevoked[0].Message, "expired at") {
-			t.Errorf("client deleted: %t; the secret is back, or is not reported: %+v", deleted, result.StillRevoked)
+		assert.False(t, w.accepts(t, leakedSecret), "the expired secret is accepted (client deleted: %t)", deleted)
+		if assert.Len(t, result.StillRevoked, 1, "client deleted: %t", deleted) {
+			assert.Regexp(t, "^expired at", result.StillRevoked[0].Message, "client deleted: %t", deleted)
 		}
 	}
 }
@@ -171,9 +175,10 @@ func TestApplierRejectsARevokedSecretFromLevel4(t *testing.T) {
 		})
 		rejected := outcome.Result.Refusal != nil && errors.Is(outcome.Result.Refusal, store.ErrRefused)
 		recorded := len(slices.Collect(w.Image().Scan(revocation.Prefix))) > 0
-		if want := level == 4; rejected != want || recorded != want || (w.Image().Get(path) == nil) != want {
-			t.Errorf("level %d: result %v, record %t", level, outcome.Result.Refusal, recorded)
-		}
+		want := level == 4
+		assert.Equal(t, want, rejected, "level %d: rejected (%v)", level, outcome.Result.Refusal)
+		assert.Equal(t, want, recorded, "level %d: recorded", level)
+		assert.Equal(t, want, w.Image().Get(path) == nil, "level %d: whether %s is missing", level, path)
 	}
 }
 
@@ -264,9 +269,8 @@ func TestRestoreWithoutKeysReportsInheritedKeys(t *testing.T) {
 	archive := newWorld(t, "acme").archive(t)
 	w := newWorld(t, "acme")
 	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true, DryRun: true}, admin)
-	if err != nil || !slices.Equal(result.Inherited, []string{"acme"}) {
-		t.Errorf("%+v, %v", result, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{"acme"}, result.Inherited)
 }
 
 func TestRestoreReportsForgottenRevocations(t *testing.T) {
@@ -302,9 +306,9 @@ func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := restore(old, "both")
-	if len(want) != 2 || !strings.Contains(want[1], "next rotation") || !strings.HasSuffix(want[1], second) {
-		t.Errorf("after two rotations: %q", want)
-	}
+	require.Len(t, want, 2, "after two rotations")
+	assert.Contains(t, want[1], "next rotation")
+	assert.True(t, strings.HasSuffix(want[1], second), "%q must end with %q", want[1], second)
 
 	later.Keys, later.UpdatedAt = later.Keys[:2], later.UpdatedAt.Add(store.DefaultOverlap)
 	if got, err := retiredKeyWarnings(&store.Doc{Path: path, Bytes: store.Encode(later)}, w.Image().Get(path)); err != nil || !slices.Equal(got, want) {

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -68,12 +71,12 @@ func TestOnlyTheLastThreeSavedArchivesAreKept(t *testing.T) {
 		}
 
 		info, err := snapshot.Verify(path)
-		if err != nil || info.Revision != revision || info.Counts.Tenants != 1 {
-			t.Errorf("%s: %+v, %v", path, info, err)
-		}
-		if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v, %v", path, st.Mode(), err)
-		}
+		require.NoError(t, err, path)
+		assert.Equal(t, revision, info.Revision, "revision of %s", path)
+		assert.Equal(t, 1, info.Counts.Tenants, "tenants in %s", path)
+		st, err := os.Stat(path)
+		require.NoError(t, err)
+		assert.Equal(t, os.FileMode(0o600), st.Mode().Perm(), "mode of %s", path)
 		if err := os.WriteFile(filepath.Join(k.Dir, "mine.tgz"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -91,9 +94,8 @@ func TestSavingAnArchiveFailsCleanlyOnAFullDisk(t *testing.T) {
 	}
 	k.HasRoom = func() bool { return false }
 	_, err := k.Save(stateAt(t, 2))
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "nothing was changed") {
-		t.Errorf("%v", err)
-	}
+	assert.ErrorIs(t, err, store.ErrRefused, "saving without enough disk space")
+	assert.ErrorContains(t, err, "nothing was changed", "saving without enough disk space")
 	if got := namesIn(t, k.Dir); !slices.Equal(got, []string{"revision-1.tgz"}) {
 		t.Errorf("left are %q", got)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -169,9 +170,9 @@ func (p *wirePeer) config() *raft.Config {
 func (p *wirePeer) wantLog(first, last uint64) {
 	p.t.Helper()
 	f, l, err := p.logs.Bounds()
-	if f != first || l != last || err != nil {
-		p.t.Errorf("the log of %s goes from %d to %d (%v), want %d to %d", p.name, f, l, err, first, last)
-	}
+	assert.NoError(p.t, err, p.name)
+	assert.Equal(p.t, first, f, "first log index of %s", p.name)
+	assert.Equal(p.t, last, l, "last log index of %s", p.name)
 }
 
 // storingLog calls a hook before it stores entries.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -63,8 +65,13 @@ func TestCommitNoticeCoversOnlyAcknowledgedEntries(t *testing.T) {
 		if ok != (l.commits > 0) {
 			t.Errorf("%s: there is a notice: %t", l.fact, ok)
 		}
-		if ok && (got.PrevLogEntry != 9 || got.PrevLogTerm != 3 || got.Term != 3 || got.LeaderCommitIndex != l.commits || len(got.Entries) != 0 || at != "address") {
-			t.Errorf("%s: %+v to %s", l.fact, got, at)
+		if ok {
+			assert.Equal(t, uint64(9), got.PrevLogEntry, "%s: PrevLogEntry", l.fact)
+			assert.Equal(t, uint64(3), got.PrevLogTerm, "%s: PrevLogTerm", l.fact)
+			assert.Equal(t, uint64(3), got.Term, "%s: Term", l.fact)
+			assert.Equal(t, l.commits, got.LeaderCommitIndex, "%s: LeaderCommitIndex", l.fact)
+			assert.Empty(t, got.Entries, l.fact)
+			assert.Equal(t, raft.ServerAddress("address"), at, l.fact)
 		}
 	}
 
@@ -97,8 +104,9 @@ func TestCommitNoticeIsDelayedDuringAWriteBurst(t *testing.T) {
 		wantNotice := func(when string, want bool) {
 			t.Helper()
 			notice, _, ok := c.next("n2", fakeLeader{raft.Leader, 3, last, last})
-			if ok != want || (ok && notice.LeaderCommitIndex != last) {
-				t.Fatalf("%s: notice = %t with commit index %d, want %t with %d", when, ok, notice.LeaderCommitIndex, want, last)
+			require.Equal(t, want, ok, "%s: whether there is a notice", when)
+			if ok {
+				require.Equal(t, last, notice.LeaderCommitIndex, "%s: LeaderCommitIndex", when)
 			}
 			c.sent("n2")
 		}

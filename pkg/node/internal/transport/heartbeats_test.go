@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/test/support/peers"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -46,9 +47,9 @@ func TestDeposedLeaderStoresNothingInTheNewTerm(t *testing.T) {
 			taken[term] = true
 
 			var answer raft.AppendEntriesResponse
-			if err := calls.AppendEntries(leader.server().ID, leader.addr, heartbeatOf(next, term), &answer); err != nil || !answer.Success || answer.Term != term {
-				t.Fatalf("answer %+v, %v", answer, err)
-			}
+			require.NoError(t, calls.AppendEntries(leader.server().ID, leader.addr, heartbeatOf(next, term), &answer))
+			require.True(t, answer.Success, "Success in term %d", term)
+			require.Equal(t, term, answer.Term, "Term")
 			leader.raft.Apply([]byte("late"), time.Second).Error() // may fail
 		}
 

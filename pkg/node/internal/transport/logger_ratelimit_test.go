@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestLoggerReportsAnUnreachablePeerOncePerMinute(t *testing.T) {
@@ -31,9 +33,11 @@ func TestLoggerReportsAnUnreachablePeerOncePerMinute(t *testing.T) {
 		l.Error("failed to heartbeat to", "peer", two.Address, "backoff time", time.Second, "error", no)
 		l.Error("failed to appendEntries to", "peer", three, "error", no)
 	}
-	if s := said(); len(s) != 2 || !strings.Contains(s[0], "n2@h:2") || !strings.Contains(s[1], "n3@h:3") || strings.Contains(s[0], "left_out") {
-		t.Errorf("%d lines, want one a peer:\n%s", len(s), strings.Join(s, "\n"))
-	}
+	perPeer := said()
+	require.Len(t, perPeer, 2, "one line for each peer")
+	assert.Contains(t, perPeer[0], "n2@h:2")
+	assert.NotContains(t, perPeer[0], "left_out")
+	assert.Contains(t, perPeer[1], "n3@h:3")
 	l.Error("failed to get log", "index", 7, "error", no)
 	l.Error("failed to get log", "index", 7, "error", no)
 	if s := said(); len(s) != 2 {

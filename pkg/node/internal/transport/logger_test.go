@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestRaftLogsThroughSlog(t *testing.T) {
@@ -52,7 +53,8 @@ func TestRaftLogsThroughSlog(t *testing.T) {
 	l := NewLogger(slog.New(slog.NewJSONHandler(&b, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	l.Info("not this")
 	l.Warn("this", "entry", hclog.Fmt("%v", 1))
-	if s := b.String(); strings.Contains(s, "not this") || !strings.Contains(s, `"entry":"1"`) || strings.Count(s, "\n") != 1 {
-		t.Errorf("got %s", s)
-	}
+	logged := b.String()
+	assert.NotContains(t, logged, "not this")
+	assert.Contains(t, logged, `"entry":"1"`)
+	assert.Equal(t, 1, strings.Count(logged, "\n"), "lines in %q", logged)
 }

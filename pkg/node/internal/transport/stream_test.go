@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
@@ -27,9 +27,9 @@ func TestRaftAddress(t *testing.T) {
 		{"n1@[::1]:7700", "n1", "[::1]:7700"},
 	} {
 		id, hostport, err := records.SplitAddress(raft.ServerAddress(c.address))
-		if id != c.id || hostport != c.hostport || err != nil {
-			t.Errorf("%s = %q, %q, %v", c.address, id, hostport, err)
-		}
+		assert.NoError(t, err, c.address)
+		assert.Equal(t, c.id, id, c.address)
+		assert.Equal(t, c.hostport, hostport, c.address)
 		if got := records.JoinAddress(id, hostport); string(got) != c.address {
 			t.Errorf("joined %q, want %q", got, c.address)
 		}
@@ -123,8 +123,9 @@ func TestStreamLayerVerifiesTheDialedNode(t *testing.T) {
 			t.Log(c.fact)
 			conn, err := layer.Dial(c.address, CallTimeout)
 			if c.says != "" {
-				if err == nil || !strings.Contains(err.Error(), c.says) || conn != nil {
-					t.Errorf("connection %v, error %v, want %q", conn, err, c.says)
+				assert.ErrorContains(t, err, c.says, c.fact)
+				if conn != nil {
+					t.Errorf("%s: Dial returned the connection %v, want nil", c.fact, conn)
 				}
 				continue
 			}

@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -83,8 +86,10 @@ func FuzzClaims(f *testing.F) {
 		check(t, err)
 		want.Serial = serial
 		got, err := pki.Credentials{CertPEM: cert}.Identity()
-		if _, subject := access.CutSubject(got.String()); err != nil || got != want || len(got.String()) > 256 || subject != want.Subject {
-			t.Errorf("got %+v (%v), want %+v", got, err, want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+		assert.LessOrEqual(t, len(got.String()), 256, "length of %s", got)
+		_, subject := access.CutSubject(got.String())
+		assert.Equal(t, want.Subject, subject)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/login/jwks"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -185,8 +186,8 @@ func TestFetchSendsTheCurrentBearerToken(t *testing.T) {
 
 	for content, want := range map[string]string{"first\n": "status 401", "two\nlines": "does not contain a bearer token"} {
 		check(t, os.WriteFile(src.tokenFile, []byte(content), 0o600))
-		if _, err := fetchKeys(t.Context(), src); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "first") {
-			t.Errorf("with %q: got %v, want %q", content, err, want)
+		if _, err := fetchKeys(t.Context(), src); assert.ErrorContains(t, err, want, "with %q", content) {
+			assert.NotContains(t, err.Error(), "first", "the error must not reveal the token")
 		}
 	}
 	check(t, os.WriteFile(src.tokenFile, []byte("\ufeffsecond\r\n"), 0o600))

@@ -18,6 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/certs"
@@ -151,7 +153,7 @@ func TestJWTIsAcceptedForOnlyOneLogin(t *testing.T) {
 			"another encoding":  parts[0] + "." + parts[1] + "\n." + parts[2],
 		} {
 			if _, err := w.login("ci", replay, w.csr()); failedCheck(err) != "replay" {
-				t.Errorf("%s: %s", name, failedCheck(err))
+				t.Errorf("%s: the failed check is %q, want replay", name, failedCheck(err))
 			}
 		}
 		if _, err := w.login("other", jwt, csr); failedCheck(err) != "replay" {
@@ -417,8 +419,10 @@ func TestNonstandardJWKsAreUsedOrReportedAsSkipped(t *testing.T) {
 			trust := w.trust("ci")
 			trust.JWKS = string(jwks)
 			failed := verify(t.Context(), w.service.keys, &trust, w.jwt(nil), time.Now()).failed()
-			if (failed == nil) != (tt.want == "") || (failed != nil && !strings.Contains(failed.Detail, tt.want)) {
-				t.Errorf("%v: got %+v, want %q", set.Keys[0], failed, tt.want)
+			if tt.want == "" {
+				assert.Nil(t, failed, "key %v", set.Keys[0])
+			} else if assert.NotNil(t, failed, "key %v, want %q", set.Keys[0], tt.want) {
+				assert.Contains(t, failed.Detail, tt.want, "key %v", set.Keys[0])
 			}
 		}
 	})

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -76,9 +78,10 @@ func TestCreateFillsInDefaultsAndCanBeRetried(t *testing.T) {
 	job := w.trust("job")
 	job.Issuer, job.Audience, job.Claims = "github", "", []mutation.Claim{{Name: "repository_id", Value: "456789"}}
 	w.create(job)
-	if got := w.create(job); got.Issuer != githubIssuer || got.Audience != "cpctl://"+w.Identity.ClusterID || time.Duration(got.TTL) != 15*time.Minute {
-		t.Errorf("got %+v", got)
-	}
+	created := w.create(job)
+	assert.Equal(t, githubIssuer, created.Issuer)
+	assert.Equal(t, "cpctl://"+w.Identity.ClusterID, created.Audience)
+	assert.Equal(t, 15*time.Minute, time.Duration(created.TTL))
 	if info := w.service.describe(w.create(job)); info.Issuer != "" || info.IssuerCA != "" {
 		t.Errorf("anonymous callers learn %+v", info)
 	}
@@ -89,7 +92,8 @@ func TestCreateFillsInDefaultsAndCanBeRetried(t *testing.T) {
 	staff := w.trust("staff")
 	staff.Audience, staff.ClientID, staff.Scopes = "", "cli", []string{"groups", "openid"}
 	got := w.create(staff)
-	if info := w.service.describe(got); time.Duration(got.TTL) != 8*time.Hour || info.Audience != "cli" || strings.Join(info.Scopes, " ") != "openid email groups" {
-		t.Errorf("got %+v and %+v", got, info)
-	}
+	info := w.service.describe(got)
+	assert.Equal(t, 8*time.Hour, time.Duration(got.TTL))
+	assert.Equal(t, "cli", info.Audience)
+	assert.Equal(t, []string{"openid", "email", "groups"}, info.Scopes)
 }

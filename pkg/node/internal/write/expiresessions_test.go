@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -25,9 +27,10 @@ func TestSessionRevocationsOutliveTheLongestSessionAndThenExpire(t *testing.T) {
 	}
 	c.leader.ClockOffset.Add(int64(2 * day))
 	removed := c.ExpireSessionRevocations()
-	if tenant := c.leader.Image().Get(store.TenantPath("acme")).Head.(*store.Tenant); !removed || tenant.SessionRevocations != nil || tenant.Login.Upstream != "corp" {
-		t.Errorf("got %v and %+v", tenant.SessionRevocations, tenant.Login)
-	}
+	assert.True(t, removed, "ExpireSessionRevocations")
+	expired := c.leader.Image().Get(store.TenantPath("acme")).Head.(*store.Tenant)
+	assert.Nil(t, expired.SessionRevocations)
+	assert.Equal(t, "corp", expired.Login.Upstream)
 }
 
 func TestSessionRevokeSuggestsAllOnceTheTenantIsFull(t *testing.T) {

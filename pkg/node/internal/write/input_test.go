@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -37,14 +40,16 @@ func TestIfNotExistsLeavesAnExistingObjectUnchanged(t *testing.T) {
 		{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "openid", Patch: json.RawMessage(`{"claims":["iss"]}`)},
 	} {
 		req.IfNotExists = true
-		if a := c.must(req); a.Outcome != mutation.Unchanged || a.Note == "" && req.Patch != nil {
-			t.Errorf("%s: %+v", req.Op, a)
+		answer := c.must(req)
+		assert.Equal(t, mutation.Unchanged, answer.Outcome, "%s", req.Op)
+		if req.Patch != nil {
+			assert.NotEmpty(t, answer.Note, "the note of %s", req.Op)
 		}
 	}
 	for _, patch := range []string{`{"settings":{"a":1,"a":2}}`, `[]`, `{`} { // malformed input is rejected even if the object exists
 		req := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", IfNotExists: true, Patch: json.RawMessage(patch)}
 		if a, err := c.write(req); !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("%s: %+v, %v", patch, a, err)
+			t.Errorf("patch %s: got %+v, %v, want ErrInvalid", patch, a, err)
 		}
 	}
 	if after := c.leader.Image().StateDigest(); after != before {
@@ -74,14 +79,18 @@ func TestRevokedKeyKeepsItsKIDTimesAndReason(t *testing.T) {
 	kid := keysOf(t, c)[0].KID
 	c.must(&mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: kid, Reason: "laptop stolen"})
 	keys := keysOf(t, c)
-	if len(keys) != 3 || keys[0].State != store.KeyActive || keys[1].State != store.KeyNext {
-		t.Fatalf("keys %+v: want the next key activated, and a new next key", keys)
-	}
+	require.Len(t, keys, 3)
+	require.Equal(t, store.KeyActive, keys[0].State, "the next key must be activated")
+	require.Equal(t, store.KeyNext, keys[1].State, "a new next key must be generated")
 	k := keys[2]
-	if k.KID != kid || k.State != store.KeyRevoked || k.RevokedAt == 0 || k.RevokeReason != "laptop stolen" || k.ActivatedAt == 0 ||
-		k.PrivateKey != nil || k.VerifyUntil != 0 || string(k.PublicJWK) != "null" {
-		t.Errorf("the revoked key is %+v", k)
-	}
+	assert.Equal(t, kid, k.KID)
+	assert.Equal(t, store.KeyRevoked, k.State)
+	assert.NotZero(t, k.RevokedAt, "RevokedAt")
+	assert.Equal(t, "laptop stolen", k.RevokeReason)
+	assert.NotZero(t, k.ActivatedAt, "ActivatedAt")
+	assert.Nil(t, k.PrivateKey, "PrivateKey")
+	assert.Zero(t, k.VerifyUntil, "VerifyUntil")
+	assert.Equal(t, "null", string(k.PublicJWK))
 	if jwks := c.leader.Image().Get(store.JWKSPath("acme")); strings.Contains(string(jwks.Bytes), kid) {
 		t.Error("a revoked key is published")
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -41,8 +43,10 @@ func TestLeaderAuthorizesRegistrations(t *testing.T) {
 		{"token", "", false}, {"token", "ffffffffffffffff", false}, {"token", token.ID, true}, {"token", token.ID, true},
 	} {
 		err := register(tt.tenant, tt.token)
-		if tt.allowed && err != nil || !tt.allowed && !errors.Is(err, store.ErrDenied) {
-			t.Errorf("with tenant %s and the token %q: %v, allowed %v", tt.tenant, tt.token, err, tt.allowed)
+		if tt.allowed {
+			assert.NoError(t, err, "tenant %s, token %q", tt.tenant, tt.token)
+		} else {
+			assert.ErrorIs(t, err, store.ErrDenied, "tenant %s, token %q", tt.tenant, tt.token)
 		}
 	}
 
@@ -175,9 +179,11 @@ func TestRegistrationTokenCannotRemoveARestriction(t *testing.T) {
 			}
 		}
 		web := c.web()
-		if len(web.Scopes) > 0 || !web.DPoPBoundAccessTokens || web.RedirectURIs[0] != "https://checked.example/cb" || web.ClientName != "New" {
-			t.Errorf("want the operator's values and the new name:\n%s", store.Encode(web))
-		}
+		// The client has the operator's values and the new name.
+		assert.Empty(t, web.Scopes)
+		assert.True(t, web.DPoPBoundAccessTokens, "DPoPBoundAccessTokens")
+		assert.Equal(t, "https://checked.example/cb", web.RedirectURIs[0])
+		assert.Equal(t, "New", web.ClientName)
 	})
 
 	t.Run("below level 4 the token is revoked", func(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -24,17 +27,19 @@ func TestRetryReturnsTheFirstResponse(t *testing.T) {
 	}
 	one := c.must(req())
 	two := c.must(req())
-	if one.Replayed || !two.Replayed || two.Revision != one.Revision || two.Index != one.Index {
-		t.Errorf("first %+v, then %+v", one, two)
-	}
-	if one.Secret == "" || two.Secret != one.Secret || one.Secret == first.Secret {
-		t.Errorf("secrets %q, %q; of another client %q", one.Secret, two.Secret, first.Secret)
-	}
+	assert.False(t, one.Replayed, "Replayed of the first attempt")
+	assert.True(t, two.Replayed, "Replayed of the retry")
+	assert.Equal(t, one.Revision, two.Revision, "Revision")
+	assert.Equal(t, one.Index, two.Index, "Index")
+	assert.NotEmpty(t, one.Secret)
+	assert.Equal(t, one.Secret, two.Secret, "the secret that the retry returns")
+	assert.NotEqual(t, first.Secret, one.Secret, "two clients must not share a secret")
 	later := req()
 	later.Seed = []byte(strings.Repeat("x", 32)) // a retry from another process
-	if a := c.must(later); !a.Replayed || a.Secret != "" || a.Document == nil {
-		t.Errorf("a later process got replayed %v, secret %q", a.Replayed, a.Secret)
-	}
+	three := c.must(later)
+	assert.True(t, three.Replayed, "Replayed for another process")
+	assert.Empty(t, three.Secret, "the secret for another process")
+	assert.NotNil(t, three.Document, "Document")
 	other := clientNamed("acme", "other")
 	other.ID = "the-request"
 	if _, err := c.write(other); !errors.Is(err, store.ErrRequestReused) {
@@ -68,9 +73,9 @@ func TestRetryIsDeduplicatedWhenTheLeadersClockIsAhead(t *testing.T) {
 	c.leader.ClockOffset.Add(int64(10*time.Minute + 20*time.Second)) // the retry comes after 9m50s, the clock is 30 s ahead
 	c.must(clientNamed("acme", "in-between"))
 	again, err := rotate(9*time.Minute + 50*time.Second)
-	if err != nil || !again.Replayed || again.Revision != first.Revision {
-		t.Errorf("the retry: %+v, %v", again, err)
-	}
+	require.NoError(t, err, "the retry")
+	assert.True(t, again.Replayed, "Replayed")
+	assert.Equal(t, first.Revision, again.Revision, "Revision")
 }
 
 func TestRetryBeyondTheDeduplicationWindowIsRejected(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -115,16 +117,15 @@ func TestRequestTakesEffectOnce(t *testing.T) {
 	request := newTenant("acme")
 
 	first, err := w.Write(t.Context(), request, access.Local("0"))
-	if err != nil || first.Outcome != mutation.Created {
-		t.Fatalf("%+v, %v", first, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, mutation.Created, first.Outcome)
 	before := leader.Image().Revision()
 
 	request.Again = true
 	second, err := w.Write(t.Context(), request, access.Local("0"))
-	if err != nil || !second.Replayed || second.Revision != first.Revision {
-		t.Errorf("the retry: %+v, %v", second, err)
-	}
+	require.NoError(t, err, "the retry")
+	assert.True(t, second.Replayed, "Replayed")
+	assert.Equal(t, first.Revision, second.Revision, "Revision")
 	if now := leader.Image().Revision(); now != before {
 		t.Errorf("the retry changed the state: revision %d, it was %d", now, before)
 	}
@@ -184,16 +185,17 @@ func TestWriteRaisesTheClusterLevelOnDemand(t *testing.T) {
 
 	request := protectedTenant("acme")
 	request.DryRun = true
-	if answer, err := w.Write(t.Context(), request, access.Local("0")); err != nil || !answer.DryRun || level() != 1 {
-		t.Fatalf("a dry run: %+v, %v, and the cluster is at level %d", answer, err, level())
-	}
+	dry, err := w.Write(t.Context(), request, access.Local("0"))
+	require.NoError(t, err)
+	require.True(t, dry.DryRun, "DryRun")
+	require.Equal(t, uint32(1), level(), "the cluster level after a dry run")
 
 	request.DryRun = false
 	for range 2 { // the second iteration is a retry
 		answer, err := w.Write(t.Context(), request, access.Local("0"))
-		if err != nil || answer.Outcome != mutation.Created || level() != 2 {
-			t.Fatalf("%+v, %v, and the cluster is at level %d", answer, err, level())
-		}
+		require.NoError(t, err)
+		require.Equal(t, mutation.Created, answer.Outcome)
+		require.Equal(t, uint32(2), level(), "the cluster level")
 	}
 	if want := []string{"protected of tenant/acme"}; !slices.Equal(levels.raised, want) {
 		t.Errorf("raised for %q, want %q", levels.raised, want)

@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 	"unicode"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/pkg/gate"
@@ -53,10 +55,12 @@ func TestAccessLogKeepsTextAsText(t *testing.T) {
 			Status  int
 		}
 		err := json.Unmarshal([]byte(line), &got)
-		isRight := got.Subject == string([]rune(subject)) && slices.Equal(got.Earlier, []string{"app", "mcp"}) && got.Status == http.StatusAccepted
-		if err != nil || !isRight || strings.ContainsFunc(line, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
-			t.Fatalf("%q is logged as %q, %v", subject, line, err)
-		}
+		require.NoError(t, err, "%q is logged as %q", subject, line)
+		require.Equal(t, string([]rune(subject)), got.Subject)
+		require.Equal(t, []string{"app", "mcp"}, got.Earlier, "subject %q", subject)
+		require.Equal(t, http.StatusAccepted, got.Status, "subject %q", subject)
+		unprintable := func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
+		require.False(t, strings.ContainsFunc(line, unprintable), "%q has an unprintable character", line)
 	}
 }
 
@@ -79,9 +83,9 @@ func TestAccessLogNamesTheAddressThatTheProxyReports(t *testing.T) {
 			Address      string
 			ForwardedFor string `json:"forwarded_for"`
 		}
-		if err := json.Unmarshal(output.Bytes(), &got); err != nil || got.Address != "127.0.0.1" || got.ForwardedFor != want {
-			t.Errorf("%q is logged as %s, %v", headers, &output, err)
-		}
+		assert.NoError(t, json.Unmarshal(output.Bytes(), &got), "%q is logged as %s", headers, &output)
+		assert.Equal(t, "127.0.0.1", got.Address, "headers %q", headers)
+		assert.Equal(t, want, got.ForwardedFor, "headers %q", headers)
 	}
 }
 
@@ -102,8 +106,9 @@ func TestAccessLogWaitsForTheReadyLine(t *testing.T) {
 		out.Close()
 
 		lines, dropped := strings.Count(output.String(), "}\n"), log.droppedLines()
-		if !strings.HasPrefix(output.String(), "ready\n{") || dropped == 0 || lines+dropped != requests+1 {
-			t.Errorf("got %d lines and %d dropped ones, starting with %.20q", lines, dropped, output.String())
-		}
+		assert.True(t, strings.HasPrefix(output.String(), "ready\n{"),
+			"the output starts with %.20q, want the ready line and then JSON", output.String())
+		assert.NotZero(t, dropped, "dropped lines")
+		assert.Equal(t, requests+1, lines+dropped, "%d written and %d dropped lines", lines, dropped)
 	})
 }

@@ -19,6 +19,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/gate"
 )
 
@@ -36,9 +39,10 @@ func TestEscapeSurvivesAHeader(t *testing.T) {
 		var wire strings.Builder
 		http.Header{"A": {escape(value)}}.Write(&wire) // it replaces line breaks, and trims spaces
 		got, err := url.PathUnescape(strings.TrimSuffix(strings.TrimPrefix(wire.String(), "A: "), "\r\n"))
-		if err != nil || got != value || strings.ContainsAny(escape(value), "\x00\x7f") {
-			t.Fatalf("%q is sent as %q", value, wire.String())
-		}
+		require.NoError(t, err, "%q is sent as %q", value, wire.String())
+		require.Equal(t, value, got, "sent as %q", wire.String())
+		require.NotContains(t, escape(value), "\x00")
+		require.NotContains(t, escape(value), "\x7f")
 	}
 }
 
@@ -78,8 +82,10 @@ func TestCheckedNameIsTheWholeFirstSegment(t *testing.T) {
 		"/check/": refused, "/check//a": refused, "/check/./a": refused, "/check/a/../b": refused, "/check/a/%2E%2e": refused, "/check/a/..%2Fb": refused,
 	} {
 		u, _ := url.ParseRequestURI(path)
-		if got, ok := checkedName(u); ok != (want != refused) || (ok && got != want) {
-			t.Errorf("%s: got %q, %v", path, got, ok)
+		got, ok := checkedName(u)
+		assert.Equal(t, want != refused, ok, "whether %s is accepted", path)
+		if ok {
+			assert.Equal(t, want, got, path)
 		}
 	}
 }
@@ -92,9 +98,10 @@ func TestParseAPIsAcceptsOtherSpellings(t *testing.T) {
 		"ledger:\r\n  tenant: acme\r\n  resource: https://ledger.test # public\r\n  scopes:\r\n  - a b\r\n",
 		`{"ledger": {"tenant": "acme", "resource": "https://ledger.test", "scopes": ["a,b"]}}`,
 	} {
-		if got, blank, err := ParseAPIs([]byte(text)); err != nil || blank != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%q: got %v, %v", text, got, err)
-		}
+		got, blank, err := ParseAPIs([]byte(text))
+		assert.NoError(t, err, "%q", text)
+		assert.Nil(t, blank, "%q", text)
+		assert.Equal(t, want, got, "%q", text)
 	}
 }
 
@@ -146,9 +153,15 @@ func TestParseAPIsReportsBlankScopes(t *testing.T) {
 		"  scopes: ['a,']":         {[]string{"a"}, true},
 	} {
 		apis, blank, err := ParseAPIs([]byte(start + rest))
-		if err != nil || !slices.Equal(apis["ledger"].Scopes, want.scopes) || strings.Contains(fmt.Sprint(blank), "API ledger") != want.blank || strings.Contains(fmt.Sprint(blank), "API other") {
-			t.Errorf("%q: got %v, %v, %v", rest, apis, blank, err)
+		if !assert.NoError(t, err, "%q", rest) {
+			continue
 		}
+		if got := apis["ledger"].Scopes; !slices.Equal(got, want.scopes) {
+			t.Errorf("%q: the scopes are %q, want %q", rest, got, want.scopes)
+		}
+		report := fmt.Sprint(blank)
+		assert.Equal(t, want.blank, strings.Contains(report, "API ledger"), "%q: whether %q names ledger", rest, report)
+		assert.NotContains(t, report, "API other", "%q", rest)
 	}
 }
 
@@ -229,16 +242,20 @@ func TestSocketsCloseOnlyUnusedConnections(t *testing.T) {
 		return c
 	}
 	busy, oldest, idle, silent := open(http.StateActive), open(), open(http.StateActive, http.StateIdle), open()
-	if !s.acquire(1) || !oldest.closed || idle.closed || silent.closed {
-		t.Error("a request does not replace just the oldest unused connection")
-	}
+	// A request replaces only the oldest unused connection.
+	assert.True(t, s.acquire(1), "acquire")
+	assert.True(t, oldest.closed, "oldest.closed")
+	assert.False(t, idle.closed, "idle.closed")
+	assert.False(t, silent.closed, "silent.closed")
 	if s.closeNew(); !silent.closed || idle.closed {
 		t.Error("closeNew does not close just the connection without a request")
 	}
 	s.track(idle, http.StateActive)
-	if !s.acquire(1) || s.acquire(1) || !open().closed || busy.closed || idle.closed {
-		t.Error("at the limit, newcomers are not refused")
-	}
+	assert.True(t, s.acquire(1), "acquire below the limit")
+	assert.False(t, s.acquire(1), "acquire at the limit")
+	assert.True(t, open().closed, "a new connection is closed at the limit")
+	assert.False(t, busy.closed, "busy.closed")
+	assert.False(t, idle.closed, "idle.closed")
 
 	s.release(2)
 	s.track(busy, http.StateHijacked)
@@ -263,8 +280,10 @@ func FuzzParseAPIs(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%v is accepted, but New returns %v", apis, err)
 		}
-		if shared := s.endpoints[""]; shared != nil && (shared.byName[""] != nil || slices.ContainsFunc(shared.apis, func(a *api) bool { return a.To != nil })) {
-			t.Errorf("in %v, the shared listener forwards requests or serves /check", apis)
+		if shared := s.endpoints[""]; shared != nil {
+			assert.Nil(t, shared.byName[""], "in %v, the shared listener must not serve /check", apis)
+			forwards := slices.ContainsFunc(shared.apis, func(a *api) bool { return a.To != nil })
+			assert.False(t, forwards, "in %v, the shared listener must not forward requests", apis)
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
@@ -628,9 +629,9 @@ func TestGoodbyeReachesEveryMemberThatResponds(t *testing.T) {
 		s = earlier.accept()
 		await(t, "the end of the stream", s.closed)
 		m.stop()
-		if own.goodbyes.Load() != 1 || other.goodbyes.Load() != 1 || !errors.Is(s.err, protocol.ErrLeft) {
-			t.Errorf("the members have %d and %d goodbyes, and the earlier one has read %q", own.goodbyes.Load(), other.goodbyes.Load(), s.err)
-		}
+		assert.Equal(t, int32(1), own.goodbyes.Load(), "goodbyes to the mirror's own member")
+		assert.Equal(t, int32(1), other.goodbyes.Load(), "goodbyes to the other member")
+		assert.ErrorIs(t, s.err, protocol.ErrLeft, "what the earlier member has read")
 	})
 }
 

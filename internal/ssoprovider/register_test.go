@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/errtext"
 )
 
@@ -29,9 +31,10 @@ func TestRegisterProxyChoosesANode(t *testing.T) {
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			asked <- name
-			if body, _ := io.ReadAll(r.Body); string(body) != request || r.Host != "id.acme.test" || r.URL.Path != "/register" {
-				t.Errorf("%s received %q for %s%s", name, body, r.Host, r.URL)
-			}
+			body, _ := io.ReadAll(r.Body)
+			assert.Equal(t, request, string(body), name)
+			assert.Equal(t, "id.acme.test", r.Host, name)
+			assert.Equal(t, "/register", r.URL.Path, name)
 			if reply.status == 0 {
 				panic(http.ErrAbortHandler)
 			}

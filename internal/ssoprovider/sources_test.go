@@ -5,6 +5,9 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -17,9 +20,9 @@ func TestMergeClaimsJoinsLongLists(t *testing.T) {
 	}
 	last := len(groups) - 1
 	merged := mergeClaims(claims.Set{"groups": groups[1:last]}, claims.Set{"groups": groups})["groups"].([]any)
-	if len(merged) != len(groups) || merged[last-1] != "1" || merged[last] != groups[last] {
-		t.Errorf("got %d groups that end with %v, want %d", len(merged), merged[len(merged)-2:], len(groups))
-	}
+	require.Equal(t, len(groups), len(merged), "number of groups")
+	assert.Equal(t, "1", merged[last-1])
+	assert.Equal(t, groups[last], merged[last])
 }
 
 func TestRecheckReplacesClaimsBySource(t *testing.T) {

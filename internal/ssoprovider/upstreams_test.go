@@ -6,10 +6,11 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func must(t *testing.T, err error) {
@@ -47,9 +48,10 @@ func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
 		p, err := New(Config{DataDir: dir, KeysDir: dir, UpstreamsFile: writeFile(t, dir, "upstreams.yaml", save("---\n"+clean+"---\n"))})
 		must(t, err)
 		u := p.sso.upstreams()["corp"]
-		if secret, _ := u.ClientSecret.read(); secret != "s3cret" || u.Issuer != "https://sso.acme.example" || !slices.Equal(u.Tenants, []string{"acme"}) {
-			t.Errorf("%s: got %+v with the secret %q", name, u, secret)
-		}
+		secret, _ := u.ClientSecret.read()
+		assert.Equal(t, "s3cret", secret, name)
+		assert.Equal(t, "https://sso.acme.example", u.Issuer, name)
+		assert.Equal(t, []string{"acme"}, u.Tenants, name)
 	}
 }
 
@@ -71,9 +73,13 @@ func TestUpstreamsWarnAboutARecheckWithoutEffect(t *testing.T) {
 		all, err := parseUpstreams([]byte(validUpstreams+fields), "")
 		must(t, err)
 		got := strings.Join(all["corp"].warnings, "\n")
-		if (got == "") != (want == "") || !strings.Contains(got, want) || (all["corp"].recheck > 0) != (fields != "" && want == "") {
-			t.Errorf("got %s and the warning %q, want %q for:\n%s", all["corp"].recheck, got, want, fields)
+		if want == "" {
+			assert.Empty(t, got, "warnings for:\n%s", fields)
+		} else {
+			assert.Contains(t, got, want, "warnings for:\n%s", fields)
 		}
+		wantRecheck := fields != "" && want == ""
+		assert.Equal(t, wantRecheck, all["corp"].recheck > 0, "recheck is %s for:\n%s", all["corp"].recheck, fields)
 	}
 }
 
@@ -125,8 +131,9 @@ func TestInvalidUpstreamsAreExplained(t *testing.T) {
 		strings.Replace(validUpstreams, ".test", "/.well-known/x", 1):      "must not include",
 	} {
 		_, err := parseUpstreams([]byte(content), dir)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "ssoprovider.") {
-			t.Errorf("got %v, want %q for:\n%s", err, want, content)
+		if assert.ErrorContains(t, err, want, "for:\n%s", content) {
+			assert.NotContains(t, err.Error(), "hunter2", "the error must not reveal the secret")
+			assert.NotContains(t, err.Error(), "ssoprovider.", "the error must not name a Go type")
 		}
 	}
 }

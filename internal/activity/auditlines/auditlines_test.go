@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -27,9 +30,10 @@ func recorded(t *testing.T, events []audit.Event) []*audit.Line {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := audit.Verify(dir); err != nil || r.Fault != nil || r.Lines != uint64(len(events)) {
-		t.Fatalf("the chain: %+v, %v, want %d lines", r, err, len(events))
-	}
+	chain, err := audit.Verify(dir)
+	require.NoError(t, err)
+	require.Nil(t, chain.Fault)
+	require.Equal(t, uint64(len(events)), chain.Lines, "Lines")
 
 	b, err := os.ReadFile(filepath.Join(dir, "audit.jsonl"))
 	if err != nil {
@@ -70,9 +74,10 @@ func TestLargeApplyLogsEveryChangedObject(t *testing.T) {
 	}
 	var got, others []string
 	for _, l := range lines {
-		if l.Actor != "operator/ci" || l.RequestID != "r-1" || !l.Time.Equal(at) || Operation(l) != "apply" {
-			t.Errorf("%+v is not from the apply", l)
-		}
+		assert.Equal(t, "operator/ci", l.Actor, "line %+v", l)
+		assert.Equal(t, "r-1", l.RequestID, "line %+v", l)
+		assert.True(t, l.Time.Equal(at), "line %+v, want the time %s", l, at)
+		assert.Equal(t, "apply", Operation(l), "line %+v", l)
 		if l.Target == "client/initech/*" {
 			got = append(got, Names(l)...)
 		} else {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -39,9 +41,10 @@ func FuzzLine(f *testing.F) {
 			t.Errorf("%s is at %s, %v", line, at, more)
 		}
 		head, err := readHead(line)
-		if err != nil || head.Object != whole.Object || head.Actor != whole.Actor || head.RequestID != whole.RequestID {
-			t.Errorf("the head of %s is %+v, %v", line, head, err)
-		}
+		require.NoError(t, err, "the head of %s", line)
+		assert.Equal(t, whole.Object, head.Object, "the object of %s", line)
+		assert.Equal(t, whole.Actor, head.Actor, "the actor of %s", line)
+		assert.Equal(t, whole.RequestID, head.RequestID, "the request ID of %s", line)
 	})
 }
 

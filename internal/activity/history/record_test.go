@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -122,9 +124,9 @@ func TestPartlyWrittenCommandAppearsOnceAfterARestart(t *testing.T) {
 	r.Add(many)
 	reach(t, r, p.state)
 	page, err := r.Page(context.Background(), Query{Filter: Filter{Objects: []string{"client/acme/m000"}}})
-	if err != nil || len(page.Changes) != 1 || len(page.Holes) > 0 {
-		t.Errorf("the first client is shown %d times, with the holes %v, %v", len(page.Changes), page.Holes, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, page.Changes, 1, "changes of the first client")
+	assert.Empty(t, page.Holes)
 	want(t, "all of them", r, p, Point{})
 }
 
@@ -204,7 +206,7 @@ func TestBackfillCopiesTheHistoryToANewNode(t *testing.T) {
 	defer r.Close()
 	reach(t, r, p.state)
 	if filled, err := r.Fill(context.Background(), old.Page); !filled || err != nil {
-		t.Fatal(filled, err)
+		t.Fatalf("Fill = %t, %v, want true, nil", filled, err)
 	}
 	want(t, "a new node", r, p, Point{})
 	if filled, err := r.Fill(context.Background(), old.Page); filled || err != nil {
@@ -411,8 +413,10 @@ func TestOldChangesAreRemoved(t *testing.T) {
 		reach(t, r, p.state)
 		changes, holes := readAll(t, r, Point{})
 		all := p.changes(Point{})
-		if len(holes) > 0 || len(changes) == 0 || len(changes) > len(all)/2 || !slices.Equal(names(changes), all[len(all)-len(changes):]) {
-			t.Errorf("%s: %d of %d changes are left, holes %v", c.what, len(changes), len(all), holes)
+		assert.Empty(t, holes, c.what)
+		assert.NotEmpty(t, changes, c.what)
+		if assert.LessOrEqual(t, len(changes), len(all)/2, "%s: changes left", c.what) {
+			assert.Equal(t, all[len(all)-len(changes):], names(changes), c.what)
 		}
 		r.Close()
 	}
@@ -471,9 +475,8 @@ func TestPageFiltersChanges(t *testing.T) {
 		{"a revision", Query{After: Point{Revision: 20}, Last: 30}, func(_ string, e *Effect) bool { return e.After.Revision > 20 && e.After.Revision <= 30 }},
 	} {
 		page, err := r.Page(context.Background(), c.find)
-		if err != nil || len(page.Holes) > 0 {
-			t.Fatal(c.what, err, page.Holes)
-		}
+		require.NoError(t, err, c.what)
+		require.Empty(t, page.Holes, c.what)
 		var want []string
 		for _, e := range p.effects {
 			for _, d := range e.Documents {
@@ -513,13 +516,12 @@ func TestHistoryFilesContainNoSecretHashes(t *testing.T) {
 	}
 	r.Close()
 	files, err := list(o.Dir)
-	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	for _, f := range files {
 		err := f.read(0, func(line []byte) bool {
 			if bytes.Contains(line, []byte(hash)) {
-				t.Fatalf("%s", line)
+				t.Fatalf("the history contains the secret's hash: %s", line)
 			}
 			return true
 		})

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -53,9 +55,9 @@ func TestCachedResultsAreSharedOnlyBetweenIdenticalChanges(t *testing.T) {
 		return result
 	}
 
-	if first, second := tenantsOf(*original, "a"), tenantsOf(*original, "a"); first != "a new old" || second != first || computed != 1 {
-		t.Errorf("two readers got %q and %q, from %d computations", first, second, computed)
-	}
+	assert.Equal(t, "a new old", tenantsOf(*original, "a"), "the first reader")
+	assert.Equal(t, "a new old", tenantsOf(*original, "a"), "the second reader")
+	assert.Equal(t, 1, computed, "computations")
 	if got := tenantsOf(*original, "b"); got != "b new old" {
 		t.Errorf("another key gives %q", got)
 	}

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -99,9 +101,10 @@ func TestObservationPeriodRestartsAfterAGapInReports(t *testing.T) {
 		return table.entries[1].Use
 	}
 	reportOn(0)
-	if c := reportOn(3); c.Since != start || !Current(img, c, start.Add(6*day)) || Current(img, c, start.Add(7*day)) {
-		t.Errorf("after a weekend, the coverage is %+v", c)
-	}
+	afterWeekend := reportOn(3)
+	assert.Equal(t, start, afterWeekend.Since, "Since")
+	assert.True(t, Current(img, afterWeekend, start.Add(6*day)), "%+v is current on day 6", afterWeekend)
+	assert.False(t, Current(img, afterWeekend, start.Add(7*day)), "%+v is current on day 7", afterWeekend)
 	old := table.entries[1].Use
 	reportOn(7)
 	table.Merge(img, []cluster.Use{old}, start.Add(7*day))

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // checkFields compares EachField and Field with encoding/json, for a canonical and a compact document.
@@ -77,9 +79,9 @@ func TestCutNameAndCutValueMatchBytesCut(t *testing.T) {
 			}
 			before, after, found := cut(text)
 			wantBefore, wantAfter, wantFound := bytes.Cut(text, []byte(separator))
-			if !bytes.Equal(before, wantBefore) || !bytes.Equal(after, wantAfter) || found != wantFound {
-				t.Fatalf("cutting %q at %q returns %q, %q, %t", text, separator, before, after, found)
-			}
+			require.Equal(t, string(wantBefore), string(before), "cutting %q at %q: before", text, separator)
+			require.Equal(t, string(wantAfter), string(after), "cutting %q at %q: after", text, separator)
+			require.Equal(t, wantFound, found, "cutting %q at %q: found", text, separator)
 		}
 	}
 }

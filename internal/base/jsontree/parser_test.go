@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/stretchr/testify/require"
 )
 
 // texts are edge cases of valid and invalid JSON.
@@ -63,8 +65,10 @@ func sameAsTheLibrary(t *testing.T, b []byte) {
 	if want := utf8.Valid(b) && !exceedsDepth(b, MaxDepth) && json.Valid(b); (n != nil) != want {
 		t.Fatalf("%q: parsed: %t, want %t (%v)", b, n != nil, want, faults)
 	}
-	if n == nil && len(faults) != 1 || len(faults) > 0 && n != nil && !strings.Contains(faults[0].Message, "more than once") && !strings.Contains(faults[0].Message, "U+FFFD") && faults[0].Path == "" {
-		t.Fatalf("%q: faults %v", b, faults)
+	if n == nil {
+		require.Len(t, faults, 1, "%q", b)
+	} else if len(faults) > 0 && faults[0].Path == "" {
+		require.Regexp(t, `more than once|U\+FFFD`, faults[0].Message, "%q: an error without a path", b)
 	}
 	if n == nil || len(faults) > 0 {
 		return
@@ -79,7 +83,7 @@ func meaning(t *testing.T, b []byte) (v any) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
 	if err := d.Decode(&v); err != nil {
-		t.Fatalf("%q: %v", b, err)
+		t.Fatalf("decoding %q: %v", b, err)
 	}
 	return v
 }

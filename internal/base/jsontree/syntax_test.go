@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestSyntaxErrorIsTheSameInEveryGoRelease(t *testing.T) {
@@ -24,9 +26,9 @@ func TestSyntaxErrorIsTheSameInEveryGoRelease(t *testing.T) {
 		{``, "unexpected end of JSON input", 0},
 	} {
 		message, offset, ok := SyntaxError([]byte(c.text), json.Unmarshal([]byte(c.text), new(any)))
-		if !ok || message != c.message || offset != c.offset {
-			t.Errorf("%s: got %q at %d, %t, want %q at %d", c.text, message, offset, ok, c.message, c.offset)
-		}
+		assert.True(t, ok, "%s is a syntax error", c.text)
+		assert.Equal(t, c.message, message, c.text)
+		assert.Equal(t, c.offset, offset, "offset in %s", c.text)
 	}
 	if _, _, ok := SyntaxError([]byte("1"), json.Unmarshal([]byte("1"), new(string))); ok {
 		t.Error("a type error counts as a syntax error")

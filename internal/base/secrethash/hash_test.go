@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/bcrypt"
 )
@@ -47,7 +48,7 @@ func TestVerifyAcceptsHashesFromOtherServers(t *testing.T) {
 	} {
 		hash, isHash, err := Read(c.text)
 		if err != nil || !isHash {
-			t.Errorf("%s: %q, %v, %v", c.fact, hash, isHash, err)
+			t.Errorf("%s: Read = %q, %v, %v, want a hash", c.fact, hash, isHash, err)
 			continue
 		}
 		if !Verify(hash, []byte(c.secret)) {
@@ -62,9 +63,9 @@ func TestVerifyAcceptsHashesFromOtherServers(t *testing.T) {
 func TestReadDigestAcceptsUnsaltedHashes(t *testing.T) {
 	for _, text := range []string{"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=", "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"} {
 		hash, err := ReadDigest(text) // text is the digest of "secret"
-		if err != nil || !Verify(hash, []byte("secret")) || Verify(hash, []byte("Secret")) {
-			t.Errorf("%s: %q, %v", text, hash, err)
-		}
+		assert.NoError(t, err, text)
+		assert.True(t, Verify(hash, []byte("secret")), "%s, read as %q, matches its secret", text, hash)
+		assert.False(t, Verify(hash, []byte("Secret")), "%s, read as %q, matches another secret", text, hash)
 	}
 	if hash, err := ReadDigest("c2hvcnQ="); err == nil {
 		t.Errorf("five bytes are a digest: %q", hash)
@@ -120,7 +121,7 @@ func TestHashCostIsBounded(t *testing.T) {
 		"$argon2id$v=19$m=19456,t=2,p=255$c2FsdHNhbHQ$" + strings.Repeat("A", 43),
 	} {
 		if err := Check(hash); !errors.Is(err, errCost) {
-			t.Errorf("%s: %v", hash, err)
+			t.Errorf("Check(%s) = %v, want errCost", hash, err)
 		}
 		if Verify(hash, []byte("x")) {
 			t.Errorf("%s has the secret x", hash)
@@ -138,8 +139,8 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		hash, isHash, err := Read(text)
-		if err == nil && isHash && Check(hash) != nil {
-			t.Errorf("%q is read as %q, which is refused", text, hash)
+		if err == nil && isHash {
+			assert.NoError(t, Check(hash), "%q is read as %q", text, hash)
 		}
 		if !isHash && hash != "" {
 			t.Errorf("%q is no hash, and %q", text, hash)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestProgressRestartsTheTimeout(t *testing.T) {
@@ -21,9 +23,11 @@ func TestProgressRestartsTheTimeout(t *testing.T) {
 		Progress(Fixed(derived))
 		<-derived.Done()
 		Progress(derived) // too late
-		if took := time.Since(began); took != 50*time.Second || derived.Err() != context.DeadlineExceeded || !Expired(derived) {
-			t.Errorf("ended after %s with %v, want a timeout after 50s", took, derived.Err())
+		assert.Equal(t, 50*time.Second, time.Since(began))
+		if err := derived.Err(); err != context.DeadlineExceeded {
+			t.Errorf("Err = %v, want DeadlineExceeded", err)
 		}
+		assert.True(t, Expired(derived), "Expired")
 	})
 }
 

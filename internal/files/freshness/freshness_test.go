@@ -12,6 +12,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func must(t *testing.T, err error) {
@@ -29,9 +32,9 @@ func wantAge(t *testing.T, w *Writer, boot Boot, at time.Time) {
 	t.Helper()
 	least := time.Since(at)
 	age, err := Read(w.cfg.Dir, boot)
-	if err != nil || age < least-time.Millisecond || age > least+10*time.Second {
-		t.Errorf("age = %v, %v; want about %v", age, err, least)
-	}
+	assert.NoError(t, err)
+	assert.GreaterOrEqual(t, age, least-time.Millisecond, "age")
+	assert.LessOrEqual(t, age, least+10*time.Second, "age")
 }
 
 func wantUnknown(t *testing.T, w *Writer, boot Boot) {
@@ -50,9 +53,10 @@ func TestWriterRecordsAndClearsTheConfirmationTime(t *testing.T) {
 	w.Confirm(at.Add(-time.Hour))
 	wantAge(t, w, w.boot, at)
 	wantUnknown(t, w, Boot{ID: "next-boot"})
-	if age, known := w.Age(); !known || age < time.Minute || age > time.Hour {
-		t.Errorf("Age() = %v, %v; want about a minute", age, known)
-	}
+	age, known := w.Age()
+	assert.True(t, known, "the age is known")
+	assert.GreaterOrEqual(t, age, time.Minute, "age")
+	assert.LessOrEqual(t, age, time.Hour, "age")
 
 	w.Clear()
 	wantUnknown(t, w, w.boot)
@@ -105,8 +109,10 @@ func TestReadSurvivesAnInterruptedWrite(t *testing.T) {
 		file := bytes.Repeat(older.encode(), 2)
 		copy(file, update[:written])
 		r, ok := decode(file)
-		if !ok || (r != newer && (r != older || written >= lineSize)) {
-			t.Fatalf("after %d bytes: %+v, %v", written, r, ok)
+		require.True(t, ok, "the file is readable after %d bytes", written)
+		olderAllowed := r == older && written < lineSize
+		if r != newer && !olderAllowed {
+			t.Fatalf("after %d bytes: got %+v, want %+v, or %+v while the line is incomplete", written, r, newer, older)
 		}
 	}
 }

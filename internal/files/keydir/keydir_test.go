@@ -1,13 +1,15 @@
 package keydir
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -182,9 +184,10 @@ func TestRemoveAllKeepsUnrelatedFiles(t *testing.T) {
 	newCluster(t, "c2", path, "initech").sync()
 	c := newCluster(t, "c1", path, "acme", "globex")
 	c.must(os.WriteFile(c.dir.file("globex.jwk"), []byte("somebody's"), 0o600))
-	if plan := c.sync(); len(plan.Blocked) != 1 || !errors.Is(plan.Blocked[0].Err, store.ErrExists) || plan.Foreign != 1 {
-		t.Errorf("plan %+v, want one blocked and one foreign file", plan)
-	}
+	blocked := c.sync()
+	require.Len(t, blocked.Blocked, 1)
+	assert.ErrorIs(t, blocked.Blocked[0].Err, store.ErrExists)
+	assert.Equal(t, 1, blocked.Foreign, "foreign files")
 
 	c.must(os.WriteFile(c.dir.file(tempPrefix+"1"), []byte("half a key"), 0o600))
 	c.must((&Dir{Path: path}).RemoveAll("c1"))

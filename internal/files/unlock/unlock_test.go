@@ -53,7 +53,7 @@ func TestParseAcceptsEveryKeyEncoding(t *testing.T) {
 			}
 			keys, err := Parse("f", []byte(content))
 			if err != nil {
-				t.Fatalf("%q: %v", content, err)
+				t.Fatalf("Parse(%q): %v", content, err)
 			}
 			var got []byte
 			for _, k := range keys.keys {
@@ -133,6 +133,6 @@ func TestDecryptRejectsAWrongKeyOrPurposeAndCorruptData(t *testing.T) {
 func TestKeysAreNotPrinted(t *testing.T) {
 	keys := mustParse(t, "aa")
 	if got := fmt.Sprintf("%v %+v %#v", keys, keys, keys); strings.Contains(got, "170 170") || strings.Contains(got, "0xaa, 0xaa") {
-		t.Error(got)
+		t.Errorf("the printed keys reveal their bytes: %s", got)
 	}
 }

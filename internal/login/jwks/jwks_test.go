@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // keySet returns a JWKS with one key, in which changes replace fields.
@@ -42,15 +44,15 @@ func TestParseSkipsKeysThatCannotVerify(t *testing.T) {
 		{keySet(t, []byte("a shared secret"), nil), "symmetric"},
 	} {
 		set, err := Parse(c.text)
-		if err != nil || len(set) != 1 || set[0].KeyID != "k1" {
-			t.Fatalf("%s: got %v, %v", c.text, set, err)
-		}
+		require.NoError(t, err, "%s", c.text)
+		require.Len(t, set, 1, "%s", c.text)
+		require.Equal(t, "k1", set[0].KeyID, "%s", c.text)
 		usable := set.Usable()
-		if c.skipped == "" && (len(usable) != 1 || !key.PublicKey.Equal(usable[0].Key)) {
-			t.Errorf("%s: the key is unusable: %v", c.text, set[0].Skipped)
-		}
-		if c.skipped != "" && (len(usable) != 0 || !strings.Contains(set[0].Skipped.Error(), c.skipped)) {
-			t.Errorf("%s: skipped because of %v, want %q", c.text, set[0].Skipped, c.skipped)
+		if c.skipped != "" {
+			assert.Empty(t, usable, "%s", c.text)
+			assert.ErrorContains(t, set[0].Skipped, c.skipped, "%s", c.text)
+		} else if assert.Len(t, usable, 1, "%s: skipped because of %v", c.text, set[0].Skipped) {
+			assert.True(t, key.PublicKey.Equal(usable[0].Key), "%s: got the key %v", c.text, usable[0].Key)
 		}
 	}
 }

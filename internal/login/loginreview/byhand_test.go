@@ -1,9 +1,12 @@
 package loginreview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -82,8 +85,12 @@ func TestCompareFindsRevertedChangesByHand(t *testing.T) {
 		changed := changedByHand(t, img, patches{c.object: c.hand})
 		findings, err := Compare(Change{Before: changed, Docs: documents(t, changed, patches{c.object: c.git}), Manifests: map[string]bool{}, Owner: "git"})
 		findings = slices.DeleteFunc(findings, func(f Finding) bool { return f.Kind != GuardRemoved })
-		if err != nil || len(findings) != min(len(c.want), 1) || (c.want != "" && !strings.Contains(findings[0].String(), c.want)) {
-			t.Errorf("%s: %s, then %s: got %q, %v; want %q", c.object, c.hand, c.git, findings, err, c.want)
+		name := fmt.Sprintf("%s: %s, then %s", c.object, c.hand, c.git)
+		assert.NoError(t, err, name)
+		if c.want == "" {
+			assert.Empty(t, findings, name)
+		} else if assert.Len(t, findings, 1, name) {
+			assert.Contains(t, findings[0].String(), c.want, name)
 		}
 	}
 }
@@ -113,10 +120,12 @@ func TestCompareKeepsARestrictionByHandInsideAWiderOne(t *testing.T) {
 		{"not added by hand", fromGit, patches{"tenant": wide}, ""},
 	} {
 		findings, err := Compare(Change{Before: c.before, Docs: documents(t, c.before, c.git), Manifests: map[string]bool{}, Owner: "git"})
-		if err != nil || len(findings) != min(len(c.want), 1) {
-			t.Errorf("%s: got %q, %v; want %q", c.name, findings, err, c.want)
-		} else if c.want != "" && (Guard(findings) == nil || !strings.Contains(findings[0].Message, c.want)) {
-			t.Errorf("%s: got %q, want a refusal with %q", c.name, findings, c.want)
+		assert.NoError(t, err, c.name)
+		if c.want == "" {
+			assert.Empty(t, findings, c.name)
+		} else if assert.Len(t, findings, 1, c.name) {
+			assert.Error(t, Guard(findings), "%s: want a refusal", c.name)
+			assert.Contains(t, findings[0].Message, c.want, c.name)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -21,8 +23,9 @@ func TestCheckRevocationShowsTheCorrectedCommand(t *testing.T) {
 	check := func(claims loginrules.Rule, hint string) {
 		t.Helper()
 		refusal, _ := errors.AsType[*store.Error](CheckRevocation("acme", claims))
-		if refusal == nil || refusal.Code != store.CodeInvalid || refusal.Hint != hint {
-			t.Errorf("%q: got %#v, want the hint %q", claims, refusal, hint)
+		if assert.NotNil(t, refusal, "%q", claims) {
+			assert.Equal(t, store.CodeInvalid, refusal.Code, "%q", claims)
+			assert.Equal(t, hint, refusal.Hint, "%q", claims)
 		}
 	}
 	const command = "cpctl session revoke -t acme --claim email="

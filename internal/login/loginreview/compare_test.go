@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -356,8 +358,9 @@ func TestCompareWarnsOfInnerAPIsAndGating(t *testing.T) {
 		{patches{"tenant": `{"gated": true}`}, "Authlib 1.7"},
 	} {
 		findings, err := Compare(Change{Before: img, Docs: documents(t, img, c.change)})
-		if err != nil || Guard(findings) != nil || len(findings) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(findings), c.want) {
-			t.Errorf("%v: got %q, %v; want %q as advice", c.change, findings, err, c.want)
-		}
+		assert.NoError(t, err, "%v", c.change)
+		assert.NoError(t, Guard(findings), "%v: the findings must only be advice", c.change)
+		assert.Len(t, findings, min(len(c.want), 1), "%v", c.change)
+		assert.Contains(t, fmt.Sprint(findings), c.want, "%v", c.change)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -64,8 +66,10 @@ func TestDecideAppliesAllowAndDeny(t *testing.T) {
 		{allow + `"restrict": [{"tool": "x", "allow": []}]`, `"groups": []`, `requires "restrict[0]"`},
 	} {
 		refusal := Decide(parseLogin(t, c.login), parseUser(t, c.user), Request{}).Refusal
-		if (refusal == nil) != (c.reason == "") || (refusal != nil && !strings.Contains(refusal.Reason, c.reason)) {
-			t.Errorf("%s for %s: got %v, want %q", c.login, c.user, refusal, c.reason)
+		if c.reason == "" {
+			assert.Nil(t, refusal, "%s for %s", c.login, c.user)
+		} else if assert.NotNil(t, refusal, "%s for %s", c.login, c.user) {
+			assert.Contains(t, refusal.Reason, c.reason, "%s for %s", c.login, c.user)
 		}
 	}
 }

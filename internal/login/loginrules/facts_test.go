@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -95,7 +97,8 @@ func compareFactsWithClaims(t *testing.T, seed uint64) (granted, refused int) {
 		want := d.Refusal == nil && RevokedBy(&later, user, atLogin) == nil
 		dropped, err := stamp.CheckPerson(&reader.Tenant{UID: "uid", Login: &later}, fmt.Sprint(seed), request)
 		sameTarget := func(a, b *Refusal) bool { return a.Target == b.Target }
-		if (err == nil) != want || (want && !slices.EqualFunc(dropped, d.Dropped, sameTarget)) {
+		droppedDiffer := want && !slices.EqualFunc(dropped, d.Dropped, sameTarget)
+		if (err == nil) != want || droppedDiffer {
 			t.Fatalf("seed %d: the facts give %v without %v, but the claims %t without %v\nuser %v\nlogin %+v", seed, err, dropped, want, d.Dropped, user.Claims, later)
 		}
 		if want {
@@ -145,8 +148,13 @@ func TestStampWithTooManyFactsEndsWithEveryRelevantChange(t *testing.T) {
 		var stamp Stamp
 		stamp.SetPerson(tenant, "id", User{Claims: claims.Set{"sub": "u1", "groups": groups}}, request)
 		change(tenant)
-		if _, err := stamp.CheckPerson(tenant, "id", request); stamp.Facts != nil || !stamp.IsPerson() || (err == nil) != (name == "nothing") {
-			t.Errorf("%s: got %v for %+v", name, err, stamp)
+		_, err := stamp.CheckPerson(tenant, "id", request)
+		assert.Nil(t, stamp.Facts, name)
+		assert.True(t, stamp.IsPerson(), "%s: IsPerson", name)
+		if name == "nothing" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.Error(t, err, name)
 		}
 	}
 }

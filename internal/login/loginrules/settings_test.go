@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -44,9 +46,10 @@ func TestClientSettingMistakes(t *testing.T) {
 	for text, want := range clientSettings {
 		var settings Settings
 		err := json.Unmarshal([]byte(text), &settings)
-		if got := ClientSettingMistakes(settings, isAdmin); err != nil || len(got) != min(len(want), 1) || !strings.Contains(strings.Join(got, ""), want) {
-			t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
-		}
+		assert.NoError(t, err, text)
+		got := ClientSettingMistakes(settings, isAdmin)
+		assert.Len(t, got, min(len(want), 1), text)
+		assert.Contains(t, strings.Join(got, ""), want, text)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
@@ -205,9 +207,9 @@ func TestOverflowOfDepartedMirrorsCountsForTheirTenants(t *testing.T) {
 		d.add(Mirror{Instance: fmt.Sprint(i), TokenID: "t1", Tenants: []string{"acme"}, DisconnectedAt: time.Now(), Reason: ReasonClosed})
 	}
 	overflow := d[departureKey{tokenID: "t1", host: "overflow-t1"}]
-	if len(d) != maxDeparted+1 || overflow.Reason != ReasonOverflow || overflow.Retired() {
-		t.Errorf("%d entries, and the overflow is %+v", len(d), overflow)
-	}
+	assert.Len(t, d, maxDeparted+1)
+	assert.Equal(t, ReasonOverflow, overflow.Reason)
+	assert.False(t, overflow.Retired(), "Retired")
 	if !overflow.covers([]string{"acme"}) || overflow.covers([]string{"globex"}) {
 		t.Errorf("the overflow is for the tenants %q", overflow.Tenants)
 	}

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -235,7 +238,8 @@ func TestUsageReportsWithLongIDsSpanSeveralFrames(t *testing.T) {
 	var received []cluster.Use
 	d := NewDecoder(bytes.NewReader(AppendAck(AppendUses(nil, sent), Ack{Index: 7})))
 	d.OnUses = func(uses []cluster.Use) { received = append(received, uses...) }
-	if ack, err := d.Ack(); err != nil || ack.Index != 7 || !slices.Equal(received, sent) {
-		t.Errorf("got %d uses, %+v, %v", len(received), ack, err)
-	}
+	ack, err := d.Ack()
+	require.NoError(t, err)
+	assert.Equal(t, uint64(7), ack.Index, "Index")
+	assert.Equal(t, sent, received)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -141,11 +142,12 @@ func TestDamagedFileNeverLoadsAsAWrongState(t *testing.T) {
 			t.Fatal(err)
 		}
 		image, err := load(t, dir)
-		if harmless && (err != nil || image.Index != 4 || image.DataDigest() != r.Image().DataDigest()) {
-			t.Errorf("%s: the state is lost: %v", what, err)
-		}
-		if !harmless && (image != nil || !errors.Is(err, store.ErrIntegrity)) {
-			t.Errorf("%s: not detected: %v", what, err)
+		if !harmless {
+			assert.Nil(t, image, what)
+			assert.ErrorIs(t, err, store.ErrIntegrity, what)
+		} else if assert.NoError(t, err, what) {
+			assert.Equal(t, uint64(4), image.Index, "%s: Index", what)
+			assert.Equal(t, r.Image().DataDigest(), image.DataDigest(), what)
 		}
 	}
 	for i := range intact {

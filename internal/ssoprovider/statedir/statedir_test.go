@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"go.etcd.io/bbolt"
 
 	"github.com/cpctl/cpctl/test/support/storetest"
@@ -168,14 +169,13 @@ func TestDamageIsDetected(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(dir, storeFile), file, 0o600))
 		s, err := Open(dir)
 		if err != nil {
-			if !strings.Contains(err.Error(), "store.db is damaged") && !strings.Contains(err.Error(), "store.db has format") {
-				t.Errorf("%s: %v", name, err)
-			}
+			assert.Regexp(t, `store\.db (is damaged|has format)`, err.Error(), name)
 			continue
 		}
+		assert.GreaterOrEqual(t, len(file), pageSize, "%s: size of a store that opens", name)
 		for key, want := range entries {
-			if got, err := s.Get(t.Context(), key); got == nil || !bytes.Equal(got, want) || len(file) < pageSize {
-				t.Errorf("%s: the store opens, but %s is %q, %v", name, key, got, err)
+			if got, err := s.Get(t.Context(), key); got == nil || !bytes.Equal(got, want) {
+				t.Errorf("%s: the store opens, but %s is %q, %v; want %q", name, key, got, err, want)
 				break
 			}
 		}
@@ -290,8 +290,8 @@ func TestSharesLimitEachTenantAndServiceUntilEntriesExpire(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte("key"), make([]byte, headerSize))
 	f.Fuzz(func(t *testing.T, key, stored []byte) {
-		if e, err := decode(key, stored); err == nil && stored != nil && e.checksum != checksum(key, stored) {
-			t.Error("a wrong checksum was accepted")
+		if e, err := decode(key, stored); err == nil && stored != nil {
+			assert.Equal(t, checksum(key, stored), e.checksum, "the accepted checksum")
 		}
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -49,9 +51,9 @@ func TestEveryDescriptionBelongsToAField(t *testing.T) {
 func TestDescriptionsHaveAConsistentStyle(t *testing.T) {
 	for _, kind := range store.Kinds {
 		for _, f := range Of(kind) {
-			if len(f.Summary) > 100 || strings.HasSuffix(f.Summary, ".") || strings.Contains(f.Summary, "\n") {
-				t.Errorf("%s: the summary is a few words without a period, not %q", f.Name(), f.Summary)
-			}
+			assert.LessOrEqual(t, len(f.Summary), 100, "%s: length of the summary %q", f.Name(), f.Summary)
+			assert.NotRegexp(t, `\.$`, f.Summary, "%s: a summary has no period", f.Name())
+			assert.NotContains(t, f.Summary, "\n", f.Name())
 			if f.Meaning != "" && !strings.HasSuffix(f.Meaning, ".") {
 				t.Errorf("%s: the meaning is sentences, not %q", f.Name(), f.Meaning)
 			}
@@ -127,9 +129,7 @@ func TestUnknownFieldsGetASuggestion(t *testing.T) {
 	}
 
 	_, err := store.CompleteTenant(nil, []byte(`{"slug": "acme", "access_token_ttl": "5m"}`))
-	if got := SuggestNames("tenant", err).Error(); !strings.Contains(got, `did you mean "token_policy.access_token_ttl"?`) {
-		t.Error(got)
-	}
+	assert.ErrorContains(t, SuggestNames("tenant", err), `did you mean "token_policy.access_token_ttl"?`)
 }
 
 func TestSuggestNamesLeavesOtherErrorsUnchanged(t *testing.T) {
@@ -142,8 +142,8 @@ func TestSuggestNamesLeavesOtherErrorsUnchanged(t *testing.T) {
 
 func TestKeysetFieldsAreAllServerSet(t *testing.T) {
 	for _, f := range Of("keyset") {
-		if !f.ServerSet && f.Path != "format_version" && f.Path != "kind" {
-			t.Errorf("%s is not marked as server-set", f.Name())
+		if f.Path != "format_version" && f.Path != "kind" {
+			assert.True(t, f.ServerSet, "%s must be marked as server-set", f.Name())
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -106,7 +107,7 @@ func (j validator) compare(t *testing.T, doc object) bool {
 	case refused != nil && invalid == nil:
 		var typed *store.Error
 		if !errors.As(refused, &typed) {
-			t.Fatal(refused)
+			t.Fatalf("refused with %v (%T), want a *store.Error", refused, refused)
 		}
 		if f := slices.IndexFunc(typed.Fields, isForSchemas); f >= 0 {
 			t.Errorf("%s %.300s\nis valid by the schema, and refused: %v", j.kind, b, typed.Fields[f])
@@ -247,9 +248,12 @@ func TestSchemasHaveTheLimitsOfTheServer(t *testing.T) {
 					}
 					return list
 				}
-				if f.Path != "default_scopes" && !j.compare(t, with(least, f.Path, many(f.Items))) || j.compare(t, with(least, f.Path, many(f.Items+1))) {
-					t.Errorf("%s does not have at most %d items", f.Name(), f.Items)
+				if f.Path != "default_scopes" {
+					assert.True(t, j.compare(t, with(least, f.Path, many(f.Items))),
+						"%s accepts %d items", f.Name(), f.Items)
 				}
+				assert.False(t, j.compare(t, with(least, f.Path, many(f.Items+1))),
+					"%s accepts %d items", f.Name(), f.Items+1)
 			}
 		}
 		if tried < 3 {
@@ -333,7 +337,7 @@ func TestSchemasAcceptOnlySecretReferences(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := j.schema.Validate(doc); (err == nil) != valid {
-			t.Errorf("%s: %v", secret, err)
+			t.Errorf("%s: Validate = %v, want valid: %t", secret, err, valid)
 		}
 	}
 }

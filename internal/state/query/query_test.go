@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -23,7 +26,7 @@ func someState(t *testing.T) *store.Image {
 			err = tx.Load(path, store.Encode(doc))
 		}
 		if err != nil {
-			t.Fatal(path, err)
+			t.Fatalf("loading %s: %v", path, err)
 		}
 	}
 
@@ -105,9 +108,9 @@ func TestListPagesAddUpToTheFullList(t *testing.T) {
 	img := someState(t)
 	for _, kind := range []string{"tenant", "client"} {
 		whole, err := List(img, cluster.ListRequest{Kind: kind, Tenant: "acme"}, 0)
-		if err != nil || len(whole.Items) < 2 || whole.Continue != "" {
-			t.Fatalf("%+v, %v", whole, err)
-		}
+		require.NoError(t, err, kind)
+		require.GreaterOrEqual(t, len(whole.Items), 2, "items of kind %s", kind)
+		require.Empty(t, whole.Continue, kind)
 
 		for _, page := range []struct{ limit, bytes int }{{1, 0}, {2, 0}, {0, 1}, {3, 0}} {
 			var got []string
@@ -179,8 +182,9 @@ func TestListSelectsNames(t *testing.T) {
 		{"tenant", "", "acne", "acme"},
 	} {
 		r, err := List(img, cluster.ListRequest{Kind: c.kind, Tenant: "acme", NamesOnly: true, Prefix: c.prefix, SimilarTo: c.similarTo}, 0)
-		if err != nil || len(r.Items) > 0 || strings.Join(r.Names, " ") != c.want {
-			t.Errorf("%+v: got %+v, %v", c, r, err)
+		if assert.NoError(t, err, "%+v", c) {
+			assert.Empty(t, r.Items, "%+v", c)
+			assert.Equal(t, c.want, strings.Join(r.Names, " "), "%+v", c)
 		}
 	}
 }

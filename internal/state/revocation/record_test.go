@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -41,9 +43,10 @@ func TestExplicitRevocationsAreEvictedLast(t *testing.T) {
 
 				var s size
 				tx.System(sizePath, &s)
-				if stored := len(entriesBelow(tx, entriesPrefix)); stored > limit || stored != s.Entries || s.Entries+s.Evicted != i+3 {
-					t.Fatalf("after %d entries, %d are stored and the size is %+v", i+3, stored, s)
-				}
+				stored := len(entriesBelow(tx, entriesPrefix))
+				require.LessOrEqual(t, stored, limit, "stored entries after adding %d", i+3)
+				require.Equal(t, stored, s.Entries, "Entries after adding %d", i+3)
+				require.Equal(t, i+3, s.Entries+s.Evicted, "the sum of %+v", s)
 				if tx.Get(newest.path()) == nil {
 					t.Fatalf("entry %d was evicted at once", i)
 				}

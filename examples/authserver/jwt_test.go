@@ -18,10 +18,13 @@ import (
 
 // An imported key may use an algorithm for which cpctl does not generate keys.
 func TestTokensVerifyWithEveryAlgorithm(t *testing.T) {
-	_, ed, err1 := ed25519.GenerateKey(rand.Reader)
-	rs, err2 := rsa.GenerateKey(rand.Reader, 2048)
-	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
+	_, ed, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rs, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
 	}
 	keys := map[string]crypto.Signer{"EdDSA": ed, "RS256": rs, "RS384": rs, "RS512": rs, "PS256": rs, "PS384": rs, "PS512": rs}
 	for alg, curve := range map[string]elliptic.Curve{"ES256": elliptic.P256(), "ES384": elliptic.P384(), "ES512": elliptic.P521()} {
@@ -35,7 +38,7 @@ func TestTokensVerifyWithEveryAlgorithm(t *testing.T) {
 	for alg, key := range keys {
 		text, err := sign(&reader.SigningKey{KID: "k", Alg: alg, Key: key}, map[string]any{"sub": "batch"})
 		if err != nil {
-			t.Errorf("%s: %v", alg, err)
+			t.Errorf("sign with %s: %v", alg, err)
 			continue
 		}
 		token, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(alg)})
@@ -43,7 +46,7 @@ func TestTokensVerifyWithEveryAlgorithm(t *testing.T) {
 			_, err = token.Verify(key.Public())
 		}
 		if err != nil {
-			t.Errorf("%s: %v", alg, err)
+			t.Errorf("verify with %s: %v", alg, err)
 		}
 	}
 }

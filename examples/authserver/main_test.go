@@ -112,7 +112,7 @@ func (p *testEnv) token(id, secret string) (int, map[string]any) {
 	status, body := p.do(req)
 	var response map[string]any
 	if err := json.Unmarshal(body, &response); err != nil {
-		p.t.Fatalf("%d %q: %v", status, body, err)
+		p.t.Fatalf("decode the token response %q with status %d: %v", body, status, err)
 	}
 	return status, response
 }
@@ -179,7 +179,7 @@ func (p *testEnv) decode(s string, v any) {
 		err = json.Unmarshal(b, v)
 	}
 	if err != nil {
-		p.t.Fatalf("%s: %v", s, err)
+		p.t.Fatalf("decode %s: %v", s, err)
 	}
 }
 
@@ -187,7 +187,7 @@ func (p *testEnv) decode(s string, v any) {
 func TestServerPicksUpChangesWithoutRestart(t *testing.T) {
 	p := newTestEnv(t)
 	if out, err := exec.Command("go", "build", "-o", filepath.Join(p.dir, "authserver"), ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	node := p.command("cpctl", "node", "--listen", "127.0.0.1:0")
 	p.start(node, node.StdoutPipe)
@@ -205,7 +205,7 @@ func TestServerPicksUpChangesWithoutRestart(t *testing.T) {
 	p.at = p.start(example, example.StderrPipe)
 	status, response := p.token("batch", secret)
 	if status != 200 {
-		t.Fatalf("%d %v", status, response)
+		t.Fatalf("token request: status %d, want 200: %v", status, response)
 	}
 	old, _ := response["access_token"].(string)
 	first, claims := p.verified(old)

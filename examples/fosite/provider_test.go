@@ -113,7 +113,7 @@ func start(t *testing.T) *testEnv {
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "cpctl"), ".")
 	build.Dir = filepath.Join("..", "..")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	w := &testEnv{T: t, dir: dir, store: storage.NewMemoryStore()}
 	w.startNode()
@@ -242,7 +242,7 @@ func (w *testEnv) active(app *oauth2.Config, token *oauth2.Token) bool {
 	text, err := io.ReadAll(res.Body)
 	var answer struct{ Active bool }
 	if err != nil || json.Unmarshal(text, &answer) != nil {
-		w.Fatalf("%s: %s, %v", res.Status, text, err)
+		w.Fatalf("got %s with %s, %v; want an introspection response in JSON", res.Status, text, err)
 	}
 	return answer.Active
 }
@@ -255,7 +255,7 @@ func (w *testEnv) part(token *oauth2.Token, n int) (out map[string]any) {
 		err = json.Unmarshal(text, &out)
 	}
 	if err != nil {
-		w.Fatalf("%s: %v", token.AccessToken, err)
+		w.Fatalf("decode the access token %s: %v", token.AccessToken, err)
 	}
 	return out
 }

@@ -85,7 +85,7 @@ func (x *example) cpctl(args ...string) {
 	c := exec.Command(filepath.Join(x.dir, "cpctl"), args...)
 	c.Env = append(os.Environ(), x.env...)
 	if out, err := c.CombinedOutput(); err != nil {
-		x.t.Fatalf("%v: %v\n%s", args, err, out)
+		x.t.Fatalf("cpctl %v: %v\n%s", args, err, out)
 	}
 }
 

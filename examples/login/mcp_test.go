@@ -70,8 +70,14 @@ func TestOfficialMCPSDKsWorkWithTheProvider(t *testing.T) {
 		v.logInForMCP(client, server)
 		tokens := callTool(t, client)
 		token := tokens[0]
-		if !slices.Equal(token.Audience, jwt.Audience{server}) || token.Subject != "anna" || !strings.HasPrefix(token.ClientID, wantID) {
-			t.Fatalf("the token is for %v, user %q and client %q", token.Audience, token.Subject, token.ClientID)
+		if !slices.Equal(token.Audience, jwt.Audience{server}) {
+			t.Fatalf("audience = %v, want only %s", token.Audience, server)
+		}
+		if token.Subject != "anna" {
+			t.Fatalf("subject = %q, want anna", token.Subject)
+		}
+		if !strings.HasPrefix(token.ClientID, wantID) {
+			t.Fatalf("client ID = %q, want the prefix %q", token.ClientID, wantID)
 		}
 
 		replicas[0].Kill()
@@ -79,8 +85,15 @@ func TestOfficialMCPSDKsWorkWithTheProvider(t *testing.T) {
 			expire(v, tokens)
 			previous := tokens[0]
 			tokens = callTool(t, client)
-			if next := tokens[0]; next.ID == previous.ID || !slices.Equal(next.Audience, token.Audience) || next.Subject != token.Subject {
-				t.Fatalf("the token %+v was refreshed to %+v", previous.Claims, next.Claims)
+			next := tokens[0]
+			if next.ID == previous.ID {
+				t.Fatalf("the refreshed token has the ID %q again, want a new one", next.ID)
+			}
+			if !slices.Equal(next.Audience, token.Audience) {
+				t.Fatalf("audience after a refresh = %v, want %v", next.Audience, token.Audience)
+			}
+			if next.Subject != token.Subject {
+				t.Fatalf("subject after a refresh = %q, want %q", next.Subject, token.Subject)
 			}
 		}
 	}
@@ -293,7 +306,7 @@ func (d *deployment) shell(t *testing.T, script string) {
 	shell.Dir = d.Dir
 	shell.Env = live.Environ(d.Dir, "PATH="+d.Dir+":"+os.Getenv("PATH"), "CPCTL_SERVER="+d.Servers(0), "CPCTL_TIMEOUT=2m")
 	if out, err := shell.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the script failed: %v\n%s", err, out)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestLoginThroughAMirror(t *testing.T) {
 		t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // this also kills the mirror
 	}
 	if err != nil {
-		t.Fatalf("%v\n%s", err, printed)
+		t.Fatalf("the script failed: %v\n%s", err, printed)
 	}
 
 	flags := regexp.MustCompile(`run \./examples/login -data-dir "(.+)" -keys-dir "(.+)"`).FindStringSubmatch(text)

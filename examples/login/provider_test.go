@@ -162,7 +162,7 @@ func (v *visitor) post(path string, form url.Values) (response map[string]any) {
 	form.Set("client_id", "app")
 	p := v.result(http.PostForm(v.issuer+path, form))
 	if err := json.Unmarshal([]byte(p.text), &response); err != nil || p.status != http.StatusOK {
-		v.t.Fatalf("%s: %+v", path, p)
+		v.t.Fatalf("POST %s = %+v, want status 200 and JSON", path, p)
 	}
 	return response
 }
@@ -197,8 +197,16 @@ func TestReplicasShareSessions(t *testing.T) {
 		v.want(v.authorize(d.issuer, "prompt=none"), "error=login_required")
 		hint, first := v.logIn("anna")
 		_, second := v.redeem(v.authorize(d.issuer, "prompt=none&max_age=3600&id_token_hint="+hint))
-		if second["sub"] != "anna" || second["auth_time"] != first["auth_time"] || first["sid"] == nil || second["sid"] != first["sid"] {
-			t.Errorf("the ID tokens of one session differ: %v and %v", first, second)
+		if second["sub"] != "anna" {
+			t.Errorf("sub of the second ID token = %v, want anna", second["sub"])
+		}
+		if first["sid"] == nil {
+			t.Errorf("the first ID token has no sid: %v", first)
+		}
+		for _, claim := range []string{"auth_time", "sid"} {
+			if second[claim] != first[claim] {
+				t.Errorf("%s of the second ID token = %v, want %v as in the first", claim, second[claim], first[claim])
+			}
 		}
 
 		otherHint, _ := d.newVisitor(t).logIn("other")
@@ -336,8 +344,11 @@ func TestInvalidFlagsAreExplained(t *testing.T) {
 		if err == nil {
 			err = runProvider(canceledContext(t), io.Discard, c)
 		}
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+		if err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: the error reveals the password: %v", args, err)
 		}
 	}
 }

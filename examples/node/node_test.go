@@ -156,7 +156,7 @@ func (e *example) verify(tenant string, reply map[string]any) (kid string, claim
 	text, _ := reply["access_token"].(string)
 	token, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{jose.RS256, jose.PS256, jose.ES256, jose.ES384, jose.EdDSA})
 	if err != nil {
-		e.t.Fatalf("%v: %v", reply, err)
+		e.t.Fatalf("parse the access token in %v: %v", reply, err)
 	}
 	body, err := token.Verify(set)
 	if err == nil {
@@ -173,8 +173,14 @@ func TestNodeJSServerPicksUpChanges(t *testing.T) {
 	e := start(t)
 	secret := e.create("acme", "ES256")
 	first, claims := e.verify("acme", e.want(200, "acme", secret, "a token"))
-	if claims["iss"] != "https://acme.example" || claims["sub"] != "batch" || claims["exp"].(float64)-claims["iat"].(float64) != 900 {
-		t.Errorf("the claims are %v", claims)
+	if claims["iss"] != "https://acme.example" {
+		t.Errorf("iss = %v, want https://acme.example", claims["iss"])
+	}
+	if claims["sub"] != "batch" {
+		t.Errorf("sub = %v, want batch", claims["sub"])
+	}
+	if lifetime := claims["exp"].(float64) - claims["iat"].(float64); lifetime != 900 {
+		t.Errorf("exp - iat = %v, want 900", lifetime)
 	}
 
 	// Invalid requests are rejected.
@@ -207,8 +213,14 @@ func TestNodeJSServerPicksUpChanges(t *testing.T) {
 	e.cpctl("scope", "create", "orders:read", "-t", "acme")
 	e.cpctl("client", "update", "batch", "-t", "acme", "--add", "scopes=orders:read", "--set", "access_token_ttl=1m30s")
 	_, reply, err := e.token("acme", "batch", secret, "&scope=orders:read")
-	if _, claims = e.verify("acme", reply); err != nil || claims["scope"] != "orders:read" || reply["expires_in"] != 90.0 {
-		t.Errorf("the answer is %v, %v", reply, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, claims = e.verify("acme", reply); claims["scope"] != "orders:read" {
+		t.Errorf("scope = %v, want orders:read", claims["scope"])
+	}
+	if reply["expires_in"] != 90.0 {
+		t.Errorf("expires_in = %v, want 90", reply["expires_in"])
 	}
 
 	// Overlapping secrets both work. The server cannot check the hash of a user-chosen secret.
@@ -220,9 +232,11 @@ func TestNodeJSServerPicksUpChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.cpctl("client", "create", "old", "-t", "acme", "--grant-type", "client_credentials", "--secret-file", chosen)
-	if status, _, err := e.token("acme", "old", "correct horse battery", ""); status != 503 || err != nil ||
-		!strings.Contains(e.stderrText(), "cpctl client secret rotate old -t acme") {
-		t.Errorf("a secret that cannot be checked: %d, %v\n%s", status, err, e.stderrText())
+	if status, _, err := e.token("acme", "old", "correct horse battery", ""); status != 503 || err != nil {
+		t.Errorf("a secret that cannot be checked: got %d, %v; want 503\n%s", status, err, e.stderrText())
+	}
+	if log, want := e.stderrText(), "cpctl client secret rotate old -t acme"; !strings.Contains(log, want) {
+		t.Errorf("a secret that cannot be checked: the log lacks %q:\n%s", want, log)
 	}
 
 	// The old key signs until the new one is exported.
@@ -349,11 +363,11 @@ func TestNodeJSServerDuringRestores(t *testing.T) {
 	}
 	close(restored)
 	if err := <-asked; err != nil {
-		t.Errorf("%v\n%s", err, e.stderrText())
+		t.Errorf("token requests during the restores: %v\n%s", err, e.stderrText())
 	}
 	stdin.Close()
 	if err := watch.Wait(); err != nil {
-		t.Errorf("%v\n%s", err, stderrText.Bytes())
+		t.Errorf("the watcher failed: %v\n%s", err, stderrText.Bytes())
 	}
 }
 

@@ -38,7 +38,7 @@ func installOIDCProvider(t *testing.T) string {
 	dir := t.TempDir()
 	for _, name := range []string{"node", "oidc-provider"} {
 		if out, err := exec.Command("cp", "-R", "../"+name, dir).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("copy %s: %v\n%s", name, err, out)
 		}
 	}
 	live.InstallNPM(t, filepath.Join(dir, "oidc-provider"))
@@ -92,7 +92,7 @@ func (rp *relyingParty) decode(res *http.Response, err error) (body map[string]a
 		err = json.NewDecoder(res.Body).Decode(&body)
 	}
 	if err != nil {
-		rp.t.Fatalf("%v\n%s", err, rp.stderrText())
+		rp.t.Fatalf("no JSON response: %v\n%s", err, rp.stderrText())
 	}
 	return body
 }
@@ -133,7 +133,8 @@ func (rp *relyingParty) authorize(request url.Values) url.Values {
 			return location.Query()
 		}
 		if res.StatusCode != http.StatusOK || prompt == "" {
-			rp.t.Fatalf("%s: %s\n%s\n%s", res.Request.URL, res.Status, page, rp.stderrText())
+			rp.t.Fatalf("%s: got %s, want a redirect or a prompt\n%s\n%s",
+				res.Request.URL, res.Status, page, rp.stderrText())
 		}
 		res, err = browser.PostForm(res.Request.URL.String(), url.Values{"prompt": {prompt}, "login": {"anna"}})
 	}
@@ -182,7 +183,7 @@ func (rp *relyingParty) idToken(tokens map[string]any, keys jose.JSONWebKeySet) 
 	text, _ := tokens["id_token"].(string)
 	token, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{jose.ES256})
 	if err != nil {
-		rp.t.Fatalf("%v: %v", tokens, err)
+		rp.t.Fatalf("parse the ID token in %v: %v", tokens, err)
 	}
 	var claims struct{ Sub string }
 	payload, err := token.Verify(keys)
@@ -258,8 +259,17 @@ func TestOIDCProvider(t *testing.T) {
 		}
 		a, b := newRelyingParty(t, e, "a", "subject_type=pairwise"), newRelyingParty(t, e, "b", "subject_type=pairwise")
 		first, again, other, public := subject(a), subject(a), subject(b), subject(newRelyingParty(t, e, "public"))
-		if public != "anna" || first == public || first != again || first == other {
-			t.Errorf("subjects: %s and %s at one client, %s at another, and %s without pairwise", first, again, other, public)
+		if public != "anna" {
+			t.Errorf("public subject = %q, want anna", public)
+		}
+		if first == public {
+			t.Errorf("pairwise subject = %q, want it to differ from the public one", first)
+		}
+		if again != first {
+			t.Errorf("pairwise subject at the second login = %q, want %q", again, first)
+		}
+		if first == other {
+			t.Errorf("two clients got the pairwise subject %q, want different ones", first)
 		}
 	})
 

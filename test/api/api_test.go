@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/crypto/argon2"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -238,8 +239,12 @@ func TestRolesAreEnforcedOverTLS(t *testing.T) {
 			exit   int
 		}{{chosenSecret, exit}, {"another", max(exit, 3)}} {
 			r, err := live.Run(c.Dir, []byte(s.secret), "client", "verify-secret", "batch", "-t", "acme", "--context", role+"acme")
-			if err != nil || r.Exit != s.exit || s.exit == 0 && !strings.Contains(string(r.Stdout), "the input matches secret s1, which is active") {
-				t.Errorf("verify-secret as %s: exit %d, want %d, %v\n%s%s", role, r.Exit, s.exit, err, r.Stdout, r.Stderr)
+			if !assert.NoError(t, err, "verify-secret as %s", role) {
+				continue
+			}
+			assert.Equal(t, s.exit, r.Exit, "exit code of verify-secret as %s\n%s%s", role, r.Stdout, r.Stderr)
+			if s.exit == 0 {
+				assert.Contains(t, string(r.Stdout), "the input matches secret s1, which is active", "as %s", role)
 			}
 		}
 	}

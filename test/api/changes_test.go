@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -70,18 +72,20 @@ func TestChangeStreamListsAndResumes(t *testing.T) {
 	for ; e.Type == "object"; e = next() {
 		objects[e.Name] = true
 	}
-	if !objects["client/acme/batch"] || !objects["tenant/acme"] || e.Type != "progress" || e.Cursor == "" {
-		t.Errorf("the objects are %v, and then comes %+v", objects, e)
-	}
+	assert.Contains(t, objects, "client/acme/batch")
+	assert.Contains(t, objects, "tenant/acme")
+	assert.Equal(t, "progress", e.Type, "the event after the objects")
+	assert.NotEmpty(t, e.Cursor, "the cursor after the objects")
 	cursor := e.Cursor
 
 	// 2. It continues with changes, but only those in the caller's tenant.
 	c.Must(c.Servers(0), "tenant", "create", "globex")
 	c.Must(c.Servers(0), "client", "delete", "app", "-t", "acme", "--yes")
 	gone := next()
-	if gone.Object != "client/acme/app" || gone.Operation != "client.delete" || gone.After != nil || gone.Cursor == "" {
-		t.Errorf("after the deletion of a client comes %+v", gone)
-	}
+	assert.Equal(t, "client/acme/app", gone.Object)
+	assert.Equal(t, "client.delete", gone.Operation)
+	assert.Nil(t, gone.After, "the document after the deletion: %s", gone.After)
+	assert.NotEmpty(t, gone.Cursor, "the cursor of the deletion")
 	response.Body.Close()
 
 	// 3. Resume from a cursor, as JSON Lines and as server-sent events.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -30,9 +32,9 @@ func TestHTTPExamplesRun(t *testing.T) {
 		for _, args := range [][]string{{c.Nodes[0].Server()}, {at, pem}} {
 			out, err := live.LocalCommand(example.program, append([]string{path}, args...)...).CombinedOutput()
 			output := strings.ToLower(string(out))
-			if err != nil || !strings.Contains(output, "reports may use") || !strings.HasSuffix(output, "true\nfalse\n") {
-				t.Errorf("%s %s: %v\n%s", path, args, err, out)
-			}
+			assert.NoError(t, err, "%s %s\n%s", path, args, out)
+			assert.Contains(t, output, "reports may use", "%s %s", path, args)
+			assert.Regexp(t, `true\nfalse\n$`, output, "%s %s", path, args)
 		}
 	}
 
@@ -83,9 +85,10 @@ func testProgram(t *testing.T, file, node, pem string, command ...string) {
 		return string(out), err
 	}
 
-	if out, err := run(node); err != nil || !strings.Contains(out, `"slug": "acme"`) || strings.Contains(out, "Warning") {
-		t.Errorf("with the node: %v\n%s", err, out)
-	}
+	printed, err := run(node)
+	assert.NoError(t, err, "with the node:\n%s", printed)
+	assert.Contains(t, printed, `"slug": "acme"`)
+	assert.NotContains(t, printed, "Warning")
 	other := httptest.NewUnstartedServer(http.NotFoundHandler())
 	other.Config.ErrorLog = log.New(io.Discard, "", 0)
 	other.StartTLS()

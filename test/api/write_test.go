@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 )
@@ -299,9 +301,10 @@ func TestRoutesForSingleObjects(t *testing.T) {
 		must("key rotate -t streams")
 		for _, query := range []string{"?object=keyset/global", "?tenant=global"} {
 			next, _ := node.follow(query)
-			if reset, object, end := next(), next(), next(); reset.Type != "reset" || object.Name != "keyset/global" || end.Type != "progress" {
-				t.Errorf("%s starts with %+v, %+v and %+v", query, reset, object, end)
-			}
+			reset, object, end := next(), next(), next()
+			assert.Equal(t, "reset", reset.Type, "first event of %s", query)
+			assert.Equal(t, "keyset/global", object.Name, "second event of %s", query)
+			assert.Equal(t, "progress", end.Type, "third event of %s", query)
 		}
 
 		for slug, want := range map[string]string{"streams": "tenant/streams", "global": "keyset/global"} {
@@ -345,7 +348,7 @@ func TestEventStreamWithoutALeaderAsksForARetry(t *testing.T) {
 	leader.Kill()
 	_, response := socket(t, follower).follow("?cursor=now", "Accept", "text/event-stream")
 	body, err := io.ReadAll(response.Body)
-	if response.StatusCode != 200 || response.Header.Get("Content-Type") != "text/event-stream" || !strings.HasSuffix(string(body), "\nretry: 1000\n\n") {
-		t.Errorf("status %d, %v, %v\n%s", response.StatusCode, response.Header, err, body)
-	}
+	assert.Equal(t, 200, response.StatusCode, "body: %s", body)
+	assert.Equal(t, "text/event-stream", response.Header.Get("Content-Type"))
+	assert.Regexp(t, `\nretry: 1000\n\n$`, string(body), "read error: %v", err)
 }

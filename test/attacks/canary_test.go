@@ -151,7 +151,7 @@ func TestSecretsNeverAppearInPlaintext(t *testing.T) {
 			r.Set = append(r.Set, element("settings.api_token", quoted))
 		}
 		if a, err := operator.Write(t.Context(), &r); err == nil && a.Outcome != mutation.Unchanged { // server-set fields in a patch are ignored
-			t.Errorf("%s: %s", field, a.Outcome)
+			t.Errorf("%s: outcome %s, want an error or no change", field, a.Outcome)
 		}
 	}
 

@@ -55,7 +55,7 @@ func TestInvalidCertificatesAreRejected(t *testing.T) {
 			err := c.probe(t, tt.who, protocol)
 			if err == nil {
 				t.Errorf("%s: was answered on %s", tt.name, protocol)
-			} else if tt.want == "" && !ended(err) || !ended(err) && !strings.Contains(err.Error(), tt.want) {
+			} else if explained := tt.want != "" && strings.Contains(err.Error(), tt.want); !ended(err) && !explained {
 				t.Errorf("%s: sent away from %s with %q, want %q", tt.name, protocol, err, tt.want)
 			}
 		}

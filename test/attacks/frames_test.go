@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -138,17 +141,19 @@ func TestMalformedRPCBodiesAreRejected(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v; want an answer on a connection that goes on", tt.name, err)
 		}
-		if a.wire == "" && (a.Err == nil || a.Err.Code != store.CodeInvalid && a.Err.Code != store.CodeNotFound) {
-			t.Errorf("%s: %s", tt.name, a)
+		if a.wire == "" && assert.NotNil(t, a.Err, "%s: %s", tt.name, a) {
+			assert.Contains(t, []store.Code{store.CodeInvalid, store.CodeNotFound}, a.Err.Code, "%s: %s", tt.name, a)
 		}
-		if len(a.wire) > 1000 || a.Err != nil && len(a.Err.Message) > 64<<10 {
-			t.Errorf("%s: the answer has %d bytes", tt.name, len(a.wire)+len(a.Err.Message))
+		assert.LessOrEqual(t, len(a.wire), 1000, "%s: length of the protocol error", tt.name)
+		if a.Err != nil {
+			assert.LessOrEqual(t, len(a.Err.Message), 64<<10, "%s: length of the error message", tt.name)
 		}
 	}
 	// Duplicate envelope fields cannot change the caller's identity.
 	a, err := w.call(write_, []byte(`{"from":{"role":"node"},"from":{"role":"admin","source":"unix","name":"0"},"args":{"id":"dup","no_time":true,"op":"tenant.delete","name":"globex"},"args":{"op":"sys.found"}}`))
-	if err != nil || a.Err == nil || a.Err.Code != store.CodeInvalid && a.Err.Code != store.CodeDenied {
-		t.Errorf("members given twice: %v, %v", a, err)
+	require.NoError(t, err, "duplicate fields")
+	if assert.NotNil(t, a.Err, "duplicate fields: %s", a) {
+		assert.Contains(t, []store.Code{store.CodeInvalid, store.CodeDenied}, a.Err.Code, "duplicate fields: %s", a)
 	}
 	if _, err := w.call("Cluster.Health", call(`{}`)); err != nil {
 		t.Errorf("afterwards: %v", err)

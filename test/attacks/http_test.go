@@ -68,9 +68,13 @@ func TestMalformedHTTPRequestsAreRejected(t *testing.T) {
 					answer := make([]byte, 16<<10)
 					n, err := io.ReadAtLeast(conn, answer, len("HTTP/1.1 400"))
 					// On a busy machine, a large request can time out while it waits for its share of the memory.
-					postponed := bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 503")) && bytes.Contains(answer[:n], []byte("Retry-After"))
-					if err == nil && !postponed && !bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 4")) && !bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 30")) && !bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 505")) {
-						t.Errorf("%s is answered: %.300s", what, answer[:n])
+					hasStatus := func(prefix string) bool {
+						return bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 "+prefix))
+					}
+					postponed := hasStatus("503") && bytes.Contains(answer[:n], []byte("Retry-After"))
+					rejected := hasStatus("4") || hasStatus("30") || hasStatus("505")
+					if err == nil && !postponed && !rejected {
+						t.Errorf("%s: got %.300s, want status 4xx, 30x or 505", what, answer[:n])
 					}
 					if n > 8<<10 {
 						t.Errorf("%s has an answer of %d bytes or more: %.300s", what, n, answer[:n])

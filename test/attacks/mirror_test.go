@@ -122,7 +122,7 @@ func TestMirrorAndLoginTokensAreNotInterchangeable(t *testing.T) {
 	wrongSecret.Secret[0] ^= 1
 	for name, other := range map[string]pki.Token{"wrong secret": wrongSecret, "login token": c.token(t, access.Admin, "ana"), "join token": c.token(t, access.Node, "n2")} {
 		if _, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(0), other, nil); reasonOf(err) != protocol.UnknownToken {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Admit(%s) = %v, want the reason %v", name, err, protocol.UnknownToken)
 		}
 	}
 

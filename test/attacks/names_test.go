@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -107,8 +109,11 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 			}
 			for _, item := range a.documents {
 				var d struct{ Kind, Tenant string }
-				if err := json.Unmarshal(item, &d); err != nil || d.Kind != kind || kind != "tenant" && d.Tenant != "acme" {
-					t.Errorf("the list of each %s after %q has %.100s", kind, name, item)
+				what := fmt.Sprintf("the list of each %s after %q has %.100s", kind, name, item)
+				assert.NoError(t, json.Unmarshal(item, &d), what)
+				assert.Equal(t, kind, d.Kind, what)
+				if kind != "tenant" {
+					assert.Equal(t, "acme", d.Tenant, what)
 				}
 			}
 		}
@@ -129,7 +134,11 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 		t.Errorf("%d scopes, %v; each has a file of its own", len(scopes), err)
 	}
 	for _, name := range names(t, c.Dir) {
-		if !slices.Contains(outside, name) && name != "n1/data.fresh" && !strings.HasPrefix(name, "n1/data/tenants/acme/scopes/") && !strings.HasPrefix(name, "n1/restore.tmp") && !strings.HasPrefix(name, "n1/raft/") {
+		expected := name == "n1/data.fresh" ||
+			strings.HasPrefix(name, "n1/data/tenants/acme/scopes/") ||
+			strings.HasPrefix(name, "n1/restore.tmp") ||
+			strings.HasPrefix(name, "n1/raft/")
+		if !expected && !slices.Contains(outside, name) {
 			t.Errorf("%s has appeared", name)
 		}
 	}
@@ -144,8 +153,9 @@ func (c *target) refused(t *testing.T, w *wire, name string, tries []attempt) {
 		if err != nil {
 			t.Fatalf("%s %q: %v", try.name, name, err)
 		}
-		if a.Err == nil || a.Err.Code != store.CodeInvalid && a.Err.Code != store.CodeNotFound {
-			t.Errorf("%s %q: %s", try.name, name, a)
+		rejected := a.Err != nil && (a.Err.Code == store.CodeInvalid || a.Err.Code == store.CodeNotFound)
+		if !rejected {
+			t.Errorf("%s %q: got %s, want invalid or not found", try.name, name, a)
 		} else if shown := strings.ToLower(a.Err.Message); strings.ContainsAny(shown, "\x00\x1b\n\u202e\u200b") && !strings.Contains(shown, "\n  ") {
 			t.Errorf("%s %q: the answer shows it as it is: %q", try.name, name, a.Err.Message)
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -161,12 +163,13 @@ func reads(slug string) []attempt {
 func wantOwnLines(t *testing.T, a answer) {
 	t.Helper()
 	var log struct{ Lines []string }
-	if err := json.Unmarshal(a.Value, &log); err != nil || a.Err != nil || len(log.Lines) == 0 {
-		t.Errorf("people of acme read %d lines of the audit log: %v, %v", len(log.Lines), a.Err, err)
-	}
+	assert.Nil(t, a.Err, "people of acme read the audit log")
+	assert.NoError(t, json.Unmarshal(a.Value, &log))
+	assert.NotEmpty(t, log.Lines, "the lines of the audit log that people of acme read")
 	for _, line := range log.Lines {
-		if !strings.Contains(line, "acme") || strings.Contains(line, "globex") && !strings.Contains(line, `@acme","serial"`) {
-			t.Errorf("people of acme read %s", line)
+		assert.Contains(t, line, "acme", "people of acme read a line that is not theirs")
+		if ownRequest := strings.Contains(line, `@acme","serial"`); !ownRequest {
+			assert.NotContains(t, line, "globex", "people of acme read about another tenant")
 		}
 	}
 }
@@ -223,9 +226,12 @@ func TestRolesAreEnforcedOnEveryNode(t *testing.T) {
 						wantOwnLines(t, a)
 						continue
 					}
-					peer := strings.HasPrefix(try.method, "Peer.")
-					if peer && !strings.Contains(a.wire, "can't find service") || !peer && (a.Err == nil || a.Err.Code != store.CodeDenied) {
-						t.Errorf("%s at node %d (the leader is %d), who claims to be %v, wants %s and hears %s", tt.who, node+1, leader+1, from, try.name, a)
+					what := fmt.Sprintf("%s at node %d (the leader is %d), who claims to be %v, wants %s and hears %s",
+						tt.who, node+1, leader+1, from, try.name, a)
+					if strings.HasPrefix(try.method, "Peer.") {
+						assert.Contains(t, a.wire, "can't find service", what)
+					} else if assert.NotNil(t, a.Err, what) {
+						assert.Equal(t, store.CodeDenied, a.Err.Code, what)
 					}
 				}
 			}
@@ -244,9 +250,10 @@ func TestRolesAreEnforcedOnEveryNode(t *testing.T) {
 				{Op: mutation.OpKeyRotate, Tenant: "acme"},
 			} {
 				id := fmt.Sprintf("%s-%d-%d", strings.ReplaceAll(role, " ", "-"), node, i)
-				if a, err := w.call("Cluster.Write", args(t, request(id, try), access.Local("0"))); err != nil || a.Err != nil || a.wire != "" {
-					t.Errorf("%s was refused %s: %v, %v", role, try.Op, a, err)
-				}
+				a, err := w.call("Cluster.Write", args(t, request(id, try), access.Local("0")))
+				assert.NoError(t, err, "%s as %s", try.Op, role)
+				assert.Nil(t, a.Err, "%s as %s: %s", try.Op, role, a)
+				assert.Empty(t, a.wire, "protocol error for %s as %s", try.Op, role)
 			}
 		}
 	}
@@ -287,8 +294,9 @@ func TestDocumentCannotTargetAnotherTenant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a.Err == nil || a.Err.Code != store.CodeInvalid && a.Err.Code != store.CodeDenied && a.Err.Code != store.CodeNotFound {
-			t.Errorf("%s: %v", name, a)
+		if assert.NotNil(t, a.Err, "%s: %s", name, a) {
+			rejections := []store.Code{store.CodeInvalid, store.CodeDenied, store.CodeNotFound}
+			assert.Contains(t, rejections, a.Err.Code, "%s: %s", name, a)
 		}
 	}
 	if after := c.Settled(); after.Nodes[0].StateDigest != before.Nodes[0].StateDigest {

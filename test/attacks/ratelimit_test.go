@@ -47,7 +47,7 @@ func TestWritesAreRateLimitedPerIdentity(t *testing.T) {
 					refused.Add(1)
 					time.Sleep(time.Millisecond)
 				case a.Err == nil || a.Err.Code != store.CodeInvalid:
-					t.Errorf("%s", a)
+					t.Errorf("got %s, want the request to be invalid or rate limited", a)
 				default:
 					made.Add(1)
 				}

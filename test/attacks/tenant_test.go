@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -167,8 +168,10 @@ func TestCostlyRequestsCoverEveryAllowedCall(t *testing.T) {
 		if slices.ContainsFunc(requests, func(r costlyRequest) bool { return r.method == method }) {
 			continue
 		}
-		if a, err := w.call(method, []byte("{}")); err != nil || a.Err == nil || a.Err.Code != store.CodeDenied {
-			t.Errorf("costlyRequests lacks %s, which is not denied: %v, %v", method, a, err)
+		a, err := w.call(method, []byte("{}"))
+		what := fmt.Sprintf("costlyRequests lacks %s, so it must be denied; got %s", method, a)
+		if assert.NoError(t, err, what) && assert.NotNil(t, a.Err, what) {
+			assert.Equal(t, store.CodeDenied, a.Err.Code, what)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func TestEnrollmentRejectsReusedOrAlteredTokens(t *testing.T) {
 		"a node's token for a person":             {c.token(t, access.Node, "n8"), rpc.EnrolArgs{CSR: csr()}},
 	} {
 		if e, err := rpc.Enrol(t.Context(), servers, try.token, try.req); !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("%s: %v, %v", name, e, err)
+			t.Errorf("Enrol(%s) = %v, %v; want ErrDenied or ErrInvalid", name, e, err)
 		}
 	}
 	c.Must(c.Servers(0), "token", "revoke", "--yes", open.ID)

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
@@ -26,10 +29,9 @@ func TestLatenciesAreGroupedByOverlapWithSnapshots(t *testing.T) {
 		{"snapshot", "no snapshot of its own in 4m0s", "n2", "", "", "", ""},
 		{"snapshot", "longest pause between two answers of 1 writer", "135ms", "save: 130ms, raft's: 135ms, else: 20ms", "", "", ""},
 	}
-	for i := range max(len(r), len(want)) {
-		if i >= len(r) || i >= len(want) || r[i] != want[i] {
-			t.Fatalf("got  %q\nwant %q", r, want)
-		}
+	require.Len(t, r, len(want))
+	for i := range want {
+		assert.Equal(t, want[i], r[i], "row %d", i)
 	}
 }
 

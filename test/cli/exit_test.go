@@ -84,7 +84,7 @@ func exitCode(ts *testscript.TestScript, err error) int {
 	case errors.As(err, &exit):
 		return exit.ExitCode()
 	}
-	ts.Fatalf("%v", err)
+	ts.Fatalf("the command has no exit code: %v", err)
 	return -1
 }
 

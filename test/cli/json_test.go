@@ -24,7 +24,11 @@ import (
 // WANT is ~REGEXP. PATH looks like nodes[0].name, and items.len is a list's length.
 // With !, the field must not exist.
 func jsonValue(ts *testscript.TestScript, neg bool, args []string) {
-	if neg && len(args) != 1 || !neg && len(args) != 2 && len(args) != 3 {
+	validArgs := len(args) == 2 || len(args) == 3
+	if neg {
+		validArgs = len(args) == 1
+	}
+	if !validArgs {
 		ts.Fatalf("usage: json PATH WANT [FILE], or ! json PATH")
 	}
 	file, want := "stdout", ""
@@ -41,7 +45,7 @@ func jsonValue(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("%s is %s, want none", args[0], got)
 	case neg:
 	case err != nil:
-		ts.Fatalf("%v", err)
+		ts.Fatalf("look up %s in %s: %v", args[0], file, err)
 	case isPattern && !regexp.MustCompile(pattern).MatchString(got), !isPattern && got != want:
 		ts.Fatalf("%s is %s, want %s", args[0], got, want)
 	}

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
@@ -67,9 +70,10 @@ func TestRemovedNodesAuditLogSurvivesOneTruncatedCopy(t *testing.T) {
 	// reading near there.
 	client := rpc.NewClient(rpc.Options{Servers: []string{other.Server()}})
 	defer client.Close()
-	if end, err := client.Audit(t.Context(), messages.AuditRequest{End: true}); err != nil || len(end.Former) != 1 || end.Former[0].Last == 0 {
-		t.Errorf("the end of the former member's log is not reported: %+v, %v", end, err)
-	}
+	end, err := client.Audit(t.Context(), messages.AuditRequest{End: true})
+	require.NoError(t, err)
+	require.Len(t, end.Former, 1, "logs of former members")
+	assert.NotZero(t, end.Former[0].Last, "the end of the former member's log")
 
 	// Every member reports one damaged copy, and reads the intact one.
 	truncateAuditCopy(t, other)

@@ -11,9 +11,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -101,8 +104,8 @@ func TestNodeCertificatesRenewUnderLoad(t *testing.T) {
 		old := first[n.Name]
 		err := probe(t, c.address(c.Leader()), &tls.Config{NextProtos: []string{rpc.ProtocolRPC}, InsecureSkipVerify: true,
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &old, nil }}, mustFrame(t, "Peer.Progress"))
-		if err == nil || !strings.Contains(err.Error(), "expired certificate") && !strings.Contains(err.Error(), "reset") {
-			t.Errorf("the first certificate of %s, twelve seconds long: %v, want it expired", n.Name, err)
+		if assert.Error(t, err, "the first certificate of %s, twelve seconds long, has expired", n.Name) {
+			assert.Regexp(t, "expired certificate|reset", err.Error(), "the first certificate of %s", n.Name)
 		}
 	}
 	r := c.Cpctl(c.Servers(0), nil, "cluster", "check")
@@ -216,16 +219,19 @@ func TestUserCertificateRenewsAtAnyNode(t *testing.T) {
 		if next.KeyPEM, err = pki.EncodeKeyPEM(signer); err != nil {
 			t.Fatal(err)
 		}
-		if id, _, err := next.Check(); err != nil || id.String() != "operator/ana" || len(e.ClusterKey) > 0 {
-			t.Errorf("at %s: %s, %v, %d bytes of the cluster key", n.Name, id, err, len(e.ClusterKey))
+		if id, _, err := next.Check(); assert.NoError(t, err, "at %s", n.Name) {
+			assert.Equal(t, "operator/ana", id.String(), "at %s", n.Name)
 		}
+		assert.Empty(t, e.ClusterKey, "%s sent the cluster key", n.Name)
 		own = next
 		if _, err := c.client(own, n).Get(ctx, rpc.GetArgs{Kind: "tenant", Name: "acme"}); err != nil {
 			t.Error(err)
 		}
 	}
-	if got := c.certs("ana"); len(got) != 4 || got[0].State != rpc.CertRenewed || got[3].State != rpc.CertGood || got[3].Line != got[0].Serial {
-		t.Errorf("on record are %+v", got)
+	if got := c.certs("ana"); assert.Len(t, got, 4) {
+		assert.Equal(t, rpc.CertRenewed, got[0].State, "the first certificate")
+		assert.Equal(t, rpc.CertGood, got[3].State, "the last certificate")
+		assert.Equal(t, got[0].Serial, got[3].Line, "the line of the last certificate")
 	}
 	csr, _, err := pki.NewCSR("root")
 	if err != nil {
@@ -284,8 +290,10 @@ func TestRevocationClosesConnectionsWithinASecond(t *testing.T) {
 		_, upload := c.client(ana, n).Restore(ctx, strings.NewReader("no archive"), rpc.RestoreArgs{})
 		for what, err := range map[string]error{"a call": call, "a snapshot": stream, "a restore": upload} {
 			var bye *store.Error
-			if !errors.Is(err, store.ErrDenied) || !errors.As(err, &bye) || !strings.HasSuffix(bye.Message, "certificate "+id.Serial+" was revoked by unix/0") {
-				t.Errorf("%s at %s: %v, want denied with the reason", what, n.Name, err)
+			assert.ErrorIs(t, err, store.ErrDenied, "%s at %s", what, n.Name)
+			if assert.ErrorAs(t, err, &bye, "%s at %s", what, n.Name) {
+				reason := "certificate " + id.Serial + " was revoked by unix/0"
+				assert.Regexp(t, regexp.QuoteMeta(reason)+"$", bye.Message, "%s at %s", what, n.Name)
 			}
 		}
 		if _, err := c.client(bob, n).Status(ctx); err != nil {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
@@ -55,9 +57,7 @@ func (c *cluster) token(role, name string) pki.Token {
 	c.t.Helper()
 	r := c.Must(c.Servers(0), "token", "create", "--role", role, "--name", name)
 	token, err := pki.ParseToken([]byte(strings.TrimSpace(string(r.Stdout))))
-	if err != nil {
-		c.t.Fatalf("%v\n%s", err, r.Stdout)
-	}
+	require.NoError(c.t, err, "token create printed:\n%s", r.Stdout)
 	return token
 }
 

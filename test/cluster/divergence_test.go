@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	files "github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -104,9 +105,10 @@ func (c *cluster) wantNotServing(affected, healthy *live.Node) {
 	for _, args := range [][]string{{"tenant", "get", "acme"}, {"tenant", "get", "acme", "--stale"}, {"tenant", "create", "new"},
 		{"client", "list", "-t", "acme"}, {"snapshot", "save", filepath.Join(c.Dir, "b.tgz")}, {"token", "list"}} {
 		r := c.Cpctl(affected.Server(), nil, args...)
-		if r.Exit != 11 || !strings.Contains(r.Stderr, `the state of node "`+affected.Name+`" differs from the majority`) || !strings.Contains(r.Stderr, " cluster check --repair") {
-			c.t.Errorf("cpctl %s: exit %d\n%s%s", strings.Join(args, " "), r.Exit, r.Stdout, r.Stderr)
-		}
+		assert.Equal(c.t, 11, r.Exit, "exit code of cpctl %s\n%s%s", args, r.Stdout, r.Stderr)
+		reason := `the state of node "` + affected.Name + `" differs from the majority`
+		assert.Contains(c.t, r.Stderr, reason, "cpctl %s", args)
+		assert.Contains(c.t, r.Stderr, " cluster check --repair", "cpctl %s", args)
 		if args[1] == "create" {
 			continue
 		}

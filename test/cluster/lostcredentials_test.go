@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd"
 	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -207,9 +210,9 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 			} else {
 				u.repeat(command+" --out DIR/again", message)
 			}
-			if deployed == "" || u.read("key") != deployed || u.read("again") != deployed {
-				t.Error("the exported keys differ")
-			}
+			assert.NotEmpty(t, deployed, "the deployed key")
+			assert.Equal(t, deployed, u.read("key"), "the first export")
+			assert.Equal(t, deployed, u.read("again"), "the repeated export")
 		})
 	}
 
@@ -231,9 +234,9 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 			t.Fatalf("login exits %d\n%s", exit, &stderr)
 		}
 		for _, args := range [][]string{login, u.words("tenant get acme --config DIR/config")} {
-			if r, err := live.Run(u.dir, nil, args...); err != nil || r.Exit != 0 {
-				t.Fatalf("%+v, %v", r, err)
-			}
+			r, err := live.Run(u.dir, nil, args...)
+			require.NoError(t, err, "cpctl %s", args)
+			require.Zero(t, r.Exit, "exit code of cpctl %s\n%s%s", args, r.Stdout, r.Stderr)
 		}
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
@@ -107,9 +109,11 @@ func TestConcurrentRemovalsOnlyOneSucceeds(t *testing.T) {
 		clients[i] = rpc.NewClient(rpc.Options{Servers: []string{n.Server()}})
 		defer clients[i].Close()
 		var err error
-		if seen[i], err = clients[i].Roster(ctx); err != nil || len(seen[i].Members) != 3 || seen[i].Index != seen[0].Index || seen[i].Index == 0 {
-			t.Fatalf("%+v, %v", seen[i], err)
-		}
+		seen[i], err = clients[i].Roster(ctx)
+		require.NoError(t, err, "roster at %s", n.Name)
+		require.Len(t, seen[i].Members, 3, "members at %s", n.Name)
+		require.NotZero(t, seen[i].Index, "roster index at %s", n.Name)
+		require.Equal(t, seen[0].Index, seen[i].Index, "roster index at %s", n.Name)
 	}
 	var done sync.WaitGroup
 	for i := range two {
@@ -120,9 +124,11 @@ func TestConcurrentRemovalsOnlyOneSucceeds(t *testing.T) {
 	done.Wait()
 	t.Logf("%v; %v", errs[0], errs[1])
 	refused := errors.Join(errs...)
-	if (errs[0] == nil) == (errs[1] == nil) || !errors.Is(refused, store.ErrRefused) || !strings.Contains(refused.Error(), "there are 2 voters; without node ") {
-		t.Fatalf("%v; %v", errs[0], errs[1])
+	if (errs[0] == nil) == (errs[1] == nil) {
+		t.Fatalf("the removals returned %v and %v, want exactly one to succeed", errs[0], errs[1])
 	}
+	require.ErrorIs(t, refused, store.ErrRefused)
+	require.ErrorContains(t, refused, "there are 2 voters; without node ")
 	poll.Until(t, live.Patience, "there are two members", func() bool { return len(c.StatusAt(c.Leader()).Nodes) == 2 })
 	for i, n := range two {
 		if errs[i] == nil {

@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -75,9 +78,8 @@ func (c *cluster) wantClients(n *live.Node, tenant string, count int) {
 func copyOf(t *testing.T, dir string) string {
 	t.Helper()
 	to := dir + ".copy"
-	if out, err := exec.Command("cp", "-a", dir, to).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	out, err := exec.Command("cp", "-a", dir, to).CombinedOutput()
+	require.NoError(t, err, "cp: %s", out)
 	return to
 }
 
@@ -119,9 +121,12 @@ func TestRecoverFromLostMajority(t *testing.T) {
 
 	before := live.Tree(t, n3.Data())
 	p := live.Decode[recoveryPlan](t, c.offline(0, "recover", "plan", "--dir", n3.Dir, "-o", "json"))
-	if d := p.Directories[0]; p.Best != n3.Dir || p.Majority || !slices.Equal(p.Missing, []string{"n1", "n2"}) || !d.Whole || d.Revision != shown.Revision || d.Digest != shown.Digest {
-		t.Errorf("the plan is %+v; it had shown %+v", p, shown)
-	}
+	assert.Equal(t, n3.Dir, p.Best)
+	assert.False(t, p.Majority, "Majority")
+	assert.Equal(t, []string{"n1", "n2"}, p.Missing)
+	assert.True(t, p.Directories[0].Whole, "Whole")
+	assert.Equal(t, shown.Revision, p.Directories[0].Revision, "Revision")
+	assert.Equal(t, shown.Digest, p.Directories[0].Digest, "Digest")
 	if want := []string{"cpctl recover run --dir " + n3.Dir}; !slices.Equal(p.Next, want) {
 		t.Errorf("next is %q, want %q", p.Next, want)
 	}
@@ -216,23 +221,29 @@ func TestRecoverPrefersTheLongerLog(t *testing.T) {
 	}
 	args := []string{"--dir", short.Dir, "--dir", long.Dir}
 	p := live.Decode[recoveryPlan](t, c.offline(0, append([]string{"recover", "plan", "-o", "json"}, args...)...))
-	if p.Best != long.Dir || p.Majority || p.Voters != 5 || len(p.Missing) != 3 || p.Directories[0].LastIndex >= p.Directories[1].LastIndex {
-		t.Fatalf("the plan is %+v; %s is the longer one", p, long.Dir)
-	}
+	require.Equal(t, long.Dir, p.Best, "the best directory is the one with the longer log")
+	require.False(t, p.Majority, "Majority")
+	require.Equal(t, 5, p.Voters, "Voters")
+	require.Len(t, p.Missing, 3)
+	require.Less(t, p.Directories[0].LastIndex, p.Directories[1].LastIndex, "LastIndex")
 
 	// Choosing the shorter log reports the lost entries, in the output and in the
 	// audit log.
 	other := live.Decode[recoveryPlan](t, c.offline(0, append([]string{"recover", "plan", "-o", "json", "--node", short.Name}, args...)...))
 	gone := p.Directories[1].LastIndex
-	if other.Best != long.Dir || other.Chosen != short.Dir || len(other.Lost) == 0 || other.Lost[0].Node != long.Name || other.Lost[0].From != p.Directories[0].LastIndex+1 || other.Lost[len(other.Lost)-1].To != gone ||
-		!strings.HasSuffix(other.Next[0], " --node "+short.Name) {
-		t.Errorf("the plan for %s is %+v", short.Name, other)
-	}
+	assert.Equal(t, long.Dir, other.Best, "Best")
+	assert.Equal(t, short.Dir, other.Chosen, "Chosen")
+	require.NotEmpty(t, other.Lost, "Lost")
+	assert.Equal(t, long.Name, other.Lost[0].Node)
+	assert.Equal(t, p.Directories[0].LastIndex+1, other.Lost[0].From, "the first lost index")
+	assert.Equal(t, gone, other.Lost[len(other.Lost)-1].To, "the last lost index")
+	assert.Regexp(t, " --node "+short.Name+"$", other.Next[0])
 	back := copyOf(t, short.Dir)
 	taken := live.Decode[recovered](t, c.offline(0, "recover", "run", "--yes", "-o", "json", "--node", short.Name, "--dir", back, "--dir", long.Dir))
-	if taken.Best != long.Dir || taken.BestRevision != p.Directories[1].Revision || len(taken.Lost) == 0 || taken.Lost[len(taken.Lost)-1].To != gone {
-		t.Errorf("the answer is %+v", taken)
-	}
+	assert.Equal(t, long.Dir, taken.Best, "Best")
+	assert.Equal(t, p.Directories[1].Revision, taken.BestRevision, "BestRevision")
+	require.NotEmpty(t, taken.Lost, "Lost")
+	assert.Equal(t, gone, taken.Lost[len(taken.Lost)-1].To, "the last lost index")
 	if log, err := os.ReadFile(filepath.Join(back, "audit", "audit.jsonl")); err != nil || !bytes.Contains(log, []byte("; lost: log entr")) {
 		t.Errorf("its audit log says\n%s, %v", log, err)
 	}
@@ -249,12 +260,11 @@ func TestRecoverPrefersTheLongerLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged := live.Decode[recoveryPlan](t, c.offline(0, append([]string{"recover", "plan", "-o", "json"}, args...)...))
-	if damaged.Best != short.Dir || damaged.Directories[1].Whole || !strings.HasSuffix(damaged.Next[0], " --node "+short.Name) {
-		t.Errorf("with a damaged log the plan is %+v", damaged)
-	}
-	if r := c.offline(8, append([]string{"recover", "run", "--yes"}, args...)...); !strings.Contains(r.Stderr, "acknowledged changes would be lost") {
-		t.Errorf("%s", r.Stderr)
-	}
+	assert.Equal(t, short.Dir, damaged.Best, "the best directory when the longer log is damaged")
+	assert.False(t, damaged.Directories[1].Whole, "the damaged log is reported as whole")
+	assert.Regexp(t, " --node "+short.Name+"$", damaged.Next[0])
+	refusal := c.offline(8, append([]string{"recover", "run", "--yes"}, args...)...)
+	assert.Contains(t, refusal.Stderr, "acknowledged changes would be lost")
 	c.offline(11, "recover", "plan", "--dir", long.Dir)
 	c.offline(11, "recover", "run", "--dir", long.Dir, "--yes")
 	if err := os.WriteFile(log, b, 0o600); err != nil {
@@ -304,9 +314,7 @@ func TestRecoverCanBeRerunAfterKill(t *testing.T) {
 	}
 	n2.Start()
 	c.Await(n2)
-	if r := c.Must(n2.Server(), "tenant", "list", "-o", "name"); string(r.Stdout) != "tenant/acme\n" {
-		t.Errorf("%s", r.Stdout)
-	}
+	assert.Equal(t, "tenant/acme\n", string(c.Must(n2.Server(), "tenant", "list", "-o", "name").Stdout))
 	n1.Start()
 	n1.Ends(7)
 }
@@ -348,9 +356,10 @@ func TestOfflineRestoreCreatesNewCluster(t *testing.T) {
 	m.Start()
 	other.Await(m)
 	st := other.Settled()
-	if st.ClusterID == was.ClusterID || st.Nodes[0].Revision != info.Revision || st.Nodes[0].Digest != was.Nodes[0].Digest || st.Nodes[0].Name != "m1" {
-		t.Errorf("the cluster is %+v, the archive of %+v", st, was)
-	}
+	assert.NotEqual(t, was.ClusterID, st.ClusterID, "ClusterID")
+	assert.Equal(t, info.Revision, st.Nodes[0].Revision, "Revision")
+	assert.Equal(t, was.Nodes[0].Digest, st.Nodes[0].Digest, "Digest")
+	assert.Equal(t, "m1", st.Nodes[0].Name)
 	live.SameTree(t, "the cluster that was founded", live.Tree(t, m.Data()), files)
 	other.Must(m.Server(), "key", "rotate", "-t", "acme")
 	m2 := other.Add("--join", m.Server())

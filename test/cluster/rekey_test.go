@@ -14,6 +14,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -55,9 +58,9 @@ func TestRekeyUnderLoad(t *testing.T) {
 	calls.Wait()
 	stop()
 	m := rekeyedLine.FindStringSubmatch(said[0])
-	if m == nil || m[2] != old.ID() || said[1] != said[0] {
-		t.Fatalf("the two calls said %q, old key %s", said, old.ID())
-	}
+	require.NotNil(t, m, "rekey printed %q, want a match for %s", said[0], rekeyedLine)
+	require.Equal(t, old.ID(), m[2], "the ID of the old key")
+	require.Equal(t, said[0], said[1], "the output of the second call")
 	away.Start()
 	c.Await(away)
 	c.wantOneKey(m[1])
@@ -72,9 +75,9 @@ func TestRekeyUnderLoad(t *testing.T) {
 		t.Errorf("a new archive is sealed under %v", ids)
 	}
 	r := c.Cpctl(c.Nodes[0].Server(), nil, "restore", archive, "--yes")
-	if r.Exit != 11 || !strings.Contains(r.Stderr, "encrypted with cluster key "+m[2]) || !strings.Contains(r.Stderr, "the old cluster.key with ID "+m[2]+" is required") {
-		t.Errorf("an archive of the old key: exit %d\n%s", r.Exit, r.Stderr)
-	}
+	assert.Equal(t, 11, r.Exit, "exit code for an archive of the old key\n%s", r.Stderr)
+	assert.Contains(t, r.Stderr, "encrypted with cluster key "+m[2])
+	assert.Contains(t, r.Stderr, "the old cluster.key with ID "+m[2]+" is required")
 	c.wrongKey(c.Nodes[2])
 	c.Identical()
 	for _, n := range c.Nodes {
@@ -222,9 +225,9 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 		}
 		return err
 	})
-	if err != nil || searched < 50 || snapshots == 0 {
-		c.t.Errorf("%d files were read, %d of snapshots: %v", searched, snapshots, err)
-	}
+	assert.NoError(c.t, err)
+	assert.GreaterOrEqual(c.t, searched, 50, "files searched")
+	assert.NotZero(c.t, snapshots, "snapshot files searched")
 }
 
 // The leader is killed during a rekey, three times. The command continues with

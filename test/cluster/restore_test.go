@@ -5,9 +5,13 @@ package cluster
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -31,9 +35,9 @@ func TestRestoreReproducesIdenticalFiles(t *testing.T) {
 	before := c.Identical()
 	archive := filepath.Join(c.Dir, "whole.tgz")
 	info := c.save(archive)
-	if info.Counts.Tenants != size.Tenants || info.Counts.Clients != size.Clients || info.Counts.Scopes != size.Scopes+6*size.Tenants {
-		t.Errorf("the archive holds %+v, made of %+v", info.Counts, size)
-	}
+	assert.Equal(t, size.Tenants, info.Counts.Tenants, "tenants in the archive")
+	assert.Equal(t, size.Clients, info.Counts.Clients, "clients in the archive")
+	assert.Equal(t, size.Scopes+6*size.Tenants, info.Counts.Scopes, "scopes in the archive")
 
 	// Every node produces the same archive for the same state.
 	first, err := os.ReadFile(archive)
@@ -51,9 +55,10 @@ func TestRestoreReproducesIdenticalFiles(t *testing.T) {
 	c.wantRejectedElsewhere(archive)
 	c.deleteEverything(items)
 	restored := live.Decode[rpc.RestoreReply](t, c.Must(c.Followers()[0].Server(), "restore", archive, "--yes", "-o", "json"))
-	if restored.Digest != info.Digest || restored.After != info.Counts || restored.Before.Tenants != 0 { // Identical waits until the files are published
-		t.Errorf("restored %s with %+v over %+v, the archive has %s with %+v", restored.Digest, restored.After, restored.Before, info.Digest, info.Counts)
-	}
+	assert.Equal(t, info.Digest, restored.Digest, "Digest")
+	assert.Equal(t, info.Counts, restored.After)
+	assert.Zero(t, restored.Before.Tenants, "tenants before the restore")
+	// Identical waits until the files are published.
 	live.SameTree(t, "restored", c.Identical(), before)
 	if st := c.Status(); st.Nodes[0].Digest != info.Digest || st.Nodes[0].Revision <= info.Revision {
 		t.Errorf("digest %s at revision %d, the archive has %s at %d", st.Nodes[0].Digest, st.Nodes[0].Revision, info.Digest, info.Revision)
@@ -72,9 +77,8 @@ func (c *cluster) save(file string) snapshot.Info {
 		c.t.Fatalf("verify: exit %d, %v\n%s", r.Exit, err, r.Stderr)
 	}
 	info := live.Decode[snapshot.Info](c.t, r)
-	if !info.Intact || info.ClusterID != c.Status().ClusterID {
-		c.t.Errorf("%+v", info)
-	}
+	assert.True(c.t, info.Intact, "the archive is not intact: %+v", info)
+	assert.Equal(c.t, c.Status().ClusterID, info.ClusterID, "ClusterID")
 	return info
 }
 
@@ -94,9 +98,11 @@ func (c *cluster) wantRejectedElsewhere(archive string) {
 				Code string `json:"code"`
 			} `json:"error"`
 		}
-		if err := json.Unmarshal([]byte(r.Stderr), &said); err != nil || r.Exit != 11 || said.Error.Code != "integrity" || len(r.Stdout) > 0 {
-			c.t.Errorf("restore %s into another cluster: exit %d, %v\n%s%s", dry, r.Exit, err, r.Stdout, r.Stderr)
-		}
+		what := fmt.Sprintf("restore %s into another cluster\n%s", dry, r.Stderr)
+		assert.Equal(c.t, 11, r.Exit, what)
+		assert.NoError(c.t, json.Unmarshal([]byte(r.Stderr), &said), what)
+		assert.Equal(c.t, "integrity", said.Error.Code, what)
+		assert.Empty(c.t, string(r.Stdout), what)
 	}
 	is := other.Settled()
 	if is.CommitIndex != was.CommitIndex || is.Nodes[0].StateDigest != was.Nodes[0].StateDigest {
@@ -166,9 +172,9 @@ func TestRestoreOfTenantWithTenThousandClients(t *testing.T) {
 		Deleted  []string `json:"deleted"`
 		Revision uint64   `json:"revision"`
 	}](t, c.Must(c.Nodes[2].Server(), "tenant", "delete", "huge", "--yes", "-o", "json"))
-	if len(gone.Deleted) == 0 || gone.Deleted[0] != "tenant/huge" || gone.Revision != revision+1 {
-		t.Errorf("deleted %d things at revision %d (the state was at %d), the first %.1q", len(gone.Deleted), gone.Revision, revision, gone.Deleted)
-	}
+	require.NotEmpty(t, gone.Deleted, "deleted objects")
+	assert.Equal(t, "tenant/huge", gone.Deleted[0])
+	assert.Equal(t, revision+1, gone.Revision, "the revision of the deletion")
 	if left := c.Identical(); len(left) > 0 {
 		t.Errorf("%d files are left of the tenant", len(left))
 	}
@@ -203,9 +209,12 @@ func TestRestoreOfTenantWithTenThousandClients(t *testing.T) {
 		t.Fatalf("restore: %+v", r)
 	}
 	restored := live.Decode[rpc.RestoreReply](t, r)
-	if restored.Replayed != (restored.Difference == nil) || !restored.Replayed && restored.After != info.Counts || restored.Revision != gone.Revision+1 {
-		t.Errorf("restored %+v at revision %d, the archive has %+v; deleted at revision %d", restored.Difference, restored.Revision, info.Counts, gone.Revision)
+	if restored.Replayed {
+		assert.Nil(t, restored.Difference, "the difference in a replayed response")
+	} else if assert.NotNil(t, restored.Difference, "the difference in the first response") {
+		assert.Equal(t, info.Counts, restored.After)
 	}
+	assert.Equal(t, gone.Revision+1, restored.Revision, "the revision of the restore")
 	c.Await(leader)
 	live.SameTree(t, "restored", c.Identical(), before)
 	if st := c.Status(); st.Nodes[0].Digest != info.Digest || st.Nodes[0].Revision != restored.Revision {

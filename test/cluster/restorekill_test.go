@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -55,9 +57,10 @@ func TestRestoreSurvivesLeaderAndClientKills(t *testing.T) {
 		}
 		said := live.Decode[rpc.RestoreReply](t, r)
 		live.SameTree(t, "restored", c.Identical(), before)
-		if st := c.Status(); said.Revision != revision+1 || st.Nodes[0].Revision != revision+1 || st.Nodes[0].Digest != info.Digest {
-			t.Errorf("answered revision %d, the state is at %d with digest %.8s; deleted at %d, the archive has %.8s", said.Revision, st.Nodes[0].Revision, st.Nodes[0].Digest, revision, info.Digest)
-		}
+		st := c.Status()
+		assert.Equal(t, revision+1, said.Revision, "the revision in the response")
+		assert.Equal(t, revision+1, st.Nodes[0].Revision, "the revision of the state")
+		assert.Equal(t, info.Digest, st.Nodes[0].Digest, "the digest of the state")
 	}
 
 	revision := gone()

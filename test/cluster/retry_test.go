@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
@@ -86,13 +88,14 @@ func TestRetryAfterLostResponseAppliesOnce(t *testing.T) {
 
 			r := c.Cpctl(through, nil, args...)
 			lost, writes := proxy.seen(t)
-			if r.Exit != 0 || lost == nil || writes != 2 {
-				t.Fatalf("exit %d after %d requests, the lost answer is %+v\n%s", r.Exit, writes, lost, r.Stderr)
-			}
+			require.Zero(t, r.Exit, "exit code\n%s", r.Stderr)
+			require.NotNil(t, lost, "the lost response")
+			require.Equal(t, 2, writes, "requests")
 			got := live.Decode[live.Written](t, r)
-			if !got.Replayed || got.Index != lost.Index || got.Revision != lost.Revision || got.Revision != before+1 {
-				t.Errorf("answered %+v; lost was revision %d at index %d, and before it the state was at %d", got, lost.Revision, lost.Index, before)
-			}
+			assert.True(t, got.Replayed, "Replayed")
+			assert.Equal(t, lost.Index, got.Index, "the index of the lost response")
+			assert.Equal(t, lost.Revision, got.Revision, "the revision of the lost response")
+			assert.Equal(t, before+1, got.Revision, "the change is applied once")
 			if got.ClientSecret != lost.Secret {
 				t.Errorf("the secret is %q, in the lost answer %q", got.ClientSecret, lost.Secret)
 			}
@@ -101,9 +104,10 @@ func TestRetryAfterLostResponseAppliesOnce(t *testing.T) {
 				// A later process with the same ID gets the same response, but without
 				// the secret.
 				later := c.Must(n.Server(), args...)
-				if got := live.Decode[live.Written](t, later); !got.Replayed || got.Revision != lost.Revision || got.ClientSecret != "" {
-					t.Errorf("a later process was answered %+v", got)
-				}
+				again := live.Decode[live.Written](t, later)
+				assert.True(t, again.Replayed, "Replayed, for a later process at %s", n.Name)
+				assert.Equal(t, lost.Revision, again.Revision, "Revision, for a later process at %s", n.Name)
+				assert.Empty(t, again.ClientSecret, "ClientSecret, for a later process at %s", n.Name)
 				if lost.Secret != "" && strings.Contains(string(later.Stdout)+later.Stderr, lost.Secret) {
 					t.Errorf("a later process was shown the secret")
 				}
@@ -142,8 +146,11 @@ func wantDocument(t *testing.T, file string, secrets, keys int, shown string) {
 	if err == nil {
 		err = json.Unmarshal(b, &d)
 	}
-	if err != nil || len(d.Secrets) != secrets || len(d.Keys) != keys {
-		t.Errorf("%s holds %d secrets and %d keys, want %d and %d (%v)", file, len(d.Secrets), len(d.Keys), secrets, keys, err)
+	if !assert.NoError(t, err, file) {
+		return
+	}
+	assert.Len(t, d.Keys, keys, "keys in %s", file)
+	if !assert.Len(t, d.Secrets, secrets, "secrets in %s", file) {
 		return
 	}
 	if shown == "" {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -35,9 +37,9 @@ func TestNodeWithClockSkewIsReportedAndDoesNotLead(t *testing.T) {
 		}
 		return said.Reason != ""
 	})
-	if ahead := time.Duration(said.ClockSkewMS) * time.Millisecond; said.Reason != "clock_skew" || said.State != "alive" || (ahead-off.Clock).Abs() > 5*time.Second {
-		t.Errorf("status: %+v", said)
-	}
+	assert.Equal(t, "clock_skew", said.Reason)
+	assert.Equal(t, "alive", said.State)
+	assert.InDelta(t, off.Clock.Milliseconds(), said.ClockSkewMS, 5000, "ClockSkewMS")
 	if out := string(c.Must(c.Servers(0), "cluster", "status").Stdout); !strings.Contains(out, "clock_skew, 20m ahead") && !strings.Contains(out, "clock_skew, 19m ahead") {
 		t.Errorf("cluster status:\n%s", out)
 	}

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	messages "github.com/cpctl/cpctl/pkg/cluster"
@@ -412,9 +414,10 @@ func (w *trustWorld) testCARotation() {
 	current := w.ca
 
 	r := w.Cpctl(w.Servers(0), nil, "cluster", "rotate-ca", "--retire")
-	if r.Exit != 2 || !strings.Contains(r.Stderr, "need --ca-fingerprint "+pki.FormatFingerprint(current)) || !strings.Contains(r.Stderr, "before") || strings.Contains(r.Stderr, "after") {
-		w.t.Errorf("exit %d: %s", r.Exit, r.Stderr)
-	}
+	assert.Equal(w.t, 2, r.Exit, "exit code\n%s", r.Stderr)
+	assert.Contains(w.t, r.Stderr, "need --ca-fingerprint "+pki.FormatFingerprint(current))
+	assert.Contains(w.t, r.Stderr, "before")
+	assert.NotContains(w.t, r.Stderr, "after")
 	w.ca = old
 	w.mustLogin(w.Nodes[0], "before")
 

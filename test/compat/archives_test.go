@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -48,8 +50,11 @@ func TestArchivesInMixedVersionCluster(t *testing.T) {
 				{earlier, []string{signed, "--cluster-key-file", keyFile}, 0},
 			} {
 				args := append([]string{"restore", "--yes", "--require-authentic"}, tt.args...)
-				if _, err := today.command(p.Cluster, p.Nodes[tt.asked].Server(), args...); tt.exit == 0 && err != nil || tt.exit != 0 && exitOf(err) != tt.exit {
-					t.Errorf("%q at %s: %v, want exit %d", tt.args, p.versions[tt.asked].name, err, tt.exit)
+				_, err := today.command(p.Cluster, p.Nodes[tt.asked].Server(), args...)
+				if tt.exit == 0 {
+					assert.NoError(t, err, "%q at %s", tt.args, p.versions[tt.asked].name)
+				} else {
+					assert.Equal(t, tt.exit, exitOf(err), "%q at %s: %v", tt.args, p.versions[tt.asked].name, err)
 				}
 			}
 

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -63,8 +65,10 @@ func foundPair(t *testing.T, versions []version) *pair {
 	}
 	p.Found()
 	for i, n := range p.Nodes {
-		if exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", n.PID())); err != nil || versions[i].path != "" && exe != versions[i].path {
-			t.Fatalf("node %s runs %s (%v), not %s", n.Name, exe, err, versions[i].path)
+		exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", n.PID()))
+		require.NoError(t, err)
+		if versions[i].path != "" {
+			require.Equal(t, versions[i].path, exe, "the program of node %s", n.Name)
 		}
 	}
 	return p

@@ -32,7 +32,7 @@ func TestEveryCommandAndFlagIsStillAccepted(t *testing.T) {
 
 	for _, line := range lines {
 		if _, err := parse(line); err != "" {
-			t.Errorf("%s\n\t%s", line, err)
+			t.Errorf("%s is rejected:\n\t%s", line, err)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func commandLines(t *testing.T, command string) []string {
 	t.Helper()
 	help, err := parse(command)
 	if err != "" {
-		t.Fatalf("%s: %s", command, err)
+		t.Fatalf("%s is rejected: %s", command, err)
 	}
 	if command == "cpctl" {
 		flags, err := parse("cpctl help flags")

@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/compat/earlier"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -161,9 +163,7 @@ func (r *recorded) decode(b []byte) (v any) {
 	r.t.Helper()
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
-	if err := d.Decode(&v); err != nil {
-		r.t.Fatalf("%v\n%s", err, b)
-	}
+	require.NoError(r.t, d.Decode(&v), "decode %s", b)
 	return v
 }
 
@@ -254,7 +254,7 @@ func (r *recorded) secrets() (all [][3]string) {
 	for line := range strings.Lines(string(r.file("secrets"))) {
 		var s [3]string
 		if n, err := fmt.Sscan(line, &s[0], &s[1], &s[2]); n != 3 {
-			r.t.Fatalf("%q: %v", line, err)
+			r.t.Fatalf("the line %q of the secrets has %d fields, want 3: %v", line, n, err)
 		}
 		all = append(all, s)
 	}

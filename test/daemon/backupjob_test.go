@@ -124,7 +124,7 @@ func fetchUpload(t *testing.T, rcloneConfig string) string {
 	fetch := exec.Command("bash", "-ec", manualBlock(t, "reference/recovery.md", "Fetch the archive", "rclone"))
 	fetch.Dir, fetch.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"))
 	if out, err := fetch.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("fetch the archive: %v\n%s", err, out)
 	}
 	return dir
 }

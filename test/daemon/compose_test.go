@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -55,9 +56,8 @@ func TestComposeNodesFormACluster(t *testing.T) {
 			all[1].start(t)
 			all[2].start(t)
 			r, err := live.Run(volumes, nil, "cluster", "remove", "n1", "--yes", "--timeout", "2m", "--data-dir", filepath.Join(volumes, "n2"))
-			if err != nil || r.Exit != 0 {
-				t.Fatalf("%v: %s", err, r.Stderr)
-			}
+			require.NoError(t, err)
+			require.Zero(t, r.Exit, "exit code of cluster remove\n%s", r.Stderr)
 		}
 		for _, c := range all {
 			if c.process == nil || c.process.ProcessState != nil {
@@ -121,9 +121,9 @@ func containers(t *testing.T, volumes string) (all []*container) {
 	}
 	var health []string
 	check := regexp.MustCompile(`(?m)^HEALTHCHECK .* CMD (.*)$`).FindSubmatch(image)
-	if check == nil || json.Unmarshal(check[1], &health) != nil || health[0] != "/cpctl" {
-		t.Fatalf("the health check of the image is %q", check)
-	}
+	require.NotNil(t, check, "the image has no health check")
+	require.NoError(t, json.Unmarshal(check[1], &health), "the health check is %s", check[1])
+	require.Equal(t, "/cpctl", health[0], "the program of the health check")
 
 	for _, name := range []string{"n1", "n2", "n3"} {
 		s := services[name]
@@ -227,7 +227,7 @@ func TestComposeMirrorPublishesFilesForTheAuthServer(t *testing.T) {
 	admin := prepare("admin", strings.Fields(line[1])...)
 	admin.start(t)
 	if err := admin.process.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, &admin.log)
+		t.Fatalf("the admin container failed: %v\n%s", err, &admin.log)
 	}
 
 	if services["mirror"].Healthcheck.Disable {

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -96,14 +99,14 @@ func TestNodeWithAnInvalidTokenExits(t *testing.T) {
 		})
 	}
 	after := c.Settled()
-	if len(after.Nodes) != 2 || after.Nodes[0].StateDigest != before.Nodes[0].StateDigest || after.CommitIndex != before.CommitIndex {
-		t.Errorf("rejected nodes changed the cluster: %+v, it was %+v", after, before)
-	}
+	require.Len(t, after.Nodes, 2, "rejected nodes changed the members")
+	assert.Equal(t, before.Nodes[0].StateDigest, after.Nodes[0].StateDigest, "rejected nodes changed the state")
+	assert.Equal(t, before.CommitIndex, after.CommitIndex, "rejected nodes changed the commit index")
 	for _, id := range []string{"was already used", "expired at", "was revoked at"} {
 		b, err := os.ReadFile(n1.Log)
-		if err != nil || !strings.Contains(string(b), id) || !strings.Contains(string(b), "rejected a join or login request") {
-			t.Errorf("the member's log does not say that one %s, %v", id, err)
-		}
+		require.NoError(t, err)
+		assert.Contains(t, string(b), id, "the member's log")
+		assert.Contains(t, string(b), "rejected a join or login request", "the member's log")
 	}
 
 	// The data directory is still usable after all these rejections.

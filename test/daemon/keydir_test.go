@@ -14,6 +14,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -32,10 +35,10 @@ func (d *keyDir) kid(name string) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}
+	require.NoError(d.T, err)
 	var key struct{ KID, D string }
-	if err != nil || json.Unmarshal(b, &key) != nil || key.D == "" {
-		d.Fatalf("%s has no private key (%v)", name, err)
-	}
+	require.NoError(d.T, json.Unmarshal(b, &key), name)
+	require.NotEmpty(d.T, key.D, "%s has no private key", name)
 	return key.KID
 }
 
@@ -203,12 +206,13 @@ func TestKeyExportAllWithoutALeader(t *testing.T) {
 	c.Must(d.server, "key", "revoke", d.kid("revoked.jwk"), "-t", "revoked", "--yes")
 
 	c.Nodes[1].Kill()
-	if r := export(); r.Exit != 10 && r.Exit != 9 || len(r.Stdout) > 0 { // the exit code is 9 until the leader notices that it has lost the quorum
-		t.Errorf("exit %d\n%s%s", r.Exit, r.Stdout, r.Stderr)
-	}
-	if d.kid("right.jwk") != right || d.kid("rotated.jwk") != rotated || d.kid("revoked.jwk") != "" {
-		t.Errorf("the files have %q, %q and %q", d.kid("right.jwk"), d.kid("rotated.jwk"), d.kid("revoked.jwk"))
-	}
+	failed := export()
+	// The exit code is 9 until the leader notices that it has lost the quorum.
+	assert.Contains(t, []int{9, 10}, failed.Exit, "exit code without a quorum\n%s", failed.Stderr)
+	assert.Empty(t, string(failed.Stdout), "stdout without a quorum")
+	assert.Equal(t, right, d.kid("right.jwk"), "right.jwk")
+	assert.Equal(t, rotated, d.kid("rotated.jwk"), "rotated.jwk")
+	assert.Empty(t, d.kid("revoked.jwk"), "revoked.jwk")
 
 	c.Nodes[1].Start()
 	c.Await(c.Nodes[1])

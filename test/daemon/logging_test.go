@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -78,9 +80,8 @@ func TestSingleNodeChangesAddressWithoutAWarning(t *testing.T) {
 				Address string `json:"address"`
 			} `json:"nodes"`
 		}
-		if err := json.Unmarshal(c.Must(n.Server(), "cluster", "status", "-o", "json").Stdout, &status); err != nil || len(status.Nodes) != 1 {
-			t.Fatalf("%+v, %v", status, err)
-		}
+		require.NoError(t, json.Unmarshal(c.Must(n.Server(), "cluster", "status", "-o", "json").Stdout, &status))
+		require.Len(t, status.Nodes, 1)
 		return status.Nodes[0].Address
 	}
 	host, port, err := net.SplitHostPort(address())

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
@@ -135,8 +137,8 @@ func TestNodeMakesScheduledBackups(t *testing.T) {
 		return len(files) > 0
 	})
 	info, err := snapshot.Verify(files[0])
-	if err != nil || !info.Intact {
-		t.Errorf("%s: %+v, %v", files[0], info, err)
+	if assert.NoError(t, err, files[0]) {
+		assert.True(t, info.Intact, "%s is not intact: %+v", files[0], info)
 	}
 
 	c.Must(n.Server(), "snapshot", "verify", files[0], "--require-authentic")

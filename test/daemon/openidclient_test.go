@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -38,9 +40,7 @@ func TestOpenIDClientRegisters(t *testing.T) {
 	program := exec.Command("node", "register.js", issuer, key)
 	program.Dir = dir
 	out, err := program.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	require.NoError(t, err, "register.js:\n%s", out)
 	clients := string(c.Must(n.Server(), "client", "list", "-t", "acme", "-o", "name").Stdout)
 	for _, id := range strings.Fields(string(out)) {
 		if !strings.Contains(clients, "client/acme/"+id+"\n") {

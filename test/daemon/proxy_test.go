@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/loopback"
@@ -103,8 +105,9 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 				{"the shortcut with another port", "id.acme.example:1", "", "/t/inner/register", registration, ""},
 			} {
 				status, body := throughProxy(t, address, r.host, r.forwarded, r.path, r.body)
-				if r.tenant == "" && (status != 404 || !strings.Contains(body, "not_found")) {
-					t.Errorf("%s: %d, want 404 from a node\n%s", r.name, status, body)
+				if r.tenant == "" {
+					assert.Equal(t, 404, status, "%s\n%s", r.name, body)
+					assert.Contains(t, body, "not_found", "%s: want the response of a node", r.name)
 				}
 				if r.tenant != "" && body != keys(r.tenant) {
 					t.Errorf("%s: %d, want the keys of %s\n%s", r.name, status, r.tenant, body)

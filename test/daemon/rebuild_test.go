@@ -111,7 +111,7 @@ func runOnChroots(t *testing.T, script string) {
 	bash.Dir = dir
 	bash.Env = live.Environ(dir, "PATH="+pkg+"/usr/bin:"+os.Getenv("PATH"), "CURL_CA_BUNDLE=tls.crt", "CPCTL_HEARTBEAT_TIMEOUT=2s", "CPCTL_TIMEOUT=2m")
 	if out, err := bash.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the script failed: %v\n%s", err, out)
 	}
 }
 

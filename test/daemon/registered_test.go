@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -25,9 +27,7 @@ func register(t *testing.T, metadata string) registered {
 	c, n := start(t, publicFlags...)
 	v := openTenant(t, c, n)
 	a := v.send(request{method: "POST", path: "/register", body: metadata})
-	if a.status != 201 {
-		t.Fatalf("%d\n%s", a.status, a.text)
-	}
+	require.Equal(t, 201, a.status, a.text)
 	token, _ := a.body["registration_access_token"].(string)
 	return registered{v, c, a.body["client_id"].(string), token}
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -36,8 +39,10 @@ func TestReregistrationKeepsTenantPolicyAndOperatorEdits(t *testing.T) {
 		t.Helper()
 		a := post(`{"client_name": "` + name + `", "redirect_uris": ["http://localhost:6274/cb"], "token_endpoint_auth_method": "none"}`)
 		id, _ := a.body["client_id"].(string)
-		if a.status != 201 || a.body["scope"] != want || (ids[name] != "" && ids[name] != id) {
-			t.Fatalf("%s: want the client %q with the scopes %q, got %d\n%s", name, ids[name], want, a.status, a.text)
+		require.Equal(t, 201, a.status, "%s\n%s", name, a.text)
+		require.Equal(t, want, a.body["scope"], "the scopes of %s", name)
+		if ids[name] != "" {
+			require.Equal(t, ids[name], id, "the client ID of %s", name)
 		}
 		ids[name] = id
 		return id
@@ -68,9 +73,9 @@ func TestReregistrationKeepsTenantPolicyAndOperatorEdits(t *testing.T) {
 		`{"redirect_uris": ["https://a.example/cb"], "scope": "email", "token_endpoint_auth_method": "none"}`: "invalid_client_metadata",
 		`{"redirect_uris": ["ms-msdt:/id"], "token_endpoint_auth_method": "none"}`:                            "invalid_redirect_uri",
 	} {
-		if a := post(body); a.status != 400 || a.body["error"] != code {
-			t.Errorf("%s: %d\n%s", body, a.status, a.text)
-		}
+		a := post(body)
+		assert.Equal(t, 400, a.status, "%s\n%s", body, a.text)
+		assert.Equal(t, code, a.body["error"], body)
 	}
 
 	// 3. The origins of a confidential client follow its redirect URIs until an operator sets them.
@@ -98,9 +103,9 @@ func TestRegistrationKeepsOperatorScopesAtFeatureLevel3(t *testing.T) {
 	again := request{method: "POST", path: "/register", body: `{"redirect_uris": ["https://a.example/cb"], "token_endpoint_auth_method": "none"}`}
 	id := v.send(again).body["client_id"].(string)
 	c.Must(n.Server(), "client", "update", id, "-t", "acme", "--set", `scopes=["openid","phone"]`)
-	if a := v.send(again); a.status != 201 || a.body["scope"] != "openid phone" {
-		t.Errorf("%d\n%s", a.status, a.text)
-	}
+	repeated := v.send(again)
+	assert.Equal(t, 201, repeated.status, repeated.text)
+	assert.Equal(t, "openid phone", repeated.body["scope"])
 }
 
 // The commands in docs/reference/registration.md run against clients that were registered 100 days ago.
@@ -149,7 +154,7 @@ func TestDocumentedPruningRemovesOnlyUnusedClients(t *testing.T) {
 		sh := exec.Command("bash", "-euo", "pipefail", "-c", script)
 		sh.Dir, sh.Env = c.Dir, append(live.Environ(c.Dir), "PATH="+c.Dir+":"+os.Getenv("PATH"), "CPCTL_SERVER="+n.Server())
 		if out, err := sh.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the script failed: %v\n%s", err, out)
 		}
 		left := c.Must(n.Server(), "client", "list", "-t", "acme", "--columns", "client_name", "--sort", "client_name", "--no-headers").Stdout
 		if got := strings.Join(strings.Fields(string(left)), " "); got != want {

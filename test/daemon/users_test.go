@@ -10,6 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Starting a node as the wrong user changes nothing, so the owner can still start it
@@ -45,9 +48,7 @@ func TestRootOwnedFilesAreReported(t *testing.T) {
 		exit, output := m.run(ana, "node", "--data-dir", dir, "--listen", "127.0.0.1:0")
 		wantRefusal(t, exit, output, left+" belongs to user 0 and is not accessible to user 12345", "sudo chown -R 12345 "+dir)
 		out, err := exec.Command("chown", "-R", "12345", dir).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		require.NoError(t, err, "chown: %s", out)
 		m.start(ana, dir)()
 	}
 }
@@ -90,8 +91,10 @@ func TestVolumePermissions(t *testing.T) {
 			m.must(os.Mkdir(filepath.Join(dir, "lost+found"), 0o700))
 			for range 2 {
 				log := m.start(c.user, dir)()
-				if !strings.Contains(log, c.warning) || c.warning == "" && strings.Contains(log, "level=WARN") {
-					t.Errorf("the log says\n%s", log)
+				if c.warning == "" {
+					assert.NotContains(t, log, "level=WARN")
+				} else {
+					assert.Contains(t, log, c.warning)
 				}
 				info, err := os.Stat(dir)
 				m.must(err)
@@ -102,9 +105,7 @@ func TestVolumePermissions(t *testing.T) {
 				// Kubernetes changes the permissions like this whenever it mounts a volume with fsGroup.
 				if c.gid == group {
 					out, err := exec.Command("chmod", "-R", "ug+rwX", dir).CombinedOutput()
-					if err != nil {
-						t.Fatalf("%v: %s", err, out)
-					}
+					require.NoError(t, err, "chmod: %s", out)
 				}
 			}
 		})

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -28,9 +31,10 @@ func TestNodeStartsWithoutBootID(t *testing.T) {
 	c.Await(n)
 
 	after, err := publish.ReadApplied(n.Data())
-	if err != nil || after.State != publish.StateDone || after.BootID == "" || after.BootID == before.BootID {
-		t.Errorf(".applied = %+v, %v, and was %+v", after, err, before)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, publish.StateDone, after.State)
+	assert.NotEmpty(t, after.BootID, "the boot ID in .applied")
+	assert.NotEqual(t, before.BootID, after.BootID, "the boot ID in .applied")
 	if log := n.LogTail(); !strings.Contains(log, "ProcSubset=all") {
 		t.Errorf("the log says\n%s", log)
 	}

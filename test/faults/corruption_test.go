@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -107,8 +109,9 @@ func (k *fixture) refusal(t *testing.T, what, file string) {
 		t.Fatal(err)
 	}
 	at := bytes.LastIndex(log, []byte("cpctl: "))
-	if at < 0 || !strings.Contains(string(log[at:]), file) || !strings.Contains(string(log[at:]), "restore your newest archive") {
-		t.Errorf("%s: the node ended with\n%s\nwant %s and what to do", what, log[max(at, 0):], file)
+	if assert.NotEqual(t, -1, at, "%s: the node ended without an error:\n%s", what, log) {
+		assert.Contains(t, string(log[at:]), file, what)
+		assert.Contains(t, string(log[at:]), "restore your newest archive", what)
 	}
 	for _, bad := range []string{"goroutine ", "SIGSEGV", "SIGBUS"} {
 		if bytes.Contains(log, []byte(bad)) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -69,9 +71,8 @@ func wantAccepted(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node, 
 		t.Errorf("stderr says %q, want a note", r.Stderr)
 	}
 	for _, args := range [][]string{{"tenant", "get", name}, {"tenant", "get", name, "--stale"}, {"tenant", "list"}} {
-		if r := c.Must(n.Server(), append(args, "-o", "name")...); !strings.Contains(string(r.Stdout), "tenant/"+name) {
-			t.Errorf("%v: %q", args, r.Stdout)
-		}
+		listed := c.Must(n.Server(), append(args, "-o", "name")...)
+		assert.Contains(t, string(listed.Stdout), "tenant/"+name, "cpctl %s", args)
 	}
 }
 
@@ -81,9 +82,9 @@ func saveFails(t *testing.T, c *live.Cluster, n *live.Node, dir string) {
 	t.Helper()
 	file := filepath.Join(dir, "backup.tgz")
 	r := c.Cpctl(n.Server(), nil, "snapshot", "save", file)
-	if r.Exit == 0 || r.Exit == 10 || !strings.Contains(r.Stderr, file) && !strings.Contains(r.Stderr, dir) || !strings.Contains(r.Stderr, "no space left") {
-		t.Errorf("snapshot save to a full disk: exit %d, %q", r.Exit, r.Stderr)
-	}
+	assert.NotContains(t, []int{0, 10}, r.Exit, "exit code of snapshot save to a full disk\n%s", r.Stderr)
+	assert.Contains(t, r.Stderr, dir, "the error names the file or its directory")
+	assert.Contains(t, r.Stderr, "no space left")
 	if _, err := os.Lstat(file); err == nil {
 		t.Errorf("%s is there", file)
 	}
@@ -275,9 +276,10 @@ func TestReadOnlyDataDirectoryPreventsStartup(t *testing.T) {
 	remount(t, n.Dir, true)
 	n.Start()
 	n.Ends(13)
-	if log := n.LogTail(); !strings.Contains(log, "the Raft log cannot be written") || !strings.Contains(log, n.Dir) || !strings.Contains(log, "make it writable") {
-		t.Errorf("the log says\n%s", log)
-	}
+	log := n.LogTail()
+	assert.Contains(t, log, "the Raft log cannot be written")
+	assert.Contains(t, log, n.Dir)
+	assert.Contains(t, log, "make it writable")
 	remount(t, n.Dir, false)
 	n.Start()
 	c.Await(n)

@@ -72,7 +72,9 @@ func bind(t *testing.T, from, to string) {
 // unmount lazily unmounts dir, if it is still a mount point.
 func unmount(t *testing.T, dir string) {
 	t.Helper()
-	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil && err != unix.EINVAL && err != unix.ENOENT {
+	err := unix.Unmount(dir, unix.MNT_DETACH)
+	notMounted := err == unix.EINVAL || err == unix.ENOENT
+	if err != nil && !notMounted {
 		t.Errorf("unmount %s: %v", dir, err)
 	}
 }
@@ -137,7 +139,9 @@ func repairExt4(t *testing.T, image, device, dir string) {
 		return err != nil || !strings.Contains(string(b), image)
 	})
 	out, err := exec.Command("e2fsck", "-fy", image).CombinedOutput()
-	if exit := (*exec.ExitError)(nil); err != nil && (!errors.As(err, &exit) || exit.ExitCode() > 1) { // exit code 1 means that errors were fixed
+	var exit *exec.ExitError
+	repaired := errors.As(err, &exit) && exit.ExitCode() <= 1 // exit code 1 means that errors were fixed
+	if err != nil && !repaired {
 		t.Fatalf("e2fsck: %v\n%s", err, out)
 	}
 }

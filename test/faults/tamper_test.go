@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -73,9 +74,9 @@ func TestTamperedFilesAreRepaired(t *testing.T) {
 			}
 			removeCopies(t, n)
 		}
-		if r.Exit != 11 || !strings.Contains(squeeze(r.Stdout), squeeze([]byte(n.Name+" "+h.fault))) || strings.Contains(string(r.Stdout), "\n"+peer.Name+" ") {
-			t.Errorf("%s: exit %d, want 11 and %s %s\n%s%s", h.fact, r.Exit, n.Name, h.fault, r.Stdout, r.Stderr)
-		}
+		assert.Equal(t, 11, r.Exit, "%s: exit code\n%s%s", h.fact, r.Stdout, r.Stderr)
+		assert.Contains(t, squeeze(r.Stdout), squeeze([]byte(n.Name+" "+h.fault)), h.fact)
+		assert.NotContains(t, string(r.Stdout), "\n"+peer.Name+" ", h.fact)
 		file := filepath.Join(c.Dir, "archive.tgz")
 		c.Must(n.Server(), "snapshot", "save", file)
 		wantArchive(t, h.fact, file, want)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
@@ -135,8 +137,9 @@ func (tr *trial) end() {
 	for _, r := range tr.readers {
 		seen := r.Seen()
 		tr.t.Logf("the reader %s: %s", r.Name, seen)
-		if seen.Looks < 50 || seen.Moved < 10 || seen.Signed < 20 {
-			tr.t.Error("the reader saw too little to prove anything")
-		}
+		// With less, the reader saw too little to prove anything.
+		assert.GreaterOrEqual(tr.t, seen.Looks, 50, "Looks of the reader %s", r.Name)
+		assert.GreaterOrEqual(tr.t, seen.Moved, 10, "Moved of the reader %s", r.Name)
+		assert.GreaterOrEqual(tr.t, seen.Signed, 20, "Signed of the reader %s", r.Name)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // forbiddenCalls maps methods that the product must not call to the reason.
@@ -82,8 +84,10 @@ func TestForbiddenCallsAreDetected(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := strings.Join(misuses(s), "; ")
-			if c.want == "" && got != "" || !strings.Contains(got, c.want) {
-				t.Errorf("got %q, want %q", got, c.want)
+			if c.want == "" {
+				assert.Empty(t, got)
+			} else {
+				assert.Contains(t, got, c.want)
 			}
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // pure lists the packages that must be deterministic, so that the same log yields the
@@ -151,8 +153,10 @@ func TestNondeterminismIsDetected(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := strings.Join(impurities(s), "; ")
-			if c.want == "" && got != "" || !strings.Contains(got, c.want) {
-				t.Errorf("got %q, want %q", got, c.want)
+			if c.want == "" {
+				assert.Empty(t, got)
+			} else {
+				assert.Contains(t, got, c.want)
 			}
 		})
 	}

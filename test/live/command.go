@@ -59,7 +59,7 @@ func InstallNPM(t testing.TB, dir string) {
 		t.Skipf("the npm registry is unreachable:\n%s", out)
 	}
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("npm failed: %v\n%s", err, out)
 	}
 }
 

@@ -103,9 +103,17 @@ func (c *Cluster) Still() (map[string][]byte, *rpc.ClusterStatus) {
 			continue
 		}
 		for _, m := range st.Nodes {
-			if m.Digest != st.Nodes[0].Digest || m.StateDigest != st.Nodes[0].StateDigest || m.Revision != st.Nodes[0].Revision {
-				c.t.Errorf("node %s: revision %d, digest %s, state digest %s; node %s: %d, %s, %s", m.Name, m.Revision, m.Digest, m.StateDigest,
-					st.Nodes[0].Name, st.Nodes[0].Revision, st.Nodes[0].Digest, st.Nodes[0].StateDigest)
+			first := st.Nodes[0]
+			if m.Revision != first.Revision {
+				c.t.Errorf("node %s has revision %d, want %d like node %s",
+					m.Name, m.Revision, first.Revision, first.Name)
+			}
+			if m.Digest != first.Digest {
+				c.t.Errorf("node %s has digest %s, want %s like node %s", m.Name, m.Digest, first.Digest, first.Name)
+			}
+			if m.StateDigest != first.StateDigest {
+				c.t.Errorf("node %s has state digest %s, want %s like node %s",
+					m.Name, m.StateDigest, first.StateDigest, first.Name)
 			}
 		}
 		for i, n := range c.Nodes[1:] {

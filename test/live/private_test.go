@@ -9,13 +9,15 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
 // launch preserves SysProcAttr, which Privately depends on.
 func TestLaunchHonorsUnshareFlags(t *testing.T) {
 	privilege.NeedRoot(t, "create a mount namespace")
-	exitExpected, err := os.Readlink("/proc/self/ns/mnt")
+	parentNamespace, err := os.Readlink("/proc/self/ns/mnt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +30,8 @@ func TestLaunchHonorsUnshareFlags(t *testing.T) {
 		t.Skipf("no mount namespace: %v", err)
 	}
 	<-p.exited
-	if got := strings.TrimSpace(out.String()); p.state.ExitCode() != 0 || got == "" || got == exitExpected {
-		t.Errorf("it ended with %v in %q, this process is in %q", p.state, got, exitExpected)
-	}
+	got := strings.TrimSpace(out.String())
+	assert.Zero(t, p.state.ExitCode(), "exit code; output: %s", got)
+	assert.NotEmpty(t, got, "the mount namespace of the child")
+	assert.NotEqual(t, parentNamespace, got, "the child shares the mount namespace of this process")
 }

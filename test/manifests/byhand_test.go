@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/state/byhand"
@@ -124,7 +126,7 @@ func (m *team) write(name, verb string, req mutation.Request) (*mutation.Answer,
 func (m *team) must(_ any, err error) {
 	m.t.Helper()
 	if err != nil {
-		m.t.Errorf("%+v", err)
+		m.t.Errorf("unexpected error: %+v", err)
 	}
 }
 
@@ -278,9 +280,10 @@ func TestGuardedApplyKeepsRandomLockoutsUntilGitAgrees(t *testing.T) {
 				err = m.merge(nil)
 				both.Wait()
 			}
-			if (err != nil && !errors.Is(err, store.ErrRefused)) || !l.holds() {
-				t.Fatalf("the pipeline returns %+v, and the lockout holds: %v", err, l.holds())
+			if err != nil {
+				require.ErrorIs(t, err, store.ErrRefused)
 			}
+			require.True(t, l.holds(), "the lockout was reverted; the pipeline returned %+v", err)
 			m.wantMerge("after the lockout", store.ErrRefused)
 
 			l.agree()
@@ -376,8 +379,10 @@ func TestGuardedApplyWarnsIfItCannotRaiseTheLevel(t *testing.T) {
 		req.GuardAccess = true
 		for range 2 { // the second changes nothing
 			applied, err := m.send(c.by, req, m.manifests()...)
-			if err != nil || applied.RaisedLevel != 0 || len(applied.Warnings) != 1 || !strings.Contains(applied.Warnings[0], c.want) {
-				t.Errorf("got %+v, %v; want a warning with %q", applied, err, c.want)
+			require.NoError(t, err, "want a warning with %q", c.want)
+			assert.Zero(t, applied.RaisedLevel, "RaisedLevel, with the warning %q", c.want)
+			if assert.Len(t, applied.Warnings, 1, "want a warning with %q", c.want) {
+				assert.Contains(t, applied.Warnings[0], c.want)
 			}
 		}
 		if level := m.node.Image().Counters().Level; level >= mutation.ByHandLevel {

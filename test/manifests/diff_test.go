@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -36,9 +39,8 @@ func loggedIn(t *testing.T, c *live.Cluster, dir, role, tenant string) *cliUser 
 	}
 	c.Must(c.Nodes[0].Server(), create...)
 	r, err := live.Run(c.Dir, nil, "login", c.StatusAt(c.Nodes[0]).Nodes[0].Address, "--token-file", token, "--name", name, "--config", context)
-	if err != nil || r.Exit != 0 {
-		t.Fatalf("%+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.Zero(t, r.Exit, "exit code of login\n%s%s", r.Stdout, r.Stderr)
 	return &cliUser{t, dir, []string{"--config", context, "--timeout", live.Patience.String()}}
 }
 
@@ -208,9 +210,10 @@ func TestSavedPlanTakesEffectOnlyOnce(t *testing.T) {
 			t.Errorf("again, with %s: %s%s", more, r.Stdout, r.Stderr)
 		}
 	}
-	if a := live.Decode[applied](t, root.runs(0, "apply", "--plan", plan, "-o", "json")); !a.Replayed || a.Changes() || a.Unchanged != 4 {
-		t.Errorf("again, in JSON: %+v", a)
-	}
+	repeated := live.Decode[applied](t, root.runs(0, "apply", "--plan", plan, "-o", "json"))
+	assert.True(t, repeated.Replayed, "Replayed")
+	assert.False(t, repeated.Changes(), "the repeated apply has changes: %+v", repeated)
+	assert.Equal(t, 4, repeated.Unchanged, "Unchanged")
 	root.runs(0, "client", "update", "a", "-t", "acme", "--name", "A") // this update is not part of the plan
 	root.runs(0, "apply", "--plan", plan)
 
@@ -280,8 +283,10 @@ func TestRepeatedManifestErrorsAreGrouped(t *testing.T) {
 			}
 		}
 		r = root.runs(2, "diff", "-f", root.dir, "-o", "json")
-		if err := json.Unmarshal([]byte(r.Stderr), &doc); err != nil || len(doc.Error.Fields) != 300 || doc.Error.Fields[299].Object != "client/acme/c299" || doc.Error.Fields[299].File == "" {
-			t.Errorf("the JSON has %d errors, %v", len(doc.Error.Fields), err)
+		assert.NoError(t, json.Unmarshal([]byte(r.Stderr), &doc), problem)
+		if assert.Len(t, doc.Error.Fields, 300, problem) {
+			assert.Equal(t, "client/acme/c299", doc.Error.Fields[299].Object, problem)
+			assert.NotEmpty(t, doc.Error.Fields[299].File, "%s: the file of the last error", problem)
 		}
 	}
 }
@@ -301,9 +306,10 @@ func TestDiffMarkdownOutput(t *testing.T) {
 
 	root.writes(acme + batch)
 	r := root.runs(2, "diff", "-f", root.dir, "-o", "markdown")
-	if s := string(r.Stdout); !strings.HasPrefix(s, "### 1 to add") || !strings.Contains(s, "Apply would be rejected:\n\n```text\n") || !strings.Contains(s, "+ client/acme/batch") {
-		t.Errorf("with a refusal the comment is\n%s", s)
-	}
+	comment := string(r.Stdout)
+	assert.Regexp(t, "^### 1 to add", comment)
+	assert.Contains(t, comment, "Apply would be rejected:\n\n```text\n")
+	assert.Contains(t, comment, "+ client/acme/batch")
 	root.writes("kind: tenant\nslug: acme\ndisplay_nam: x\n")
 	r = root.runs(2, "diff", "-f", root.dir, "-o", "markdown")
 	if s := string(r.Stdout); !strings.HasPrefix(s, "### Apply would be rejected\n\n```text\n") || !strings.Contains(s, `did you mean "display_name"`) {

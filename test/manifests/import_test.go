@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -33,9 +34,8 @@ func TestImportPreservesClientBehavior(t *testing.T) {
 		t.Fatal(err)
 	}
 	wanted, err := filepath.Glob("testdata/moving/*.want.yaml")
-	if err != nil || len(wanted) != 14 {
-		t.Fatal(wanted, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, wanted, 14)
 
 	// The importer's own tests cover the other formats in the short run.
 	inShortRun := []string{"appauth", "keycloak", "maester", "matrix", "zitadel"}
@@ -64,9 +64,8 @@ type move struct {
 func (m *move) run(file string) {
 	// 1. Import.
 	exports, err := filepath.Glob(strings.TrimSuffix(file, "want.yaml") + "[jy]*")
-	if err != nil || len(exports) != 1 {
-		m.t.Fatal(exports, err)
-	}
+	require.NoError(m.t, err)
+	require.Len(m.t, exports, 1, "exports for %s", file)
 	out := filepath.Join(m.Dir, m.tenant)
 	report := live.Decode[struct {
 		Objects []struct {
@@ -147,7 +146,7 @@ func (m *move) compare(id string, want map[string]any) {
 	var client *reader.Client
 	if id != "tenant" {
 		if client, err = m.files.Client(m.tenant, id); err != nil {
-			m.t.Errorf("%s: %v", id, err)
+			m.t.Errorf("read client %s: %v", id, err)
 			return
 		}
 		raw = client.Raw

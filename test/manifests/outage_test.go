@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/issuer"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -38,9 +40,9 @@ func TestDocumentedPipelinesWhileAMemberIsDown(t *testing.T) {
 
 	wantFailedWait := func(commands string) {
 		t.Helper()
-		if out, err := impatient.try(t, commands); err == nil || err.Error() != "exit status 10" || !strings.Contains(out, down.Name) {
-			t.Errorf("%s: %v, want exit status 10 and the node's name\n%s", commands, err, out)
-		}
+		out, err := impatient.try(t, commands)
+		assert.EqualError(t, err, "exit status 10", "%s\n%s", commands, out)
+		assert.Contains(t, out, down.Name, commands)
 	}
 
 	down.Kill()

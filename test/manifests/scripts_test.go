@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -81,9 +83,7 @@ func newCheckout(t *testing.T, c *live.Cluster) *checkout {
 func (w *checkout) run(t *testing.T, script string, args ...string) string {
 	t.Helper()
 	out, err := w.try(t, script, args...)
-	if err != nil {
-		t.Fatalf("%v\n%s\n%s", err, script, out)
-	}
+	require.NoError(t, err, "script:\n%s\noutput:\n%s", script, out)
 	return out
 }
 

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -66,9 +68,9 @@ func portal(t *testing.T, n *live.Node, method, path, body string) string {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode > 299 {
-		t.Fatalf("%s %s: %s, %v\n%s", method, path, resp.Status, err, text)
-	}
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(t, err, "%s %s", method, path)
+	require.Less(t, resp.StatusCode, 300, "status of %s %s\n%s", method, path, text)
 	return strings.Join(resp.Header.Values("Cpctl-Note"), "\n")
 }
 
@@ -106,9 +108,8 @@ func TestGitAPIAndCLIWritersShareATenant(t *testing.T) {
 			Drift   *drift.Report
 		}
 		out := w.expect(t, code, diff+" --exit-code --strict -o json 2>/dev/null")
-		if err := json.Unmarshal([]byte(out), &result); err != nil || len(result.Objects) > 0 {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		require.NoError(t, json.Unmarshal([]byte(out), &result), out)
+		require.Empty(t, result.Objects, out)
 		var got []string
 		for _, o := range result.Drift.Objects {
 			line := o.Name

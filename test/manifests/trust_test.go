@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -114,7 +115,7 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	w.pushCommit(t, "README.md")
 	// Git acts as if the checkout belonged to another user, as it does in an image that does not run as root.
 	if out, err := w.try(t, "git config remote.origin.uploadpack 'env -u GIT_TEST_ASSUME_DIFFERENT_OWNER git-upload-pack'"); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("git config: %v\n%s", err, out)
 	}
 	foreignCheckout := []string{"GIT_TEST_ASSUME_DIFFERENT_OWNER=1", "GIT_CONFIG_GLOBAL=" + filepath.Join(t.TempDir(), "gitconfig"), "CI_PROJECT_DIR=" + w.dir}
 
@@ -127,9 +128,9 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	}
 	rejected := func(why string, vars ...string) {
 		t.Helper()
-		if out, err := run(vars...); err == nil || err.Error() != "exit status 7" || strings.Contains(out, "logged in") {
-			t.Errorf("with %s: %v\n%s", why, err, out)
-		}
+		out, err := run(vars...)
+		assert.EqualError(t, err, "exit status 7", "with %s\n%s", why, out)
+		assert.NotContains(t, out, "logged in", "with %s", why)
 	}
 
 	// The JWT is not sent to a server that fails authentication, so it still works
@@ -137,7 +138,7 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	jwt := jwtFor("main")
 	rejected("a wrong fingerprint", jwt, "CA_FINGERPRINT=sha256:"+strings.Repeat("0", 64))
 	if out, err := run(jwt); err != nil || !strings.Contains(out, "3 added") {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the job returned %v, want success and \"3 added\"\n%s", err, out)
 	}
 	rejected("a used JWT", jwt)
 	rejected("another branch", jwtFor("feature"))
@@ -149,7 +150,7 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	// The next login replaces the context, and keeps its default tenant.
 	w.run(t, "cpctl context set -t t00")
 	if out, err := run(jwtFor("main"), "CA_FINGERPRINT=sha256:"+strings.Repeat("0", 64)+", "+c.CAFingerprint(c.Nodes[0])); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the job with two fingerprints: %v\n%s", err, out)
 	}
 	w.run(t, "cpctl client get c0000")
 
@@ -168,9 +169,10 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	}
 
 	c.Must(c.Nodes[0].Server(), "trust", "delete", "tenants-apply", "--yes")
-	if out, err := w.try(t, "cpctl tenant list"); err == nil || !strings.Contains(out, " --trust tenants-apply --ca-fingerprint sha256:") || !strings.Contains(out, " --token-file - ") {
-		t.Errorf("after the trust was deleted: %v\n%s", err, out)
-	}
+	denial, err := w.try(t, "cpctl tenant list")
+	assert.Error(t, err, "after the trust was deleted:\n%s", denial)
+	assert.Contains(t, denial, " --trust tenants-apply --ca-fingerprint sha256:")
+	assert.Contains(t, denial, " --token-file - ")
 }
 
 func TestOIDCLoginWorksAfterANodeIsReplaced(t *testing.T) {

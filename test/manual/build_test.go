@@ -28,7 +28,7 @@ func TestDocumentedBuildIsStatic(t *testing.T) {
 	build.Dir = root
 	build.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CGO_ENABLED=") })
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("%s: %v\n%s", command, err, out)
 	}
 
 	for _, name := range []string{"cpctl", "cpctl-provider"} {
@@ -61,6 +61,6 @@ func TestDocumentedModuleSetupBuildsTheRaftExample(t *testing.T) {
 	build := exec.Command("sh", "-ec", "go mod init example.com/server\n"+setup+"go build", clone)
 	build.Dir = module
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("build a module that imports cpctl: %v\n%s", err, out)
 	}
 }

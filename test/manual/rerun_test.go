@@ -185,7 +185,8 @@ func checkRepeats(s *sandbox, script string) {
 		case ext == ".secret" && strings.Contains(script, "--overlap 0s"): // which revokes the previous secret
 			replaced = s.paste("cpctl client verify-secret batch -t acme <"+name) == nil
 		}
-		if second[name] != content && !replaced && !s.hasCopy(name, content) {
+		preserved := second[name] == content || replaced || s.hasCopy(name, content)
+		if !preserved {
 			s.t.Errorf("the second run destroys %s", name)
 		}
 	}

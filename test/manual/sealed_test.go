@@ -19,6 +19,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -53,9 +56,9 @@ func signingKey(t *testing.T, dir, tenant string) (public map[string]string, pri
 	}
 	readJSON(t, filepath.Join(dir, "data", "keys", tenant, "keyset.json"), &keyset)
 	key := keyset.Keys[0]
-	if key.State != "active" || key.PrivateKey.Enc != "A256GCM" || secrets[key.PrivateKey.KeyID] == "" {
-		t.Fatalf("the first key is %s, sealed by %s under %s", key.State, key.PrivateKey.Enc, key.PrivateKey.KeyID)
-	}
+	require.Equal(t, "active", key.State)
+	require.Equal(t, "A256GCM", key.PrivateKey.Enc)
+	require.NotEmpty(t, secrets[key.PrivateKey.KeyID], "the cluster key with ID %s", key.PrivateKey.KeyID)
 	const info = "cpctl cluster key seal 1"
 	derived, err := hkdf.Key(sha256.New, decode(t, secrets[key.PrivateKey.KeyID]), nil, info, 32)
 	if err != nil {
@@ -160,9 +163,14 @@ func wantLogin(t *testing.T, dir string) {
 			request.Set(name, value)
 		}
 		client, redirect, err := authorize(cache, "acme", request)
-		if (err == nil) != c.good || (client != nil) != c.good || redirect != c.redirect {
-			t.Errorf("with %q: %+v, %v, %v", c.change, client, redirect, err)
+		if c.good {
+			assert.NoError(t, err, "with %q", c.change)
+			assert.NotNil(t, client, "the client, with %q", c.change)
+		} else {
+			assert.Error(t, err, "with %q", c.change)
+			assert.Nil(t, client, "the client, with %q", c.change)
 		}
+		assert.Equal(t, c.redirect, redirect, "redirect, with %q", c.change)
 	}
 }
 
@@ -202,9 +210,8 @@ func TestDocumentedCodeDecryptsASettingsSecret(t *testing.T) {
 	tenant := &reader.Tenant{Slug: "acme", Raw: json.RawMessage(`{"settings":{"smtp":{"user":"me","password":{"sealed":` + string(value) + `}}}}`)}
 	got := map[string]string{}
 	err = openSettings(tenant, key.Encode(), func(path []string, secret []byte) { got[strings.Join(path, ".")] = string(secret) })
-	if err != nil || len(got) != 1 || got["smtp.password"] != "hunter2" {
-		t.Errorf("got %v, %v", got, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, map[string]string{"smtp.password": "hunter2"}, got)
 }
 
 // TestDocumentedCodeReadsANodesFiles runs the manual's Go code, and follows its description of the file format.

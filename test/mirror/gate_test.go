@@ -15,6 +15,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -65,8 +68,8 @@ func wantNoSecrets(t *testing.T, dir string) {
 	secret := regexp.MustCompile(`"(hash|hint|mark|private_key|settings|registration_token_hash)"`)
 	noRoles := regexp.MustCompile(`"settings": ?\{\}`) // marks a client as having none
 	check(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() && secret.Match(noRoles.ReplaceAll(read(t, path), nil)) {
-			t.Errorf("%s has a private field", path)
+		if err == nil && entry.Type().IsRegular() {
+			assert.NotRegexp(t, secret, string(noRoles.ReplaceAll(read(t, path), nil)), "%s has a private field", path)
 		}
 		return err
 	}))
@@ -87,9 +90,9 @@ func TestGatesAreCountedApartFromMirrors(t *testing.T) {
 	check(t, err)
 	client, err := files.Client("acme", "web")
 	check(t, err)
-	if client.Enabled || len(client.Secrets) != 1 || client.Secrets[0].CreatedAt.IsZero() {
-		t.Errorf("the gate has %s", client.Raw)
-	}
+	assert.False(t, client.Enabled, "Enabled in %s", client.Raw)
+	require.Len(t, client.Secrets, 1)
+	assert.False(t, client.Secrets[0].CreatedAt.IsZero(), "the secret has no creation time in %s", client.Raw)
 	_, err = files.JWKS("acme")
 	check(t, err)
 
@@ -104,9 +107,10 @@ func TestGatesAreCountedApartFromMirrors(t *testing.T) {
 	wantOutput(t, w.run("token list"), 0, `gate +ledger +acme,beta +open`)
 	wantOutput(t, w.run("audit --type mirror.connect -o json"), 0, `"actor": *"gate/`)
 	st := live.Decode[cluster.Status](t, w.run("cluster status -o json"))
-	if st.Mirrors.Connected != 1 || st.Gates.Connected != 1 || st.Nodes[0].Mirrors.Connected != 1 || st.Nodes[0].Gates.Connected != 1 {
-		t.Errorf("the status has mirrors %+v and gates %+v", st.Mirrors, st.Gates)
-	}
+	assert.Equal(t, 1, st.Mirrors.Connected, "mirrors of the cluster")
+	assert.Equal(t, 1, st.Gates.Connected, "gates of the cluster")
+	assert.Equal(t, 1, st.Nodes[0].Mirrors.Connected, "mirrors of the node")
+	assert.Equal(t, 1, st.Nodes[0].Gates.Connected, "gates of the node")
 
 	stop()
 	wantNoSecrets(t, config.DataDir)

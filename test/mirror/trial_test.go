@@ -146,7 +146,7 @@ func (tr *trial) stopLoad() {
 	}
 	tr.readers = nil
 	if found := tr.writers.Findings; found.Total() > 0 {
-		tr.t.Fatalf("%s\n%s", found, found.Details())
+		tr.t.Fatalf("the trial found violations: %s\n%s", found, found.Details())
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -106,8 +108,11 @@ func TestUsageSurvivesStoppingTheMirror(t *testing.T) {
 	w.run("client secret rotate web -t acme --overlap 0s --wait")
 	reportUse(t, m.Dir)
 	m.Stop()
-	if s := w.newestSecret(); s.Use == nil || s.LastReport == nil || s.LastReport.Before(*s.Use) {
-		t.Errorf("after the mirror has stopped, the secret is %+v", s)
+	stopped := w.newestSecret()
+	require.NotNil(t, stopped.Use, "Use after the mirror has stopped")
+	require.NotNil(t, stopped.LastReport, "LastReport after the mirror has stopped")
+	if stopped.LastReport.Before(*stopped.Use) {
+		t.Errorf("LastReport = %v, want no earlier than the use at %v", stopped.LastReport, stopped.Use)
 	}
 	if r := w.run("client secret list web -t acme"); !strings.Contains(r.Stderr, "usage for tenant acme was last reported") {
 		t.Errorf("the table lacks the time of the last report:\n%s", r.Stderr)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestUntilReturnsSoonAfterTheConditionHolds(t *testing.T) {
@@ -22,9 +24,10 @@ func TestRetryReturnsTheLastErrorAtTheTimeout(t *testing.T) {
 		start := time.Now()
 		errNoLeader := errors.New("no leader")
 		err := Retry(time.Second, func() error { return errNoLeader })
-		if took := time.Since(start); !errors.Is(err, errNoLeader) || took < time.Second || took > time.Second+steadyInterval {
-			t.Errorf("got %v after %s, want %v after 1s", err, took, errNoLeader)
-		}
+		took := time.Since(start)
+		assert.ErrorIs(t, err, errNoLeader)
+		assert.GreaterOrEqual(t, took, time.Second)
+		assert.LessOrEqual(t, took, time.Second+steadyInterval)
 	})
 }
 

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/providertest"
@@ -111,9 +113,8 @@ func TestAPIsAndOperatorsAsInTheManual(t *testing.T) {
 		setup.Env = live.Environ(w.Dir, "SERVER="+w.Servers(0))
 		out, err := setup.CombinedOutput()
 		suggested := regexp.MustCompile(`cpctl (login \S+ --trust staff --ca-fingerprint \S+)`).FindSubmatch(out)
-		if err != nil || suggested == nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		require.NoError(t, err, "the setup printed:\n%s", out)
+		require.NotNil(t, suggested, "the setup suggests no login command:\n%s", out)
 
 		home := t.TempDir()
 		login := exec.CommandContext(t.Context(), live.Self(), append(strings.Fields(string(suggested[1])), "--timeout", "2m")...)

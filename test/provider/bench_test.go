@@ -70,7 +70,7 @@ func BenchmarkRefresh(b *testing.B) {
 					u := newUser(b, asApp)
 					for session := range work {
 						if response := u.refresh(session); response.status != http.StatusOK {
-							b.Error(response.text)
+							b.Errorf("refresh: status %d, want 200\n%s", response.status, response.text)
 						}
 					}
 				})
@@ -139,7 +139,7 @@ func BenchmarkRecheckNotDue(b *testing.B) {
 					for _, session := range tokens {
 						running.Go(func() {
 							if response := newUser(b, asApp).refresh(session); response.status != http.StatusOK {
-								b.Error(response.text)
+								b.Errorf("refresh: status %d, want 200\n%s", response.status, response.text)
 							}
 						})
 					}

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -111,9 +112,10 @@ func TestDevSample(t *testing.T) {
 		commands := regexp.MustCompile(`(?m)^  (curl|export) .*`).FindAllString(readFile(t, d.logFile), -1)
 		shell := exec.Command("sh", "-ec", strings.Join(commands, "\n")+"\n\"$0\" client list -t acme -o name", live.Self())
 		shell.Env = live.Environ(dir)
-		if out, err := shell.Output(); err != nil || !containsAll(string(out), []string{`"access_token":"ey`, "client/acme/web"}) {
-			t.Errorf("%q: %v\n%s", commands, err, out)
-		}
+		printed, err := shell.Output()
+		assert.NoError(t, err, "%q\n%s", commands, printed)
+		assert.Contains(t, string(printed), `"access_token":"ey`, "%q", commands)
+		assert.Contains(t, string(printed), "client/acme/web", "%q", commands)
 		d.wantLog(t, "issued a token", "client=batch")
 	})
 	t.Run("login_hint", func(t *testing.T) {
@@ -170,9 +172,7 @@ func TestDevSample(t *testing.T) {
 		flags := w.newMirror()
 		p := startReplica(t, flags...)
 		w.cpctl("tenant", "update", "acme", "--issuer", p.url, "--set", "login.max_session=30d", "--wait")
-		if report := runProvider(t, nil, append(flags, "--check")...).want(0); strings.Contains(report.text, "warning") {
-			t.Error(report.text)
-		}
+		assert.NotContains(t, runProvider(t, nil, append(flags, "--check")...).want(0).text, "warning")
 		u := newDevUser(t, p)
 		choice := u.get(p.url + "/authorize?client_id=app&response_type=code&scope=api&code_challenge_method=S256&code_challenge=" +
 			oauth2.S256ChallengeFromVerifier(u.verifier) + "&redirect_uri=" + appCallback)
@@ -189,7 +189,7 @@ func TestDevSample(t *testing.T) {
 		shell := exec.Command("sh", "-ec", export+"\n\"$0\" session revoke -t acme --claim email=ana@acme.example --yes --wait", live.Self())
 		shell.Env = live.Environ(dir)
 		if out, err := shell.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("session revoke: %v\n%s", err, out)
 		}
 		refreshLater().want(http.StatusBadRequest, "invalid_grant")
 		p.awaitRechecks(t, "ended", 1)
@@ -225,7 +225,7 @@ func TestDevAdmitsUsersToImportedTenants(t *testing.T) {
 	convert := devCommand(dir)
 	convert.Args = []string{"cpctl", "import", "realm.json", "--out", "config"}
 	if out, err := convert.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("cpctl import: %v\n%s", err, out)
 	}
 	writeFile(t, dir, "more.yaml", `
 - {kind: client, tenant: old, client_id: shop, first_party: true, identity_providers: [ldap], token_endpoint_auth_method: none,
@@ -346,7 +346,7 @@ func TestDevServesExportedManifests(t *testing.T) {
 		long.Test(t) // it builds the MCP programs
 		address, mcp := live.ReserveAddress(t), filepath.Join(dir, "mcp")
 		if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("build the MCP programs: %v\n%s", err, out)
 		}
 		server := providertest.Start(t, exec.Command(mcp, "server", "http://"+address+"/acme", "")).Next("ready")
 		d := startDev(t, devCommand(dir, append(flags, "--listen", address, "--values", writeFile(t, dir, "mcp.yaml", "MCP_URL: "+server))...))

@@ -101,7 +101,7 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 	}
 	blocks := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Call an API for the user", "sh")
 	if out, err := shell(blocks[0]).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the first block of the guide failed: %v\n%s", err, out)
 	}
 	w.cpctl("client", "update", "ledger-mcp", "-t", "acme", "--add", "audience=https://crm.acme.example", "--wait") // the server must now name its API
 	for line := range strings.Lines(blocks[1]) {

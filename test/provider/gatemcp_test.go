@@ -56,7 +56,7 @@ func approveInBrowser(t *testing.T, address string, logIn func(*user, string) pa
 func buildMCP(t *testing.T) string {
 	mcp := filepath.Join(t.TempDir(), "mcp")
 	if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("build the MCP programs: %v\n%s", err, out)
 	}
 	return mcp
 }

@@ -89,7 +89,7 @@ func TestManual(t *testing.T) {
 
 		programs, goSDK := repository+"/test/support/providertest/testdata/mcp", filepath.Join(dir, "mcp")
 		if out, err := exec.Command("go", "-C", programs, "build", "-buildvcs=false", "-o", goSDK, ".").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("build the MCP programs: %v\n%s", err, out)
 		}
 		server := providertest.Start(t, exec.Command(goSDK, "server", issuer, "")).Next("ready") // it verifies tokens itself
 		plain, gate := providertest.Start(t, exec.Command(goSDK, "plain", "127.0.0.1:0", "/mcp")).Next("ready"), live.ReserveAddress(t)

@@ -83,7 +83,7 @@ func (a springApp) start(t *testing.T, address string, env ...string) {
 	compile.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+shortLivedJVM)
 	run.Env = append(compile.Environ(), env...)
 	if out, err := compile.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("compile %s: %v\n%s", a.class, err, out)
 	}
 	startJVM(t, run, "Started "+a.class)
 }

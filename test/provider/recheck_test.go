@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -601,9 +602,7 @@ func TestRecheckLimitsSessionsWithoutARefreshToken(t *testing.T) {
 
 	w.writeUpstreams("tenants: [acme], recheck: 5m") // without offline_access
 	p := w.newReplica(t)
-	if report := runProvider(t, nil, flags...).want(0); strings.Contains(report.text, "keeps access") {
-		t.Error(report.text)
-	}
+	assert.NotContains(t, runProvider(t, nil, flags...).want(0).text, "keeps access")
 	earlier.Transport = p
 	earlier.refreshHeld().want(http.StatusOK)
 	p.wantLog(t, "cannot be rechecked", "subject=corp|ana", "no refresh token")

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // cpctl warns about exactly those writes after which the provider serves nothing.
@@ -16,9 +18,13 @@ func TestWritesWarnAboutWhatIsUnusable(t *testing.T) {
 		t.Helper()
 		r := w.Must(w.Servers(0), append(strings.Fields(command), "--wait")...)
 		stderr := strings.Join(strings.Fields(r.Stderr), " ")
-		if strings.Contains(stderr, "warning") != (warning != "") || !strings.Contains(stderr, warning) || strings.Contains(string(r.Stdout), "warning") {
-			t.Errorf("%s: want the warning %q, got:\n%s%s", command, warning, r.Stdout, r.Stderr)
+		if warning == "" {
+			assert.NotContains(t, stderr, "warning", command)
+		} else {
+			assert.Contains(t, stderr, "warning", command)
+			assert.Contains(t, stderr, warning, command)
 		}
+		assert.NotContains(t, string(r.Stdout), "warning", "stdout of %s", command)
 	}
 	const logoutURI = " --set backchannel_logout_uri=https://app.acme.test/logout"
 	run("tenant create early", "") // nobody runs a mirror yet

@@ -7,9 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -121,9 +122,12 @@ func (o *operator) interruptJoin(n *live.Node, stage joinStage) {
 // not checked, with a reason that contains the given text.
 func (o *operator) examineMembers(n *live.Node, reason string) {
 	want := func(command, name string, checked bool, got string, faults int) {
-		skipped := !checked && strings.Contains(got, reason)
-		if faults > 0 || (name == n.Name && !skipped) || (name != n.Name && !checked) {
-			o.t.Errorf("%s of %s: checked %t, reason %q, %d faults", command, name, checked, got, faults)
+		assert.Zero(o.t, faults, "%s of %s: faults", command, name)
+		if name == n.Name {
+			assert.False(o.t, checked, "%s checked %s, want it skipped", command, name)
+			assert.Contains(o.t, got, reason, "%s of %s", command, name)
+		} else {
+			assert.True(o.t, checked, "%s skipped %s: %s", command, name, got)
 		}
 	}
 	keys, err := o.client.CheckKeys(o.within(live.Patience), cluster.KeyCheckRequest{Tenant: "acme"})

@@ -100,7 +100,8 @@ func TestCheck(t *testing.T) {
 			if tt.want == "" && err != nil {
 				t.Error(err)
 			}
-			if tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			matches := err != nil && strings.Contains(err.Error(), tt.want)
+			if tt.want != "" && !matches {
 				t.Errorf("got %v, want an error with %q", err, tt.want)
 			}
 		})

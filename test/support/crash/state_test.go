@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
@@ -129,7 +130,7 @@ func TestPowerLossTearsWritesAtSectorBoundaries(t *testing.T) {
 		}
 		seen[got] = true
 	}
-	if !seen[old] || !seen[now] || len(seen) < 10 {
-		t.Errorf("%d different parts, the old bytes among them: %v, the new ones: %v", len(seen), seen[old], seen[now])
-	}
+	assert.True(t, seen[old], "no outcome has the old bytes")
+	assert.True(t, seen[now], "no outcome has the new bytes")
+	assert.GreaterOrEqual(t, len(seen), 10, "different outcomes")
 }

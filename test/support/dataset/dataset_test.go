@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -69,9 +71,7 @@ func TestRedirectURIsAreUniqueAndValid(t *testing.T) {
 				t.Errorf("%s is of %s and of %s", uri, other, i.Ref)
 			}
 			of[uri] = i.Ref
-			if err := store.CheckRedirectURI(d.Type, uri); err != nil {
-				t.Errorf("%s: %s %v", i.Ref, uri, err)
-			}
+			assert.NoError(t, store.CheckRedirectURI(d.Type, uri), "redirect URI %s of %s", uri, i.Ref)
 		}
 	}
 	if len(of) < 2000 {

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // patience is a timeout that no history in these tests reaches.
@@ -89,9 +92,7 @@ func TestLinearizableTimeoutIsUndecided(t *testing.T) {
 		ops = append(ops, at(i, 1000+i, create(string(rune('a'+i)), 0).withOutcome(Unknown)), at(i, 1000+i, remove(0).withOutcome(Unknown)))
 	}
 	ops = append(ops, at(2000, 2001, read("nobody", 1)))
-	if got := Linearizable(ByDocument(ops)[web], 50*time.Millisecond); got != Undecided {
-		t.Errorf("%s", got)
-	}
+	assert.Equal(t, Undecided, Linearizable(ByDocument(ops)[web], 50*time.Millisecond))
 }
 
 // Keep writes a visualization, and a JSON file with every operation.
@@ -107,7 +108,7 @@ func TestHistoryIsSavedWithAVisualization(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(b), err)
 	}
 	b, err = os.ReadFile(strings.TrimSuffix(path, "html") + "jsonl")
-	if lines := strings.Count(string(b), "\n"); err != nil || lines != len(ops) || filepath.Dir(path) != dir {
-		t.Errorf("%d lines, %v\n%s", lines, err, b)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, len(ops), strings.Count(string(b), "\n"), "lines in:\n%s", b)
+	assert.Equal(t, dir, filepath.Dir(path))
 }

@@ -114,6 +114,6 @@ func (l *Ledger) Unanswered() int { return len(l.state.open) }
 func (l *Ledger) report(t testing.TB) {
 	t.Helper()
 	if l.Findings.Total() > 0 {
-		t.Errorf("%s\n%s", l.Findings, l.Findings.Details())
+		t.Errorf("the ledger found violations: %s\n%s", l.Findings, l.Findings.Details())
 	}
 }

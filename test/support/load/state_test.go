@@ -4,8 +4,11 @@ package load
 
 import (
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/histories"
@@ -130,9 +133,13 @@ func TestLedgerDetectsUnexpectedFiles(t *testing.T) {
 			}
 			l.state.compare("n1", shown)
 			want := map[string]string{"": "", "lost": "lost: n1: " + c.path, "doubled": "doubled: n1: " + c.path}[c.want]
-			if got := l.Findings.Details(); (got == "") != (want == "") || !strings.HasPrefix(got, want) || l.Findings.Total() > 1 {
-				t.Errorf("found %q, want %q", got, want)
+			got := l.Findings.Details()
+			if want == "" {
+				assert.Empty(t, got)
+			} else {
+				assert.Regexp(t, "^"+regexp.QuoteMeta(want), got)
 			}
+			assert.LessOrEqual(t, l.Findings.Total(), 1, "findings:\n%s", got)
 		})
 	}
 }

@@ -51,7 +51,7 @@ func TestWritersContinueWhileNodesAreKilled(t *testing.T) {
 	w.Check(t, c)
 	for _, r := range readers {
 		if seen := r.Seen(); seen.Moved == 0 {
-			t.Errorf("%s: %s", r.Name, seen)
+			t.Errorf("the reader %s saw no change: %s", r.Name, seen)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func (b *Browser) send(method string, params map[string]any) (json.RawMessage, e
 func (b *Browser) decode(text []byte, v any) {
 	b.t.Helper()
 	if err := json.Unmarshal(text, v); err != nil {
-		b.t.Fatalf("%s: %v", text, err)
+		b.t.Fatalf("decode %s: %v", text, err)
 	}
 }
 

@@ -44,8 +44,13 @@ func Put(t testing.TB, s Store, key string, value []byte, until time.Time) {
 func Want(t testing.TB, s Store, key string, want []byte) {
 	t.Helper()
 	got, err := s.Get(t.Context(), key)
-	if err != nil || !bytes.Equal(got, want) || (got == nil) != (want == nil) {
-		t.Errorf("Get(%q) = %#v, %v; want %#v", key, got, err, want)
+	if err != nil {
+		t.Errorf("Get(%q): %v", key, err)
+		return
+	}
+	// A missing value is nil, and differs from an empty one.
+	if !bytes.Equal(got, want) || (got == nil) != (want == nil) {
+		t.Errorf("Get(%q) = %#v, want %#v", key, got, want)
 	}
 }
 
@@ -54,8 +59,11 @@ func testPutGetTake(t *testing.T, s Store, key string) {
 		Want(t, s, key, nil)
 		Put(t, s, key, value, InAnHour())
 		Want(t, s, key, value)
-		if got, err := s.Take(t.Context(), key); err != nil || got == nil || !bytes.Equal(got, value) {
-			t.Errorf("Take = %#v, %v; want %#v", got, err, value)
+		got, err := s.Take(t.Context(), key)
+		if err != nil {
+			t.Errorf("Take(%q): %v", key, err)
+		} else if got == nil || !bytes.Equal(got, value) {
+			t.Errorf("Take(%q) = %#v, want %#v", key, got, value)
 		}
 		if got, err := s.Take(t.Context(), key); err != nil || got != nil {
 			t.Errorf("second Take = %#v, %v; want nil", got, err)

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -288,7 +291,8 @@ func TestWaitWarnsIfNoMirrorOfALoginHasConfirmed(t *testing.T) {
 	}
 
 	r := w.try("restore --offline", archive, "--data-dir", filepath.Join(w.Dir, "new"), "--cluster-key-file", filepath.Join(w.Nodes[0].Dir, "cluster.key"))
-	if r.Exit != 0 || !regexp.MustCompile(`(?s)^[^\n]*mirrors.*revoke them again.*session revoke .*--wait-all`).MatchString(r.Stderr) {
-		t.Errorf("an offline restore does not mention the mirrors first: exit %d\n%s", r.Exit, r.Stderr)
-	}
+	require.Zero(t, r.Exit, r.Stderr)
+	assert.Regexp(t, `(?s)^[^\n]*mirrors.*revoke them again.*session revoke -t SLUG --all`, r.Stderr,
+		"an offline restore mentions the mirrors first")
+	assert.NotContains(t, r.Stderr, "--all --wait-all", "no mirror can connect to the new cluster yet")
 }

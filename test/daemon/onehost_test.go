@@ -174,7 +174,8 @@ mv kept/remote /run/10.0.0.1/srv/
 cp kept/* audit.jsonl probe.secret /run/10.0.0.1/root/
 {rebuild}
 >lost {list lost changes}
-test "$(cut -f 3,4 lost | xargs)" = 'client.update client/globex/invoices'
+test "$(cut -f 3 lost | xargs)" = 'token.create client.update' # the auditor's token followed the archive too
+test "$(tail -n 1 lost | cut -f 4)" = client/globex/invoices
 restart_caddy
 CURL_CA_BUNDLE=/run/ca.crt >response {call an API again}
 test "$(cat response)" = '3001 probe'

@@ -239,9 +239,9 @@ func newHelp(env *cli.Env) *cobra.Command {
 			for _, word := range args {
 				next := cli.Subcommand(at, word)
 				if next == nil && at == cmd.Root() && store.Suggest(word, topicNames()) != "" {
-					topic := store.ShellWord(store.Suggest(word, topicNames()))
+					topic := store.Suggest(word, topicNames())
 					return cli.Usagef("unknown help topic %q", word).
-						WithHint("did you mean %q? see: cpctl help %[1]s", topic)
+						WithHint("did you mean %q? see: cpctl help %[1]s", store.ShellWord(topic))
 				}
 				if next == nil {
 					return cli.UnknownCommand(at, word)

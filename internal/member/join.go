@@ -120,5 +120,8 @@ func retryAfterClockError(err error) error {
 	if !rpc.OfClocks(err) || !errors.As(err, &e) {
 		return err
 	}
-	return store.Errorf(store.CodeUnavailable, "%s", e.Message)
+
+	// The original hint may suggest a new login, which only helps an operator.
+	return store.Errorf(store.CodeUnavailable, "%s", e.Message).
+		WithHint("compare this machine's clock with the members' clocks; the node keeps trying to join")
 }

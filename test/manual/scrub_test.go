@@ -6,9 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
-// scrubs replace the parts of a line that vary between runs.
+// scrubs replace the parts of a line that vary between runs. They are applied in order.
 var scrubs = []struct {
 	what *regexp.Regexp
 	with string
@@ -30,14 +32,10 @@ var scrubs = []struct {
 	{regexp.MustCompile(`\bterm(\s+)\d+`), "term N"},
 	{regexp.MustCompile(`\bapplied\s+(\d+) of (\d+)`), "applied N of N"},
 	{regexp.MustCompile(`\s+`), " "},
-	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
-	// Reports of use take up to three minutes.
-	{regexp.MustCompile(`^(s\d \w+ HINT AGE (-|in 23h)) .*`), "$1 USE"},
-	{regexp.MustCompile(`^usage for tenant acme was last reported AGE ago$`), ""},
 	{regexp.MustCompile(`\bunix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`\btoken/[0-9a-f]{16}\b`), "token/ID"},
 	{regexp.MustCompile(`^[0-9a-f]{16} mirror `), "ID mirror "},
-	{regexp.MustCompile(` AGE [0-9a-f]{16}$`), " AGE ID"},
+	{regexp.MustCompile(`( \d+[a-z]+) [0-9a-f]{16}$`), "$1 ID"}, // after the age of a mirror
 	{regexp.MustCompile(`\brevoke [0-9a-f]{32}$`), "revoke SERIAL"},
 	{regexp.MustCompile(` in /\S+/config\.yaml$`), " in FILE"},
 	{regexp.MustCompile(` /\S+/cluster\.key$`), " FILE"},
@@ -47,7 +45,12 @@ var scrubs = []struct {
 	{regexp.MustCompile(` /\S+/deleted/revision-(\d+-[a-z]+)-[0-9a-f]+\.tgz$`), " ARCHIVE $1"},
 	{regexp.MustCompile(`^cert/[0-9a-f]{32} `), "cert/SERIAL "},
 	{regexp.MustCompile(`\bkey [0-9a-f]{16}\b`), "key ID"},
-	{regexp.MustCompile(`\b[0-9a-f]{12} (issues certificates|now issues certificates|is still trusted|AGE)`), "DIGEST $1"},
+	{regexp.MustCompile(`\b[0-9a-f]{12} (issues certificates|now issues certificates|is still trusted|\d+[a-z]+\b)`), "DIGEST $1"},
+	// The rules for IDs must come before this one, because a random ID can look like an age.
+	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
+	// Reports of use take up to three minutes.
+	{regexp.MustCompile(`^(s\d \w+ HINT AGE (-|in 23h)) .*`), "$1 USE"},
+	{regexp.MustCompile(`^usage for tenant acme was last reported AGE ago$`), ""},
 	// Hide the Raft term and indexes in the output of recover.
 	{regexp.MustCompile(`^(n\d) \d+ \d+ - \d+ (\d+ DIGEST)`), "$1 TERM INDEX - INDEX $2"},
 	// Any of the three nodes may be the leader, and the last-contact times vary.
@@ -105,4 +108,30 @@ func TestOutputNormalizationRemovesVolatileValues(t *testing.T) {
 			t.Errorf("%s: %q and %q", c.caseName, a, b)
 		}
 	}
+}
+
+// A random ID can look like a number or an age, such as 93497717717d. That is too rare to show
+// reliably in real output, so this test puts such IDs into each line of the manual that has an ID.
+func TestOutputNormalizationRemovesIDsThatLookLikeNumbers(t *testing.T) {
+	hexID := regexp.MustCompile(`\b[0-9a-f]{12,}\b`)
+	withIDs := func(line, digit, last string) string {
+		return hexID.ReplaceAllStringFunc(line, func(id string) string { return strings.Repeat(digit, len(id)-1) + last })
+	}
+
+	checked := 0
+	for _, page := range manualPages() {
+		for _, b := range allBlocks(t, page) {
+			for _, line := range b.lines {
+				if b.language != "console" || strings.HasPrefix(line, "$ ") || !hexID.MatchString(line) {
+					continue
+				}
+				checked++
+				want := scrub([]string{line})
+				for _, variant := range []string{withIDs(line, "7", "d"), withIDs(line, "7", "7"), withIDs(line, "a", "d")} {
+					assert.Equal(t, want, scrub([]string{variant}), "%s: %s", b.position(), variant)
+				}
+			}
+		}
+	}
+	assert.NotZero(t, checked, "no output in the manual has an ID")
 }

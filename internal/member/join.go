@@ -123,5 +123,5 @@ func retryAfterClockError(err error) error {
 
 	// The original hint may suggest a new login, which only helps an operator.
 	return store.Errorf(store.CodeUnavailable, "%s", e.Message).
-		WithHint("compare this machine's clock with the members' clocks; the node keeps trying to join")
+		WithHint("compare this machine's clock with the members' clocks; if they agree, see the members' logs; the node keeps trying to join")
 }

@@ -19,6 +19,7 @@ func TestJoinRetriesAfterAClockErrorAndNamesTheRemedy(t *testing.T) {
 	require.Equal(t, store.CodeUnavailable, got.Code)
 	require.Equal(t, expired.Message, got.Message)
 	require.Contains(t, got.Hint, "clock")
+	require.Contains(t, got.Hint, "the members' logs", "a certificate may really have expired")
 	require.NotContains(t, got.Hint, "log in")
 }
 

@@ -35,6 +35,7 @@ var levels = map[string]uint32{
 	"bbae260d": 8,
 	"b00be033": 8,
 	"da8d01a9": 8,
+	"7373cfd1": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

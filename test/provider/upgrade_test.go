@@ -271,6 +271,12 @@ func TestUpgradeFrom160InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "da8d01a9", 8, true)
 }
 
+func TestUpgradeFrom170UnderLoad(t *testing.T) { testUpgradeWithGates(t, "7373cfd1", 8, false) }
+
+func TestUpgradeFrom170InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "7373cfd1", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

@@ -47,6 +47,10 @@ func (c *comparison) compareKeys() error {
 	if oldPlan.Policy != plan.Policy {
 		c.announceAlgorithm(plan)
 	}
+	importsActiveKey := oldPlan.Active != plan.Active && oldPlan.Next == plan.Next
+	if oldPlan.Policy != plan.Policy || importsActiveKey {
+		c.findStrayNextKey(plan, after)
+	}
 	if old, ttl := c.before.KeyPolicy.VerificationTTL, c.after.KeyPolicy.VerificationTTL; ttl < old {
 		c.add(Advice, "key_policy.verification_ttl drops from %s to %s, so unexpired tokens may stop verifying if a key is retired within the next %s", old, ttl, old-ttl)
 	}
@@ -121,6 +125,21 @@ func (c *comparison) announceAlgorithm(plan loginrules.KeyPlan) {
 	}
 	c.add(Notice, "%s becomes the main algorithm at %s, and %s; to rotate once: cpctl key rotate -t %s --wait",
 		plan.Policy, rotationNames[rotations], schedule, store.ShellWord(c.tenant.Tenant))
+}
+
+// findStrayNextKey reports a next key that has neither the policy's algorithm nor that of the active key. It would
+// sign for one rotation period, although the tenant no longer asks for its algorithm.
+func (c *comparison) findStrayNextKey(plan loginrules.KeyPlan, ks *store.Keyset) {
+	if ks.Tenant == store.GlobalOwner { // the platform has no policy, and its rotations report each change
+		return
+	}
+	for _, k := range ks.Keys {
+		if k.State == store.KeyNext && k.Alg != plan.Policy && k.Alg != plan.Active {
+			name := store.Ref{Kind: kinds.Key, Tenant: ks.Tenant, Name: k.KID} // a bare key ID may look like a flag
+			c.add(Advice, "the next rotation switches from %s to %s, because the next key has that algorithm; if that is not intended, replace that key: cpctl key revoke %s",
+				plan.Active, k.Alg, store.ShellWord(name.String()))
+		}
+	}
 }
 
 // findDroppedKeys reports the keys that may have signed tokens, and that a restore does not keep for as long

@@ -28,6 +28,9 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"when those caches have expired (effective_at in the output). Use --wait to wait until then.\n" +
 			"With --emergency the rotation is immediate, and some tokens may fail verification for a while.\n" +
 			"If a key has leaked, revoke it with \"cpctl key revoke\".\n\n" +
+			"New keys have the algorithm of the tenant's key_policy.alg. With --alg, only the keys that this\n" +
+			"rotation generates have another, and later rotations return to the policy. To change the\n" +
+			"algorithm permanently, set key_policy.alg with \"cpctl tenant update\".\n\n" +
 			"The previous key stops signing, but stays in the JWKS for the policy's verification_ttl so\n" +
 			"that its tokens can still be verified. Mirrors with --keys-dir receive the new key; a key\n" +
 			"that you exported yourself must be exported again.",
@@ -37,7 +40,7 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyRotateFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.alg, "alg", "", "`ALG` of the generated key, which the following rotation activates (default: the tenant's key policy)")
+	fs.StringVar(&f.alg, "alg", "", "`ALG` of only the keys that this rotation generates; later ones follow key_policy.alg again")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
 	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
 	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")

@@ -64,6 +64,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 
+	before := mainAlgsOf(ks)
 	DropExpired(ks, min(now, r.completer.Clock()))
 	if waitsForCaches := r.automatic || r.Request.Safe; waitsForCaches {
 		if err := r.addNextKeys(ks, policy, now); err != nil {
@@ -97,6 +98,16 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	}
 	settleRotation(ks, policy, cached)
 	revocation.SortKeys(ks)
+
+	// 3. Report a change of the algorithm. An import is such a choice itself.
+	if r.Request.Op != mutation.OpKeyImport {
+		after := mainAlgsOf(ks)
+		if c.outcome == mutation.Scheduled {
+			after = mainAlgs{active: after.next, next: cmp.Or(ks.Rotation.Alg, policy.Alg)}
+		}
+		r.AlgChange = describeAlgChange(owner, policy, before, after)
+		c.addNote(r.AlgChange)
+	}
 	return r.update(c, doc, ks, &ks.Meta, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: owner}, now)
 }
 
@@ -120,8 +131,10 @@ func (r *PendingRequest) createKeyset(img *store.Image, c *Completion, tenant *s
 	if r.Request.Op == mutation.OpKeyImport {
 		err = r.importKey(img, c, ks, policy, now)
 	} else {
-		err = r.addMissingKeys(&ks.Keys, ks.Tenant, cmp.Or(r.Request.Alg, policy.Alg), now)
+		alg := cmp.Or(r.Request.Alg, policy.Alg)
+		err = r.addMissingKeys(&ks.Keys, ks.Tenant, alg, now)
 		c.effectiveAt = now
+		c.warnOfReplacedAlg(ks, policy, alg)
 	}
 	if err == nil {
 		err = r.followPolicy(ks, tenant, policy, now)

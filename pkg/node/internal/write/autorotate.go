@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -166,7 +165,7 @@ func mayUseRSA(tenant *store.Tenant, keys *store.KeysetHead) bool {
 	if tenant == nil {
 		return true
 	}
-	isRSA := func(alg string) bool { return strings.HasPrefix(alg, "RS") || strings.HasPrefix(alg, "PS") }
+	isRSA := complete.IsRSA
 	return isRSA(tenant.KeyPolicy.Alg) || slices.ContainsFunc(tenant.MoreKeyAlgs, isRSA) || (keys != nil && isRSA(keys.Alg))
 }
 
@@ -200,6 +199,9 @@ func (w *Writer) tendKeyset(keyset dueKeyset) error {
 			return err
 		}
 		w.Log.Info("renewed signing keys", "tenant", owner, "revision", answer.Revision)
+		if pending.AlgChange != "" {
+			w.Log.Warn("a rotation has changed the signing algorithm", "tenant", owner, "change", pending.AlgChange)
+		}
 		w.Record(audit.Event{Actor: core.System, Type: string(mutation.OpKeyRotate), Target: "keyset/" + owner, Index: answer.Index, Revision: answer.Revision, Result: audit.OK})
 		return nil
 	}

@@ -82,29 +82,12 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 			Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 	}
 
-	e.Note("mirrors and gates get no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir")
-	e.Note("stop the servers that read the files of the old members: they get no more revocations, and --wait-all no longer covers them")
-	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
-	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", c.Manifest.CreatedAt)
-	if hasLogin(c.Image) {
-		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all",
-			store.ShellWord(cmp.Or(e.Flags.DataDir, dir))) // a context would select the old cluster
-	}
+	noteRebuildSteps(e, c, cmp.Or(e.Flags.DataDir, dir))
 
 	out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 		ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
 		Counts: c.Image.Counts(), DryRun: dryRun, Next: next, Authenticity: checked.Authenticity}
 	return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, offlinesource.OriginText(checked)) })
-}
-
-// hasLogin reports whether people can log in to any tenant.
-func hasLogin(img *store.Image) bool {
-	for doc := range img.Trial().Tenants().List() {
-		if doc.Head.(*store.Tenant).Login != nil {
-			return true
-		}
-	}
-	return false
 }
 
 func showFounded(e *cli.Env, f *foundedFrom, origin string) error {

@@ -1,0 +1,51 @@
+//go:build linux || darwin
+
+package archive
+
+import (
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// noteRebuildSteps prints what is left to do after "restore --offline" into dir, starting with what concerns
+// everybody. The suggested commands name dir, because a context would select the old cluster.
+func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string) {
+	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", archive.Manifest.CreatedAt)
+	if hasLogin(archive.Image) {
+		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all",
+			store.ShellWord(dir))
+	}
+	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
+
+	var settings struct {
+		KeyImport string `json:"key_import"`
+	}
+	if archive.Image.System(applier.SettingsPath, &settings) && settings.KeyImport == cluster.KeyImportAdmins {
+		e.Note("operators may import signing keys again; to forbid that, start the node, and run: cpctl --data-dir %s cluster policy --key-import admins",
+			store.ShellWord(dir))
+	}
+	var autoremove mutation.Autoremove
+	if archive.Image.System(applier.AutoremovePath, &autoremove) {
+		e.Note("lost members are no longer removed automatically; to enable that again, start the node, and run: "+
+			"cpctl --data-dir %s cluster autoremove --after %s --min-voters %d",
+			store.ShellWord(dir), store.ShellWord(autoremove.After.String()), autoremove.MinVoters)
+	}
+
+	e.Note("stop the servers that read the files of the old members: they get no more revocations, and --wait-all no longer covers them")
+	// The archive cannot tell whether there are any, because a mirror may be newer.
+	e.Note("if you have mirrors or gates, they get no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir")
+}
+
+// hasLogin reports whether people can log in to any tenant.
+func hasLogin(img *store.Image) bool {
+	for doc := range img.Trial().Tenants().List() {
+		if doc.Head.(*store.Tenant).Login != nil {
+			return true
+		}
+	}
+	return false
+}

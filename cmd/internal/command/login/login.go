@@ -140,6 +140,10 @@ func (l *login) withToken(ctx context.Context) error {
 		return err
 	}
 
+	if target, err := filepath.EvalSymlinks(l.path); err == nil && cli.IsMountedFile(target) { // config.Update follows links
+		return cli.MountedFileError(target)
+	}
+
 	ctx, cancel := l.env.WithTimeout(ctx)
 	defer cancel()
 	l.id = token.ID

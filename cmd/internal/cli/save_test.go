@@ -4,10 +4,15 @@ package cli
 
 import (
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSaveFileReplacesWithAPrivateFile(t *testing.T) {
@@ -28,6 +33,28 @@ func TestSaveFileReplacesWithAPrivateFile(t *testing.T) {
 	if entries, err := os.ReadDir(filepath.Dir(path)); err != nil || len(entries) != 1 {
 		t.Errorf("directory has %v, %v; want one file", entries, err)
 	}
+}
+
+func TestSaveNewOutputReplacesOnlyADanglingLink(t *testing.T) {
+	e := &Env{Err: io.Discard}
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink("missing", filepath.Join(dir, "link")))
+
+	for _, name := range []string{"file", "link"} {
+		path := filepath.Join(dir, name)
+		require.NoError(t, SaveNewOutput(e, path, []byte("first")), name)
+		assert.ErrorIs(t, SaveNewOutput(e, path, []byte("second")), fs.ErrExist, name)
+
+		got, err := os.ReadFile(path)
+		require.NoError(t, err)
+		assert.Equal(t, "first", string(got), name)
+		st, err := os.Lstat(path)
+		require.NoError(t, err)
+		assert.Equal(t, fs.FileMode(0o600), st.Mode(), name)
+	}
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Len(t, entries, 2, "no temporary file remains")
 }
 
 func TestSaveFileRejectsADirectory(t *testing.T) {

@@ -1,0 +1,143 @@
+//go:build linux || darwin
+
+package apply_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/rpc"
+)
+
+// overtaken is a client of a real node. It calls another job just before it sends a change.
+type overtaken struct {
+	*rpc.Client
+	otherJob func()
+}
+
+func (c overtaken) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+	if !args.DryRun && c.otherJob != nil {
+		c.otherJob()
+	}
+	return c.Client.Apply(ctx, wanted, args)
+}
+
+// jobs runs command lines in an empty directory, against a new node with the tenants acme and globex.
+type jobs struct {
+	t *testing.T
+	*clitest.World
+}
+
+func newJobs(t *testing.T) jobs {
+	_, dataDir := embeddedtest.Start(t)
+	t.Chdir(t.TempDir())
+	j := jobs{t, clitest.NewWorld().At(t)}
+	j.Env["CPCTL_DATA_DIR"] = dataDir
+	j.must("tenant create acme globex")
+	return j
+}
+
+func (j jobs) run(line string, otherJob func()) clitest.Result {
+	dial := func(o rpc.Options) cli.Cluster { return overtaken{rpc.NewClient(o), otherJob} }
+	return j.With(func(e *cli.Env) { e.Dial = dial }, strings.Fields(line)...)
+}
+
+func (j jobs) must(line string) {
+	j.t.Helper()
+	r := j.run(line, nil)
+	require.Zero(j.t, r.Code, "%s: %s", line, r.Err)
+}
+
+// writeManifests writes a file with a confidential client for each TENANT/ID.
+func (j jobs) writeManifests(path string, clients ...string) {
+	var text strings.Builder
+	for _, client := range clients {
+		tenant, id, _ := strings.Cut(client, "/")
+		fmt.Fprintf(&text, "- {kind: client, tenant: %s, client_id: %s, grant_types: [client_credentials]}\n", tenant, id)
+	}
+	require.NoError(j.t, os.WriteFile(path, []byte(text.String()), 0o600))
+}
+
+// works reports whether the directory out has a valid secret of the client.
+func (j jobs) works(client string) bool {
+	j.t.Helper()
+	secret, err := os.ReadFile("out/" + client + ".secret")
+	require.NoError(j.t, err)
+	j.Stdin = string(secret)
+	return j.run("client verify-secret "+client, nil).Code == 0
+}
+
+func TestApplyAdoptsASecretFileThatAppearsAfterItsCheck(t *testing.T) {
+	// The link makes the file of globex/a appear when that of acme/a is created, as if another job had won.
+	j := newJobs(t)
+	require.NoError(t, os.MkdirAll("out/acme", 0o700))
+	require.NoError(t, os.Symlink("acme", "out/globex"))
+	j.writeManifests("all.yaml", "acme/a", "globex/a", "globex/b")
+
+	r := j.run("apply -f all.yaml --secrets-out out --stop-on-warning", nil)
+	require.Equal(t, 8, r.Code, r.Err)
+	assert.NoFileExists(t, "out/globex/b.secret", "a further file would stop the other job too")
+
+	require.NoError(t, os.Remove("out/acme/a.secret"))
+	r = j.run("apply -f all.yaml --secrets-out out", nil)
+	require.Zero(t, r.Code, r.Err)
+	assert.Contains(t, r.Err, "reusing 1 existing secret, starting with out/globex/a.secret")
+	for _, client := range []string{"acme/a", "globex/a", "globex/b"} {
+		assert.True(t, j.works(client), "the file of %s has its secret", client)
+	}
+}
+
+func TestApplyThatLosesNamesOnlyItsWrongSecretFiles(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		otherJob string
+		wrong    bool // whether the file of acme/a does not work after a retry
+	}{
+		{"another directory", "apply -f a.yaml --secrets-out other", true},
+		{"the same request ID", "apply -f a.yaml --secrets-out other --request-id job", true},
+		{"a client created by hand", "client create acme/a --grant-type client_credentials", true},
+		{"the same directory", "apply -f a.yaml --secrets-out out", false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			j := newJobs(t)
+			j.writeManifests("a.yaml", "acme/a")
+			j.writeManifests("all.yaml", "acme/a", "acme/b")
+
+			r := j.run("apply -f all.yaml --secrets-out out --request-id job --quiet", func() { j.must(tt.otherJob) })
+			require.NotZero(t, r.Code, r.Err)
+			assert.Equal(t, tt.wrong, strings.Contains(r.Err, "do not deploy out/acme/a.secret"), r.Err)
+			assert.Equal(t, tt.wrong, strings.Contains(r.Err, "warning:"), r.Err)
+			assert.NotContains(t, r.Err, "b.secret")
+
+			j.must("apply -f all.yaml --secrets-out out")
+			assert.Equal(t, !tt.wrong, j.works("acme/a"), "whether the file of acme/a works")
+			assert.True(t, j.works("acme/b"), "the retry uses the file of acme/b")
+		})
+	}
+}
+
+// A short secret has no hint, so the command cannot compare it.
+func TestApplyThatLosesAdvisesCheckingAFileThatItCannotCompare(t *testing.T) {
+	j := newJobs(t)
+	j.writeManifests("all.yaml", "acme/a", "acme/b")
+	require.NoError(t, os.MkdirAll("out/acme", 0o700))
+	require.NoError(t, os.WriteFile("out/acme/a.secret", []byte("short-secret"), 0o600))
+
+	r := j.run("apply -f all.yaml --secrets-out out", func() {
+		j.must("client create acme/a --grant-type client_credentials --secret-file out/acme/a.secret")
+	})
+	require.Equal(t, 5, r.Code, r.Err)
+	assert.Contains(t, r.Err, "the secrets in out/acme/a.secret may differ")
+	assert.NotContains(t, r.Err, "do not deploy")
+}

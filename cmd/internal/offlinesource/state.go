@@ -4,9 +4,12 @@ package offlinesource
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/internal/state/query"
+	"github.com/cpctl/cpctl/internal/state/restorable"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -68,6 +71,14 @@ func (s *State) State(_ context.Context, a cluster.StateRequest) (*cluster.State
 			return nil, err
 		}
 		r.Items = append(r.Items, item)
+	}
+
+	// Callers identify an item by its content, so they would take a broken one for another object.
+	valid := parallel.Map(r.Items, 256, func(item cluster.StateItem) bool { return json.Valid(item.Document) })
+	if slices.Contains(valid, false) {
+		if err := restorable.Check(s.Image, nil); err != nil { // it names the file
+			return nil, err
+		}
 	}
 	return r, nil
 }

@@ -136,25 +136,43 @@ func checkSwallowedFlags(t *testing.T) {
 
 func checkDamagedFlags(t *testing.T) {
 	eachFlag(func(name string, _ *cobra.Command, f *pflag.Flag) {
-		line := name + " \u2014" + f.Name
-		if code, stderr := parseOnly(t, line); code != 2 || !strings.Contains(stderr, "type --"+f.Name+" again") {
-			t.Errorf("%s: exit %d, stderr %q; want exit 2 and the flag", line, code, stderr)
+		words := []string{"\u2014" + f.Name}
+		if strings.Contains(f.Name, "-") {
+			words = append(words, strings.ReplaceAll("--"+f.Name, "-", "\u2010"))
+		}
+		for _, word := range words {
+			if code, stderr := parseOnly(t, name+" "+word); code != 2 || !strings.Contains(stderr, "type --"+f.Name+" again") {
+				t.Errorf("%s %+q: exit %d, stderr %q; want exit 2 and the flag", name, word, code, stderr)
+			}
 		}
 	})
 
 	const dash, space = " starts with a typographic dash", " starts with a space"
+	const inner = " has a typographic hyphen"
 	for word, want := range map[string]string{
-		"\u2013dry-run":          "--dry-run" + dash,
-		"\u2013-dry-run":         "--dry-run" + dash,
-		"\u2212\u2212dry-run":    "--dry-run" + dash,
-		"\u2014dry-run=true":     "--dry-run" + dash,
-		"\u2014context\u00a0lab": "--context" + dash,
-		"\u2013q":                "-q" + dash,
-		"\u2013ojson":            "-o" + dash,
-		" --dry-run":             "--dry-run" + space,
-		"\u00a0\u2014dry-run":    "--dry-run" + space,
-		"\u200b--dry-run":        "--dry-run" + space,
-		"\t-q":                   "-q" + space,
+		"\u2013dry-run":                         "--dry-run" + dash,
+		"\u2013-dry-run":                        "--dry-run" + dash,
+		"\u2212\u2212dry-run":                   "--dry-run" + dash,
+		"\u2014dry-run=true":                    "--dry-run" + dash,
+		"\u2014context\u00a0lab":                "--context" + dash,
+		"\u2013q":                               "-q" + dash,
+		"\u2013ojson":                           "-o" + dash,
+		" --dry-run":                            "--dry-run" + space,
+		"\u00a0\u2014dry-run":                   "--dry-run" + space,
+		"\u200b--dry-run":                       "--dry-run" + space,
+		"\u2010\u2010dry\u2010run":              "--dry-run" + dash,
+		"\u2011\u2011dry\u2011run=true":         "--dry-run" + dash,
+		"\u2212\u2212dry\u2212run":              "--dry-run" + dash,
+		"\u2014dry\u2013run":                    "--dry-run" + dash,
+		"\u00ad\u00addry\u00adrun":              "--dry-run" + dash,
+		"\u2014dry-\u200brun":                   "--dry-run" + dash,
+		"\u2014stop\u2010on\u2010warn\u00ading": "--stop-on-warning" + dash,
+		" --dry\u2010run":                       "--dry-run" + space,
+		"--dry\u2010run":                        "--dry-run" + inner,
+		"--dry\u2014run=true":                   "--dry-run" + inner,
+		"--dry\u00adrun":                        "--dry-run" + inner,
+		"-\u2010dry-run":                        "--dry-run" + inner,
+		"\t-q":                                  "-q" + space,
 	} {
 		for _, line := range []string{"tenant delete acme --yes", "apply -f tenant.yaml"} {
 			w := clitest.NewWorld()
@@ -171,10 +189,41 @@ func checkDamagedFlags(t *testing.T) {
 		{"snapshot", "save", "\u2013old.tgz"},
 		{"snapshot", "save", "\u2014backup"},
 		{"snapshot", "save", " quiet"},
+		{"snapshot", "save", "\u2013 quiet"},
+		{"snapshot", "save", "dry\u2010run"},
+		{"snapshot", "save", "--", "\u2010\u2010no\u2010input"},
 	} {
 		if r := shellWorld(t).Run(args...); r.Code != 0 {
 			t.Errorf("%+q: exit %d, stderr %q; want exit 0", args, r.Code, r.Err)
 		}
+	}
+}
+
+func TestDamagedFlagAsAValue(t *testing.T) {
+	for _, tt := range []struct {
+		value    string
+		code     int
+		reported bool
+	}{
+		{"\u2010\u2010dry\u2010run", 2, true},
+		{"--dry\u2011run=true", 2, true},
+		{"\u2212\u2212stop\u2212on\u2212warning", 2, true},
+		{"\u2010\u2010no\u2010input", 0, true},
+		{"\u2014dry-run", 0, true},
+		{"\u2010\u2010dry\u2010run is for previews", 0, false},
+		{"dry\u2010run", 0, false},
+		{"\u2013 quiet", 0, false},
+		{"\u2014", 0, false},
+		{"Acme \u2014 co\u2011op", 0, false},
+	} {
+		w := clitest.NewWorld()
+		r := w.Run("tenant", "update", "acme", "--stop-on-warning", "--display-name", tt.value)
+		assert.Equal(t, tt.code, r.Code, "%+q: %s", tt.value, r.Err)
+		assert.Equal(t, tt.reported, strings.Contains(r.Err, "as its value"), "%+q: %s", tt.value, r.Err)
+		assert.Equal(t, tt.code == 0, len(w.Written()) > 0, "%+q: whether the tenant was changed", tt.value)
+
+		r = w.Run("tenant", "update", "acme", "--display-name="+tt.value)
+		assert.Zero(t, r.Code, "%+q after an equals sign: %s", tt.value, r.Err)
 	}
 }
 

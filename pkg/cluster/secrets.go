@@ -2,7 +2,7 @@ package cluster
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// SecretRequest checks whether a client secret is currently valid.
+// SecretRequest checks whether a client secret is valid in the node's own state, which may lack recent changes.
 type SecretRequest struct {
 	Tenant   string `json:"tenant"`
 	ClientID string `json:"client_id"`

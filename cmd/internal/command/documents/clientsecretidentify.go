@@ -23,6 +23,8 @@ func newSecretIdentify(env *cli.Env) *cobra.Command {
 		Long: "Read a secret from stdin and name each client that it belongs to, and whether it is active,\n" +
 			"retiring, expired or revoked. The search covers all tenants that you may read, or only the\n" +
 			"one that -t names. The command exits with 3 if nothing matches.\n\n" +
+			"The node searches its own state, so it needs no leader, but may miss a recent revocation.\n" +
+			"To confirm that a secret no longer works, use \"cpctl client verify-secret\".\n\n" +
 			"Imported secrets can have slow hashes. If --timeout ends the search before all of them are\n" +
 			"checked, the command prints the matches so far and exits with an error.",
 		Example:           "  cpctl client secret identify < leaked.secret",

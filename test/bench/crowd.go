@@ -1,7 +1,11 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -89,4 +93,24 @@ func (r *results) crowd(what string, l nodes.Load, some, all []span) {
 	r.compared("crowd", fmt.Sprintf("writes of 64 callers while %d clients are %s (%s)", crowded, what, took),
 		perSecond(within.Rate()), "else: "+perSecond(usual.Rate()), within.Rate()/usual.Rate(), atLeast(0.25))
 	r.noted("crowd", "p99 of them", ms(within.Quantile(0.99)), "else: "+ms(usual.Quantile(0.99)))
+}
+
+// writeManifests writes count clients as JSON Lines, numbered from first.
+func writeManifests(path string, tenant func(i int) string, first, count int) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	w := bufio.NewWriter(f)
+	for i := first; i < first+count; i++ {
+		name, err := json.Marshal(map[string]string{"kind": "client", "tenant": tenant(i), "client_id": nodes.ClientID(i)})
+		if err != nil {
+			return err
+		}
+		w.Write(append(bytes.TrimSuffix(name, []byte("}")), ',')) // Flush reports write errors
+		w.Write(append(bytes.TrimPrefix(nodes.Patch(i), []byte("{")), '\n'))
+	}
+	return w.Flush()
 }

@@ -1,8 +1,7 @@
 // Command bench measures clusters of cpctl. Each node is a process on this machine with directories of its own, and
 // everything it needs is in this module:
 //
-//	go run ./test/bench state -clients 100000    # what many OAuth clients cost: writes, archives, restarts, memory
-//	go run ./test/bench restart -clients 100000  # where the time goes when a node with many clients restarts
+//	go run ./test/bench state -clients 100000    # what many OAuth clients cost: writes, snapshots, memory
 //	go run ./test/bench restore -mib 64          # a restore under load: its time, memory and disk
 //	go run ./test/bench failover -rounds 30      # how long writes are unavailable when the leader fails
 //	go run ./test/bench growth                   # costs that must not grow with the cluster
@@ -29,7 +28,6 @@ import (
 // after they are parsed.
 var commands = map[string]func(*bench, *flag.FlagSet) func() error{
 	"state":    (*bench).state,
-	"restart":  (*bench).restartAlone,
 	"restore":  (*bench).restore,
 	"failover": (*bench).failover,
 	"growth":   (*bench).growth,

@@ -50,7 +50,7 @@ func (r *results) noted(part, what, measured, against string) {
 func (r results) print(to io.Writer) error {
 	t := nodes.NewTable(0)
 	t.Line("PART", "WHAT", "MEASURED", "BESIDE", "RATIO", "GOAL", "MET")
-	for _, part := range slices.Concat(parts, growthParts, []string{"dev"}) {
+	for _, part := range slices.Concat(parts, growthParts) {
 		for i := range r {
 			if l := r[i]; l.part == part {
 				t.Line(l.part, l.what, l.measured, l.against, l.ratio, l.goal, l.met)
@@ -63,8 +63,3 @@ func (r results) print(to io.Writer) error {
 func perSecond(rate float64) string { return fmt.Sprintf("%.0f/s", rate) }
 func mib(n int64) string            { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 func ms(d time.Duration) string     { return d.Round(10 * time.Microsecond).String() }
-
-// long formats the median and range of durations.
-func long(all []time.Duration) string {
-	return fmt.Sprintf("%s (%s to %s)", nodes.MS(nodes.Median(all)), nodes.MS(slices.Min(all)), nodes.MS(slices.Max(all)))
-}

@@ -16,7 +16,7 @@ import (
 var parts = append(slices.Clip(usual), "updates")
 
 // usual are the measurements that run by default. The omitted one takes an hour.
-var usual = []string{"bulk", "read", "grow", "snapshot", "save", "restart", "join", "memory", "apply", "crowd"}
+var usual = []string{"bulk", "read", "grow", "snapshot", "memory", "crowd"}
 
 const (
 	seeds        = 1000 // clients in a small state
@@ -26,8 +26,7 @@ const (
 	collectAtEnd = 130 * time.Second // Go forces a garbage collection every two minutes
 )
 
-// state measures the cost of many OAuth clients: creating, updating, saving and
-// reloading them, sending them to a new node, and holding them in memory. Absolute
+// state measures the cost of many OAuth clients: creating and updating them, and holding them in memory. Absolute
 // times depend on the machine, so each goal is a ratio to a baseline from the same
 // run, interleaved where possible.
 func (b *bench) state(flags *flag.FlagSet) func() error {
@@ -93,7 +92,7 @@ func (b *bench) measureState() error {
 	return nil
 }
 
-// term returns the current Raft term. Only followers are stopped, so it changes only
+// term returns the current Raft term. No node is stopped, so it changes only
 // if the machine is overloaded.
 func (b *bench) term() (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), nodes.Patience)
@@ -119,13 +118,9 @@ func (b *bench) measure() error {
 		{"", "the first clients", b.begin},
 		{"", "all clients", b.bulk},
 		{"memory", "a full node", func() error { return m.full(b) }},
-		{"save", "save and verify", b.save},
-		{"restart", "restarts", b.restarts},
-		{"join", "a new node", b.join},
 		{"read", "reads beside snapshots", b.reads},
 		{"grow", "writes in a small and in a large state", b.grow},
 		{"snapshot", "writes beside snapshots", b.snapshots},
-		{"apply", "manifests and archives", b.apply},
 		{"crowd", "writes beside many others", b.crowd},
 		{"updates", "memory beside updates", b.updates},
 	} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -28,7 +27,7 @@ const (
 type cpctl struct {
 	*nodes.Cluster
 	called string
-	stored []byte                      // a document as it is stored; nil if none is published
+	stored []byte                      // a document as it is stored
 	admins [identities]pki.Credentials // for the callers
 }
 
@@ -45,12 +44,7 @@ func foundCpctl(base, files, called string, replaced ...string) (*cpctl, error) 
 	if files != "" {
 		cluster.Files = filepath.Join(files, filepath.Base(base))
 	}
-	c, err := found(cluster, called)
-	if err == nil && slices.Contains(replaced, nodes.Unpublished) != (c.stored == nil) {
-		c.End()
-		return nil, fmt.Errorf("built with other files for %q, and files are published: %t", replaced, c.stored != nil)
-	}
-	return c, err
+	return found(cluster, called)
 }
 
 // foundOther takes a binary that was built before.
@@ -104,9 +98,6 @@ func (c *cpctl) begin() error {
 	}
 	var err error
 	c.stored, err = os.ReadFile(filepath.Join(c.Nodes[0].Files, "data", "tenants", nodes.Tenant(0), "clients", nodes.ClientID(0)+".json"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // foundCpctl knows whether it has to be there
-	}
 	return err
 }
 

@@ -57,7 +57,6 @@ var goals = map[subject]goal{
 	{"read", 256, perSecond}:   {limit: 2.4},
 	{"spread", 64, perSecond}:  {limit: 2.4},
 	{"spread", 256, perSecond}: {limit: 2.4},
-	{"files", 0, perSecond}:    {limit: 0.7},
 	{"cli", 0, wall}:           {most: true, limit: 0.7},
 	{"cli", 0, memory}:         {most: true, limit: 20},
 

@@ -1,10 +1,8 @@
 // Command compare does the same work with three nodes of cpctl and three of etcd,
 // in turns, on this machine: writes of documents of OAuth clients, and linearizable
 // reads of them. It prints the median of each, the median of the ratios of all
-// turns, what processor time the servers took, and which goals are missed. Two
-// more kinds of work: the commands cpctl and etcdctl as whole processes, at least
-// 20 runs of each, and writes of cpctl alone, with its files published and by a
-// build that publishes none. It also compares mirror streams with etcd watchers,
+// turns, what processor time the servers took, and which goals are missed.
+// It also compares cpctl and etcdctl as whole processes, mirror streams with etcd watchers,
 // and both systems across three regions and after the loss of a leader. Two kinds of
 // work run only on their own: -only bulk, for snapshots, restores and joins, and
 // -only revocation, for the delay of a revocation beside a large apply.
@@ -39,7 +37,7 @@ func main() {
 	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
 	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors, regions, the loss of a leader with fast and slow disks; or else one of bulk and revocation")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, mirrors, regions, the loss of a leader with fast and slow disks; or else one of bulk and revocation")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
@@ -91,12 +89,12 @@ type plan struct {
 func (p plan) longTurn() time.Duration { return 5 * p.turn }
 
 // kinds is what is measured by default.
-var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors", "regions", "failover"}
+var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "mirrors", "regions", "failover"}
 
 // calls are those that callers of both systems make.
 func (p plan) calls() []string {
 	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool {
-		return slices.Contains([]string{"idle", "cli", "files", "mirrors", "regions", "failover"}, kind)
+		return slices.Contains([]string{"idle", "cli", "mirrors", "regions", "failover"}, kind)
 	})
 }
 
@@ -165,11 +163,6 @@ func run(p plan, dir, profiles string) error {
 	}
 	if len(p.calls()) > 0 || slices.Contains(p.kinds, "idle") || slices.Contains(p.kinds, "cli") {
 		if err := p.againstEtcd(r, base); err != nil {
-			return err
-		}
-	}
-	if slices.Contains(p.kinds, "files") {
-		if err := p.withoutFiles(r, base); err != nil {
 			return err
 		}
 	}

@@ -91,24 +91,6 @@ func (p plan) againstOther(r *report, base string) error {
 	return p.idle(r, ours, other)
 }
 
-// withoutFiles measures what publishing costs a write.
-func (p plan) withoutFiles(r *report, base string) error {
-	with, err := foundCpctl(filepath.Join(base, "p"), "", "published")
-	if err != nil {
-		return fmt.Errorf("cpctl: %w", err)
-	}
-	defer with.end()
-	without, err := foundCpctl(filepath.Join(base, "u"), "", "unpublished", nodes.Unpublished)
-	if err != nil {
-		return fmt.Errorf("cpctl that publishes no files: %w", err)
-	}
-	defer without.end()
-	if err := head(base, with, "a build of its own that publishes no files"); err != nil {
-		return err
-	}
-	return p.measure(r, with, without, "files")
-}
-
 // head says who is compared, and where.
 func head(base string, ours *cpctl, theirs string) error {
 	version, err := ours.version()

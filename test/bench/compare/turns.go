@@ -29,7 +29,7 @@ type caller interface {
 
 // words are what can be measured, in words.
 var words = map[string]string{"write": "writes", "clear": "writes without TLS", "read": "reads at the leader", "spread": "reads over all nodes",
-	"idle": "nothing", "files": "writes with files", "cli": "get, a process", "mirrors": "mirrors"}
+	"idle": "nothing", "cli": "get, a process", "mirrors": "mirrors"}
 
 // turn is one run of one system.
 type turn struct {
@@ -79,7 +79,7 @@ func (p plan) finish(all ...system) error {
 }
 
 // writes reports whether a kind of work is writing.
-func writes(kind string) bool { return kind == "write" || kind == "clear" || kind == "files" }
+func writes(kind string) bool { return kind == "write" || kind == "clear" }
 
 // idleShare returns what the servers take of a processor while nobody calls them.
 func idleShare(s system, d time.Duration) (float64, error) {

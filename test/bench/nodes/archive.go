@@ -12,11 +12,6 @@ func Save(binary, server, file string) (time.Duration, error) {
 	return Timed(exec.Command(binary, "-s", server, "snapshot", "save", file, "--timeout", "0"))
 }
 
-// Verify runs "cpctl snapshot verify" and returns its wall time.
-func Verify(binary, file string) (time.Duration, error) {
-	return Timed(exec.Command(binary, "snapshot", "verify", file))
-}
-
 // Timed runs a command and returns its wall time. The output goes to a file, because
 // reading a pipe would compete for the CPU.
 func Timed(cmd *exec.Cmd) (time.Duration, error) {

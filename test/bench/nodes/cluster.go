@@ -45,11 +45,8 @@ type Node struct {
 	profiles  string // directory of the pprof sockets
 }
 
-// Source files that Build can overlay with their versions in testdata.
-const (
-	Profiled    = "profile.go"           // nodes serve pprof
-	Unpublished = "pkg/publish/write.go" // nodes do not publish files
-)
+// Profiled is a file in testdata that Build can overlay, so that nodes serve pprof.
+const Profiled = "profile.go"
 
 // Build compiles cpctl into the absolute directory base, overlaying the source files
 // in replaced. The nodes log to the directory logs, or to base if it is empty.
@@ -132,18 +129,6 @@ func (c *Cluster) Join(args ...string) (*Node, error) {
 	}
 	c.Nodes = append(c.Nodes, n)
 	return n, c.Start(n)
-}
-
-// Part removes a node from the cluster and stops it. Its directory is kept.
-func (c *Cluster) Part(ctx context.Context, n *Node) error {
-	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *Node) bool { return other == n })
-	defer n.End()
-	rest := Client(c.Nodes...)
-	defer rest.Close()
-	if _, err := rest.Remove(ctx, rpc.RemoveArgs{Name: n.Name}); err != nil {
-		return fmt.Errorf("remove node %s: %w", n.Name, err)
-	}
-	return c.Whole(ctx)
 }
 
 // Start starts a node and waits until it serves its socket.

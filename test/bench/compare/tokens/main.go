@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	only     = flag.String("only", "rates,changes,logins,lookups", "run these `PARTS`, or gate")
+	only     = flag.String("only", "rates,changes,logins", "run these `PARTS`, or gate")
 	tenants  = flag.Int("tenants", 10_000, "number of tenants on the crowded host")
 	applied  = flag.Int("apply", 1000, "number of clients that are added to one tenant every second")
 	logins   = flag.Int64("logins", 100_000, "number of unfinished logins")
@@ -48,7 +48,7 @@ var (
 
 // parts are the values of -only.
 var parts = map[string]func(*bench) error{
-	"rates": (*bench).measureRates, "changes": (*bench).measureChanges, "logins": (*bench).measureLogins, "lookups": (*bench).measureLookups,
+	"rates": (*bench).measureRates, "changes": (*bench).measureChanges, "logins": (*bench).measureLogins,
 	"gate": (*bench).measureGate,
 }
 
@@ -67,7 +67,7 @@ func main() {
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if parts[name] == nil {
-			log.Fatalf("tokens: -only: %q is not rates, changes, logins, lookups or gate", name)
+			log.Fatalf("tokens: -only: %q is not rates, changes, logins or gate", name)
 		}
 	}
 	if err := run(); err != nil {

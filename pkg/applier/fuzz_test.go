@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"os"
 	"reflect"
-	"slices"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,15 +34,13 @@ var everyKind = []mutation.Kind{
 // The golden entries of package mutation include every kind, so they serve as the
 // reference.
 func TestFuzzApplyCoversEveryMutationKind(t *testing.T) {
-	files, err := filepath.Glob("../mutation/testdata/v1/*.*.entry")
-	if err != nil || len(files) < len(everyKind) {
-		t.Fatalf("%d golden entries, %v, for %d kinds", len(files), err, len(everyKind))
+	text, err := os.ReadFile("../mutation/testdata/entries.txtar")
+	require.NoError(t, err)
+	var recorded []mutation.Kind
+	for _, match := range regexp.MustCompile(`(?m)^-- v1/(\S+\.\S+)\.hex --$`).FindAllSubmatch(text, -1) {
+		recorded = append(recorded, mutation.Kind(match[1]))
 	}
-	for _, file := range files {
-		if kind := mutation.Kind(strings.TrimSuffix(filepath.Base(file), ".entry")); !slices.Contains(everyKind, kind) {
-			t.Errorf("%s is not among the kinds that are fuzzed", kind)
-		}
-	}
+	require.ElementsMatch(t, recorded, everyKind, "the kinds that are fuzzed")
 }
 
 // FuzzApply applies decoded mutations to a small state, alone and after a valid

@@ -6,14 +6,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
-	"github.com/stretchr/testify/require"
 )
 
 // alike returns n similar commands that create clients.
@@ -63,20 +60,5 @@ func TestDamagedCompressedEntryIsUnreadable(t *testing.T) {
 		if _, err := DecodeEntry(c.entry); !errors.Is(err, ErrUnreadable) || !strings.Contains(err.Error(), c.reason) {
 			t.Errorf("%s: DecodeEntry = %v, want ErrUnreadable with %q", c.name, err, c.reason)
 		}
-	}
-}
-
-// TestGoldenEntriesStillDecode decodes the golden compressed entry, but would
-// not notice if it were missing.
-func TestGoldenCompressedEntryExists(t *testing.T) {
-	file := filepath.Join("testdata", "v2", "clients")
-	if *update {
-		commands := alike(64)
-		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
-		require.NoError(t, os.WriteFile(file+".entry", CompressedEntry(encoded(commands)), 0o644))
-		require.NoError(t, os.WriteFile(file+".json", []byte(readable(t, commands)), 0o644))
-	}
-	if b, err := os.ReadFile(file + ".entry"); err != nil || b[0] != compressedVersion {
-		t.Errorf("%v; go test -update adds it", err)
 	}
 }

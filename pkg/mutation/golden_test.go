@@ -1,9 +1,10 @@
 package mutation
 
 import (
-	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,76 +12,112 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rogpeppe/go-internal/txtar"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var update = flag.Bool("update", false, "write the golden entries that are missing; those that are there stay")
 
-// testdata has one entry for every kind and version ever released:
-// v<version>/<name>.entry holds the encoded bytes, and <name>.json the decoded
-// commands. Files may be added, but never changed.
-func TestGoldenEntriesStillDecode(t *testing.T) {
-	if *update {
-		addMissing(t)
-	}
-	files, err := filepath.Glob("testdata/v*/*.entry")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no golden entries: %v", err)
-	}
-	for _, file := range files {
-		entry, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		want, err := os.ReadFile(strings.TrimSuffix(file, ".entry") + ".json")
-		if err != nil {
-			t.Fatal(err)
-		}
-		commands, err := DecodeEntry(entry)
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
-		if got := readable(t, commands); got != string(want) {
-			t.Errorf("%s decodes to\n%s\nwant\n%s", file, got, want)
-		}
-		if entry[0] == entryVersion && !bytes.Equal(encode(commands), entry) {
-			t.Errorf("%s: encoded again it is %x, want %x", file, encode(commands), entry)
-		}
-	}
-}
+// goldenFile has one entry for every kind and version ever released.
+const goldenFile = "testdata/entries.txtar"
 
-// This test fails if a kind is added without a golden entry.
-func TestEveryKindHasAGoldenEntry(t *testing.T) {
-	for _, name := range slices.Sorted(maps.Keys(samples(t))) {
-		if _, err := os.Stat(golden(name)); err != nil {
-			t.Errorf("%v; go test -update adds it", err)
-		}
-	}
-	for kind := range kindLevels {
-		if _, ok := samples(t)[string(kind)]; !ok {
-			t.Errorf("%s has no sample", kind)
-		}
-	}
-}
-
-func golden(name string) string {
-	return filepath.Join("testdata", "v1", name+".entry")
-}
-
-func addMissing(t *testing.T) {
+// goldenSections returns the sections of a file like [goldenFile] by name.
+func goldenSections(t *testing.T, file string) map[string]string {
 	t.Helper()
-	for name, commands := range samples(t) {
-		file := golden(name)
-		if _, err := os.Stat(file); err == nil {
+	archive, err := txtar.ParseFile(file)
+	require.NoError(t, err)
+	sections := map[string]string{}
+	for _, f := range archive.Files {
+		_, repeated := sections[f.Name]
+		require.False(t, repeated, "%s has two sections %s, and the second would hide the first", file, f.Name)
+		sections[f.Name] = string(f.Data)
+	}
+	return sections
+}
+
+// missingGolden returns the sections for the samples that file lacks in their current version.
+func missingGolden(t *testing.T, file string) []txtar.File {
+	t.Helper()
+	recorded := goldenSections(t, file)
+	var missing []txtar.File
+	check := func(sample string, entry []byte, commands []Command) {
+		name := fmt.Sprintf("v%d/%s", entry[0], sample)
+		if _, ok := recorded[name+".hex"]; ok {
+			return
+		}
+		missing = append(missing,
+			txtar.File{Name: name + ".hex", Data: fmt.Appendf(nil, "%x\n", entry)},
+			txtar.File{Name: name + ".json", Data: []byte(readable(t, commands))})
+	}
+
+	all := samples(t)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		check(name, encode(all[name]), all[name])
+	}
+	clients := alike(64)
+	compressed := CompressedEntry(encoded(clients))
+	require.Equal(t, byte(compressedVersion), compressed[0], "version of the compressed sample")
+	check("clients", compressed, clients)
+	return missing
+}
+
+// addMissingGolden appends the missing samples to file.
+func addMissingGolden(t *testing.T, file string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	text = append(text, txtar.Format(&txtar.Archive{Files: missingGolden(t, file)})...)
+	require.NoError(t, os.WriteFile(file, text, 0o644))
+}
+
+func TestEveryKindHasAGoldenEntry(t *testing.T) {
+	all := samples(t)
+	for kind := range kindLevels {
+		assert.NotNil(t, all[string(kind)], "the sample of %s", kind)
+	}
+	if *update {
+		addMissingGolden(t, goldenFile)
+	}
+	for _, section := range missingGolden(t, goldenFile) {
+		t.Errorf("%s lacks %s; go test -update adds it", goldenFile, section.Name)
+	}
+}
+
+// If -update replaced an entry that the current code encodes differently, an incompatible format would pass.
+func TestGoldenUpdateKeepsRecordedEntries(t *testing.T) {
+	plain, compressed := fmt.Sprintf("v%d/tenant.create.hex", entryVersion), fmt.Sprintf("v%d/clients.hex", compressedVersion)
+	recorded := fmt.Sprintf("-- %s --\n00\n-- %s --\n00\n", plain, compressed)
+	file := filepath.Join(t.TempDir(), "entries.txtar")
+	require.NoError(t, os.WriteFile(file, []byte(recorded), 0o600))
+
+	addMissingGolden(t, file)
+
+	sections := goldenSections(t, file)
+	assert.Equal(t, "00\n", sections[plain], plain)
+	assert.Equal(t, "00\n", sections[compressed], compressed)
+	added := fmt.Sprintf("v%d/tenant.delete.hex", entryVersion)
+	assert.Equal(t, fmt.Sprintf("%x\n", encode(samples(t)["tenant.delete"])), sections[added], added)
+}
+
+func TestGoldenEntriesStillDecode(t *testing.T) {
+	sections := goldenSections(t, goldenFile)
+	for section, text := range sections {
+		name, isEntry := strings.CutSuffix(section, ".hex")
+		if !isEntry {
 			continue
 		}
-		if err := os.WriteFile(file, encode(commands), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		jsonFile := strings.TrimSuffix(file, ".entry") + ".json"
-		if err := os.WriteFile(jsonFile, []byte(readable(t, commands)), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		t.Run(name, func(t *testing.T) {
+			entry, err := hex.DecodeString(strings.TrimSpace(text))
+			require.NoError(t, err)
+			commands, err := DecodeEntry(entry)
+			require.NoError(t, err)
+			assert.Equal(t, sections[name+".json"], readable(t, commands))
+			if entry[0] == entryVersion {
+				assert.Equal(t, entry, encode(commands), "encoded again")
+			}
+		})
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -229,8 +228,6 @@ func TestWriteIsUnaffectedByConcurrentChanges(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write testdata/ again")
-
 // The first release wrote testdata/format-1.0.tgz. It must stay readable, and Write
 // must still produce the same tar stream; only the compressed bytes may differ. It
 // contains no documents, because package store tests their format.
@@ -240,11 +237,6 @@ func TestFormatMatchesTheFirstRelease(t *testing.T) {
 	remember(tx, 3)
 	img, _ := tx.Freeze(77, 3)
 	now := pack(t, img)
-	if *update {
-		if err := os.WriteFile(path, now, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
 	then, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

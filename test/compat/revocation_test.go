@@ -161,13 +161,13 @@ func (p *pair) revokeAfterUpgrade() {
 		}
 	}
 
-	dryRun := p.must(0, append(l.revokeSecret(), "--dry-run")...)
-	if level := p.Settled().Level; level >= 4 || !strings.Contains(dryRun.Stderr, "would raise the cluster level to 4") {
-		p.t.Errorf("after a dry run the level is %d, and it printed:\n%s", level, dryRun.Stderr)
+	p.must(0, append(l.revokeSecret(), "--dry-run")...)
+	if level := p.Settled().Level; level >= 4 {
+		p.t.Errorf("after a dry run, the level is %d, want less than 4", level)
 	}
-	revoked := p.must(0, l.revokeSecret()...)
-	if level := p.Settled().Level; level != 4 || !strings.Contains(revoked.Stderr, "raised the cluster level to 4") {
-		p.t.Errorf("after a revocation the level is %d, and it printed:\n%s", level, revoked.Stderr)
+	p.must(0, l.revokeSecret()...)
+	if level := p.Settled().Level; level != 4 {
+		p.t.Errorf("after a revocation, the level is %d, want 4", level)
 	}
 
 	p.must(1, l.revokeKey()...)

@@ -87,9 +87,9 @@ func TestNativeApplicationMayCallFromItsOwnScheme(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	const origin = "capacitor://localhost"
-	update := w.Must(w.Servers(0), "client", "update", "app", "-t", "acme", "--set", "application_type=native", "--add", "allowed_cors_origins="+origin)
-	if !strings.Contains(update.Stderr, "raised the cluster level to 6") {
-		t.Errorf("a 0.5.0 node would reject the client, but the command printed:\n%s", update.Stderr)
+	w.Must(w.Servers(0), "client", "update", "app", "-t", "acme", "--set", "application_type=native", "--add", "allowed_cors_origins="+origin)
+	if level := w.Settled().Level; level != 6 {
+		t.Errorf("the cluster level is %d, want 6, because a 0.5.0 node would reject the client", level)
 	}
 	p := startReplica(t, w.newMirror()...)
 	u := newUser(t, p)

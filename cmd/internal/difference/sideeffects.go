@@ -8,6 +8,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
+// QuietLevel is the highest cluster level that commands raise without a note on standard error. Every
+// version since 0.8.0 supports it, and needless notes would teach people to skip the one for a later level.
+const QuietLevel = 8
+
 // SideEffects returns one line for each side effect of an apply or a restore.
 func SideEffects(s cluster.SideEffects, dryRun bool) []string {
 	var lines []string
@@ -38,6 +42,9 @@ func SideEffects(s cluster.SideEffects, dryRun bool) []string {
 	}
 	for _, warning := range s.MirrorWarnings {
 		add("%s", warning)
+	}
+	if s.RaisedLevel <= QuietLevel {
+		s.RaisedLevel = 0
 	}
 	return append(lines, s.LevelNotes(dryRun)...)
 }

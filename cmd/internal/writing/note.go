@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
@@ -21,9 +23,22 @@ var noteBreaks = strings.NewReplacer(
 
 // ShowNote prints a note from the leader, with each of its warnings on a line of its own.
 func ShowNote(e *cli.Env, note string) {
-	for line := range strings.Lines(noteBreaks.Replace(note)) {
+	for line := range strings.Lines(noteBreaks.Replace(withoutQuietLevel(note))) {
 		showLeaderLine(e, strings.TrimSuffix(line, "\n"))
 	}
+}
+
+// withoutQuietLevel removes the remark that the cluster level was raised, up to [difference.QuietLevel].
+// The response to a write reports the level only in that text, which nodes also send to HTTP clients.
+func withoutQuietLevel(note string) string {
+	note = "; " + note
+	for level := uint32(1); level <= difference.QuietLevel; level++ {
+		raised := cluster.SideEffects{RaisedLevel: level}
+		for _, remark := range slices.Concat(raised.LevelNotes(false), raised.LevelNotes(true)) {
+			note = strings.Replace(note, "; "+remark, "", 1)
+		}
+	}
+	return strings.TrimPrefix(note, "; ")
 }
 
 // showLeaderLine prints one note or warning from the leader.

@@ -90,7 +90,7 @@ func (s *changeSet) waitAgainHint(e *cli.Env, cmd *cobra.Command) string {
 //	writing.Call(ctx, e, c, cli.Cluster.CreateTrust, trust)
 //
 // The response reports the log index of the change in a field named Index. If it has none, --wait
-// waits for everything that is committed. If a field named RaisedLevel is set, Call prints a note.
+// waits for everything that is committed. Call passes a field named RaisedLevel to [NoteSideEffects].
 func Call[C, A, R any](ctx context.Context, e *cli.Env, c cli.Cluster, method func(C, context.Context, A) (*R, error), args A) (*R, error) {
 	r, recording := c.(changeTrackingClient)
 	if recording {

@@ -77,7 +77,7 @@ func (w *Flags) Request(op mutation.Op, ref store.Ref) *mutation.Request {
 	return req
 }
 
-// Send sends a write request and prints the leader's note, such as that the cluster level was raised.
+// Send sends a write request and prints the leader's note, with its warnings.
 // If the outcome is unknown, the error's hint shows how to retry safely.
 //
 // A warning that contains one of the expected texts only repeats what the user asked for. It is not printed,

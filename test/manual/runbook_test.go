@@ -42,18 +42,11 @@ func (w *terminal) must(commands ...string) {
 // section runs the console blocks between a second-level heading of a page and the next one.
 func (w *terminal) section(page, heading string) {
 	w.t.Helper()
-	lines := strings.Split(read(w.t, page), "\n")
 	ran := false
 	for _, b := range blocks(w.t, page, "console") {
-		for _, line := range slices.Backward(lines[:b.line]) {
-			if !strings.HasPrefix(line, "## ") {
-				continue
-			}
-			if line == "## "+heading {
-				w.block(b)
-				ran = true
-			}
-			break
+		if b.heading == heading {
+			w.block(b)
+			ran = true
 		}
 	}
 	if !ran {

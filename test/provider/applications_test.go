@@ -76,7 +76,7 @@ func testWebApplications(t *testing.T, s *terminal, issuer, work string) {
 	followScript("reference/provider.md", "Faster access tokens")
 	rotate := providertest.Step{Command: "cpctl key rotate -t acme --wait --emergency --reason test"} // otherwise it takes 15 minutes
 	s.follow(rotate, rotate)
-	s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", "Get a token")[2])
+	s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", "Get a token")[0])
 	header, _, _ := strings.Cut(page{text: readFile(t, work+"/token.json")}.field("access_token"), ".")
 	if text, _ := base64.RawURLEncoding.DecodeString(header); !strings.Contains(string(text), `"alg":"ES256"`) {
 		t.Errorf("the access token has the header %s", text)

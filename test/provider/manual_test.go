@@ -73,7 +73,7 @@ func TestManual(t *testing.T) {
 	t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // this also ends the shell's jobs
 	issuer, work := "http://"+address, dir+"/cpctl-guide"
 
-	for _, heading := range []string{"Start a node", "Create a tenant", "Start the provider", "Get a token"} {
+	for _, heading := range []string{"Start a node", "Create a tenant", "Create a client", "Start the provider", "Get a token"} {
 		s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", heading)...)
 	}
 	response := page{t: t, text: readFile(t, work+"/token.json")}

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // laggingFollower is a client of a real node that behaves like a follower that has missed a change. It repeats
@@ -22,13 +23,17 @@ import (
 type laggingFollower struct {
 	*rpc.Client
 	outdated *cluster.SecretAnswer // nil after it has caught up
-	failover bool                  // another node serves the requests before the first check
+	failover bool                  // another node serves the first read
+	alone    bool                  // there is no leader
 }
 
 func (f *laggingFollower) Get(ctx context.Context, args cluster.GetRequest) (*cluster.GetAnswer, error) {
+	if f.alone {
+		return nil, store.Errorf(store.CodeUnavailable, "no leader")
+	}
 	r, err := f.Client.Get(ctx, args)
 	if err == nil && f.failover {
-		r.Node = "other"
+		r.Node, f.failover = "other", false
 	} else if !args.Read.Stale {
 		f.outdated = nil
 	}
@@ -36,7 +41,6 @@ func (f *laggingFollower) Get(ctx context.Context, args cluster.GetRequest) (*cl
 }
 
 func (f *laggingFollower) CheckSecret(ctx context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {
-	f.failover = false
 	if f.outdated != nil {
 		return f.outdated, nil
 	}
@@ -80,7 +84,6 @@ func TestVerifySecretOfAnOperatorIncludesChangesThatTheNodeHasMissed(t *testing.
 	}{
 		{"unchanged", known, nil, 0},
 		{"retiring", known, []string{"client secret rotate TENANT/batch"}, 0},
-		{"added", create, []string{"client secret rotate TENANT/batch --secret-file secret"}, 0},
 		{"revoked", known, []string{"client secret rotate TENANT/batch --overlap 0s"}, 3},
 		{"disabled", known, []string{"client disable TENANT/batch"}, 3},
 		{"suspended", known, []string{"tenant update TENANT --set state=suspended"}, 3},
@@ -103,4 +106,9 @@ func TestVerifySecretOfAnOperatorIncludesChangesThatTheNodeHasMissed(t *testing.
 			}
 		})
 	}
+
+	t.Run("only a match needs a leader", func(t *testing.T) {
+		assert.Equal(t, 3, run(laggingFollower{alone: true}, "client verify-secret revoked/batch").Code)
+		assert.Equal(t, 10, run(laggingFollower{alone: true}, "client verify-secret unchanged/batch").Code)
+	})
 }

@@ -70,37 +70,41 @@ func secretInArguments(cmd *cobra.Command) error {
 
 // verifySecretOnNode verifies a secret on the node, for callers that are not allowed to read the hashes.
 //
-// The node checks its own state, which may lack recent changes. A linearizable read first makes it catch up, and
-// a second one shows whether the connection has moved to another node in the meantime.
+// The node checks its own state, so it can reject a secret without a leader, but it may have missed a revocation.
+// A match therefore counts only between two linearizable reads: the first makes the node catch up, and the second
+// shows that the connection has not moved to another node.
 func verifySecretOnNode(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, secret string) error {
-	get := cluster.GetRequest{Kind: kinds.Client, Tenant: ref.Tenant, Name: ref.Name}
-	before, err := c.Get(ctx, get)
-	if err != nil {
-		return reading.Suggest(ctx, c, ref, err)
-	}
-	answer, err := c.CheckSecret(ctx, cluster.SecretRequest{Tenant: ref.Tenant, ClientID: ref.Name, Secret: secret})
-	if err != nil {
-		return reading.Suggest(ctx, c, ref, err)
-	}
-	after, err := c.Get(ctx, get)
-	if err != nil {
-		return err
-	}
-	if after.Node != before.Node {
-		return verifySecretOnNode(ctx, e, c, ref, secret)
-	}
+	var previous *cluster.GetAnswer
+	for {
+		answer, err := c.CheckSecret(ctx, cluster.SecretRequest{Tenant: ref.Tenant, ClientID: ref.Name, Secret: secret})
+		if err != nil {
+			return reading.Suggest(ctx, c, ref, err)
+		}
+		if !answer.Good {
+			e.FoundTarget()
+			return store.Errorf(store.CodeNotFound, "the secret does not match %s, or the client is currently not allowed to authenticate", ref).
+				WithHint("see: cpctl client get %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
+		}
 
-	var client struct{ Secrets []store.Secret }
-	if err := json.Unmarshal(after.Document, &client); err != nil {
-		return err
+		r, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Client, Tenant: ref.Tenant, Name: ref.Name})
+		if err != nil {
+			return err
+		}
+		if previous == nil || previous.Node != r.Node {
+			previous = r
+			continue
+		}
+
+		var client struct{ Secrets []store.Secret }
+		if err := json.Unmarshal(r.Document, &client); err != nil {
+			return err
+		}
+		known := store.Secret{ID: answer.ID, State: answer.State, ExpiresAt: answer.ExpiresAt}
+		if at := slices.IndexFunc(client.Secrets, func(s store.Secret) bool { return s.ID == answer.ID }); at >= 0 {
+			known = client.Secrets[at]
+		}
+		return showSecret(e, ref, known)
 	}
-	at := slices.IndexFunc(client.Secrets, func(s store.Secret) bool { return s.ID == answer.ID })
-	if !answer.Good || at < 0 { // the secret may have been revoked since the check
-		e.FoundTarget()
-		return store.Errorf(store.CodeNotFound, "the secret does not match %s, or the client is currently not allowed to authenticate", ref).
-			WithHint("see: cpctl client get %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
-	}
-	return showSecret(e, ref, client.Secrets[at])
 }
 
 func verifySecret(e *cli.Env, s *offlinesource.State, ref store.Ref, secret string) error {

@@ -86,17 +86,35 @@ func writeCommands(b *strings.Builder, cmd *cobra.Command, width int) {
 	for _, c := range cmd.Commands() {
 		room = max(room, len("  "+c.Name()))
 	}
-	for _, group := range append(slices.Clip(cmd.Groups()), &cobra.Group{Title: "Available Commands"}) {
+	for _, group := range commandGroups(cmd) {
 		var lines []output.Pair
+		for _, c := range group.commands {
+			lines = append(lines, output.Pair{"  " + c.Name(), c.Short})
+		}
+		b.WriteString("\n" + cmp.Or(group.title, "Available Commands") + ":\n" + output.Columns(lines, room, width, nil))
+	}
+}
+
+// commandGroup is a section in a list of subcommands.
+type commandGroup struct {
+	title    string // empty for the commands that belong to no group
+	commands []*cobra.Command
+}
+
+// commandGroups returns the subcommands that the help and the manual page of cmd list.
+func commandGroups(cmd *cobra.Command) (groups []commandGroup) {
+	for _, group := range append(slices.Clip(cmd.Groups()), &cobra.Group{}) {
+		var commands []*cobra.Command
 		for _, c := range cmd.Commands() {
 			if c.GroupID == group.ID && (c.IsAvailableCommand() || c.Name() == "help") {
-				lines = append(lines, output.Pair{"  " + c.Name(), c.Short})
+				commands = append(commands, c)
 			}
 		}
-		if len(lines) > 0 {
-			b.WriteString("\n" + group.Title + ":\n" + output.Columns(lines, room, width, nil))
+		if len(commands) > 0 {
+			groups = append(groups, commandGroup{group.Title, commands})
 		}
 	}
+	return groups
 }
 
 // ownFlags returns the flags of cmd, excluding global flags.
@@ -193,9 +211,10 @@ These commands ignore -t, with a warning: %s.
 If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
 and trusts of mirrors and gates, which take all the tenants that you name.
 
-With --stop-on-warning, a command that doubts its command line or input changes nothing, prints no
-result and exits with 8, even with --quiet. Warnings about a change's effect never stop it. Dry runs
-and "diff" stop only for their flags, and servers ignore the flag.
+If an argument or an input file looks like a mistake, a command prints a warning and continues. With
+--stop-on-warning, it instead changes nothing, prints no result and exits with 8, even with --quiet.
+Warnings about a change's effect never stop it. Dry runs and "diff" stop only for a warning about
+their flags, and servers ignore --stop-on-warning.
 The flag also makes "audit" exit with 10 if a member did not respond, after it has printed the other records.
 
 With -o json, the stderr of a failed command has only JSON errors, one for each failure. Notes and

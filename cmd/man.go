@@ -3,6 +3,7 @@ package cmd
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,12 +17,18 @@ import (
 // manPages returns the manual pages of cmd and its subcommands. It rewrites their help texts as
 // Markdown, so the commands must not be used afterward.
 func manPages(cmd *cobra.Command) ([]generatedFile, error) {
+	commands := commandsSection(cmd) // before cobra/doc sorts the subcommands by name
 	convertHelpToMarkdown(cmd)
 	text, err := manpage.Generate(cmd)
 	if err != nil {
 		return nil, err
 	}
 
+	if commands != "" {
+		synopsis := ".br\n\\fB" + cmd.CommandPath() + " [command]\\fP\n"
+		text = strings.Replace(text, "\n\n.SH DESCRIPTION", synopsis+"\n\n.SH DESCRIPTION", 1)
+		text = strings.Replace(text, ".SH OPTIONS", commands+".SH OPTIONS", 1)
+	}
 	if !cmd.HasParent() {
 		text = strings.Replace(text, ".SH SEE ALSO", manual()+".SH SEE ALSO", 1)
 	}
@@ -38,6 +45,25 @@ func manPages(cmd *cobra.Command) ([]generatedFile, error) {
 		files = append(files, pages...)
 	}
 	return files, nil
+}
+
+// commandsSection lists the subcommands of cmd with their summaries, as its help does. It returns ""
+// if there are none.
+func commandsSection(cmd *cobra.Command) string {
+	if !cmd.HasAvailableSubCommands() {
+		return ""
+	}
+	var b strings.Builder
+	b.WriteString(".SH COMMANDS\n")
+	for _, group := range commandGroups(cmd) {
+		if group.title != "" {
+			fmt.Fprintf(&b, ".SS %s\n", roff(group.title))
+		}
+		for _, c := range group.commands {
+			fmt.Fprintf(&b, ".TP\n\\fB%s\\fP\n%s\n", roff(c.CommandPath()), roff(c.Short))
+		}
+	}
+	return b.String()
 }
 
 // convertHelpToMarkdown prepares the plain-text help of cmd and of its own flags for cobra/doc,

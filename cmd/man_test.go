@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
@@ -48,4 +50,51 @@ func TestManPagesKeepAllHelpText(t *testing.T) {
 		}
 	}
 	check(newRoot(new(cli.Env)))
+}
+
+// manPageTexts returns the source of each manual page by its file name.
+func manPageTexts(t *testing.T) map[string]string {
+	files, err := manPages(newRoot(new(cli.Env)))
+	require.NoError(t, err)
+	pages := map[string]string{}
+	for _, f := range files {
+		pages[f.name] = string(f.text)
+	}
+	return pages
+}
+
+func TestManPagesListSubcommandsAsTheHelpDoes(t *testing.T) {
+	pages := manPageTexts(t)
+	markup := regexp.MustCompile(`(?m)^\.TP$|^\.SS |\\f[BP]`)
+	var check func(*cobra.Command)
+	check = func(cmd *cobra.Command) {
+		name := "man/" + strings.ReplaceAll(cmd.CommandPath(), " ", "-") + ".1"
+		_, section, _ := strings.Cut(pages[name], ".SH COMMANDS\n")
+		section, _, _ = strings.Cut(section, ".SH ")
+		section = strings.ReplaceAll(markup.ReplaceAllString(section, ""), `\-`, "-")
+		section = strings.ReplaceAll(section, "\n"+cmd.CommandPath()+" ", "\n")
+
+		var help strings.Builder
+		writeCommands(&help, cmd, 1000)
+		want := strings.NewReplacer("Available Commands:\n", "", ":\n", "\n").Replace(help.String())
+		assert.Equal(t, strings.Join(strings.Fields(want), " "), strings.Join(strings.Fields(section), " "), name)
+
+		for _, sub := range cmd.Commands() {
+			if sub.IsAvailableCommand() {
+				check(sub)
+			}
+		}
+	}
+	check(newRoot(new(cli.Env)))
+	assert.Contains(t, pages["man/cpctl.1"], "\\fBcpctl tenant\\fP\nManage tenants\n")
+}
+
+// groff 1.23 changes five ASCII characters unless a page defines them. Many distributions turn that off, so
+// rendering a page with the installed groff would prove nothing.
+func TestManPagesKeepASCIICharactersAndWholeFlags(t *testing.T) {
+	requests := []string{`.char - \-`, `.char ' \(aq`, ".char ` \\(ga", `.char ^ \(ha`, `.char ~ \(ti`, ".nr HY 0", ".cflags 0 -"}
+	for name, page := range manPageTexts(t) {
+		start, _, _ := strings.Cut(page, ".TH ")
+		require.Subset(t, strings.Split(start, "\n"), requests, name)
+	}
 }

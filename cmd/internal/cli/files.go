@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/text"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // ReadText reads a text file, or stdin for "-", and returns UTF-8 without a byte order mark. most
@@ -22,12 +23,27 @@ func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 		return nil, err
 	}
 
+	if mayBeArchive(b) {
+		return nil, Usagef("%s is an archive or a compressed file, not text", InputName(path)).
+			WithHint("for a cpctl archive, use: cpctl restore %s\nextract any other file first", store.ShellWord(path))
+	}
 	decoded, err := text.Decode(b)
+	if errors.Is(err, text.ErrDER) {
+		return nil, Usagef("%s %v", InputName(path), err).WithHint(
+			"to convert a certificate: openssl x509 -inform DER -in FILE -out NEW_FILE\n" +
+				"to convert a private key: openssl pkey -inform DER -in FILE -out NEW_FILE\n" +
+				"to convert a .p12 or .pfx file: openssl pkcs12 -nodes -in FILE -out NEW_FILE")
+	}
 	if err != nil {
 		return nil, Usagef("%s %v", InputName(path), err).WithHint("save it as UTF-8")
 	}
 
 	return decoded, nil
+}
+
+// mayBeArchive reports whether b starts like an archive, which is a tar that may be compressed with gzip.
+func mayBeArchive(b []byte) bool {
+	return bytes.HasPrefix(b, []byte("\x1f\x8b")) || bytes.HasPrefix(b, []byte("manifest.json\x00"))
 }
 
 // InputName returns the display name of a path passed to [Env.ReadText].

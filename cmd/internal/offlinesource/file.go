@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -23,11 +24,20 @@ func open(e *cli.Env, name string) (r io.ReadCloser, isFile bool, err error) {
 		case err != nil:
 			return nil, false, cli.Usagef("%s", cli.FileReason(name, err))
 		case st.IsDir():
-			return nil, false, cli.Usagef("%s is a directory, not an archive", name)
+			return nil, false, directoryError(name)
 		}
 	}
 	r, size, err := cli.OpenInput(e, name)
 	return r, size >= 0, err
+}
+
+// directoryError returns the error for a directory in place of an archive.
+func directoryError(dir string) error {
+	err := cli.Usagef("%s is a directory, not an archive", dir)
+	if _, statErr := os.Stat(filepath.Join(dir, "node.json")); statErr == nil {
+		return err.WithHint("it is a node's data directory; only if the cluster is lost, run: cpctl recover plan --dir %s", store.ShellWord(dir))
+	}
+	return err.WithHint("pass the archive's file; if the directory contains manifests, use: cpctl apply -f %s", store.ShellWord(dir))
 }
 
 // Read reads and verifies an archive. It needs no temporary file.

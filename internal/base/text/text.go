@@ -4,6 +4,7 @@ package text
 
 import (
 	"bytes"
+	"encoding/asn1"
 	"encoding/binary"
 	"errors"
 	"unicode/utf16"
@@ -15,6 +16,7 @@ var (
 	ErrNotUTF8 = errors.New("is not valid UTF-8")
 	ErrUTF32   = errors.New("is encoded in UTF-32")
 	ErrCut     = errors.New("is truncated in the middle of a UTF-16 character")
+	ErrDER     = errors.New("is in the binary DER format instead of PEM")
 )
 
 // Byte-order marks.
@@ -44,10 +46,25 @@ func Decode(b []byte) ([]byte, error) {
 	}
 
 	b = bytes.TrimPrefix(b, markUTF8)
-	if !utf8.Valid(b) {
-		return nil, ErrNotUTF8
+	switch {
+	case utf8.Valid(b):
+		return b, nil
+	case isDER(b):
+		return nil, ErrDER
 	}
-	return b, nil
+	return nil, ErrNotUTF8
+}
+
+// isDER reports whether b consists of ASN.1 sequences, as a binary certificate, chain or key does.
+func isDER(b []byte) bool {
+	const sequence = 0x30
+	for len(b) > 0 && b[0] == sequence {
+		var err error
+		if b, err = asn1.Unmarshal(b, new(asn1.RawValue)); err != nil {
+			return false
+		}
+	}
+	return len(b) == 0
 }
 
 func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {

@@ -63,3 +63,20 @@ func TestValueIgnoresABrieflyEmptyFile(t *testing.T) {
 		check("still empty", "<>")
 	})
 }
+
+func TestCertificateErrorNamesDER(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tls.der")
+	sequence := "\x30\x82\x01\x00" + strings.Repeat("\xff", 256)
+	for content, want := range map[string]string{
+		sequence:            "DER format instead of PEM",
+		sequence + sequence: "DER format instead of PEM",
+		sequence[:100]:      "not valid UTF-8",
+	} {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Certificate(path, path); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Certificate(%d bytes) = %v, want %q", len(content), err, want)
+		}
+	}
+}

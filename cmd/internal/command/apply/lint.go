@@ -59,8 +59,10 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"rules and missing-scope apply only to the cluster. To check the secrets, quotas and\n" +
 			"scopes of manifests, use \"cpctl diff\".\n\n" +
 			"Use -t SLUG to check a single tenant. With -f, it sets the tenant of manifests that have none.",
-		Example: "  cpctl lint -t acme\n  cpctl lint -f tenants/ --exit-code",
-		Args:    cli.FilesByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl lint -t acme\n" +
+			"  cpctl lint -f tenants/ --exit-code --strict\n" +
+			"  cpctl lint -f tenants/ --values production.yaml --exit-code --strict",
+		Args: cli.FilesByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var files, values []string
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "read manifests from `PATH`: a file, a directory (recursively), or - for stdin (repeatable)")

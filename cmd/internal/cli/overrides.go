@@ -44,7 +44,11 @@ func (e *Env) variableHint(p problem) string {
 		if at.context {
 			what = "the context " + at.name
 		}
-		lines = append(lines, fmt.Sprintf("%s is set by %s; unset the variable to use %s", what, at.variable, instead))
+		line := what + " is set by " + at.variable
+		if instead != "the local node" || !e.lacksNode() {
+			line += "; unset the variable to use " + instead
+		}
+		lines = append(lines, line)
 	}
 
 	if f, ferr := e.Contexts(); err == nil && p.Code == store.CodeUnavailable && at.name == "the local node" &&

@@ -2,6 +2,7 @@ package input
 
 import (
 	"strings"
+	"unicode"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
@@ -38,19 +39,32 @@ func (in *Fields) checkLists() error {
 			if !list.hasSeveral(value) {
 				continue
 			}
-			err := cli.Usagef("--%s %q contains more than one value", list.flag, value)
-			return err.WithHint("repeat the flag: %s\nto use it as a single value: --set %s",
-				list.repeat(value), store.ShellWord(list.member+"="+jsonList(value)))
+			hint := "repeat the flag: " + list.repeat(value)
+			if mayBeSingle(list.member, value) {
+				hint += "\nto use it as a single value: --set " + store.ShellWord(list.member+"="+jsonList(value))
+			}
+			return cli.Usagef("--%s %q contains more than one value", list.flag, value).WithHint("%s", hint)
 		}
 	}
 
 	for _, value := range in.add {
-		if manifest.HasSeveralURIs(value) {
-			return cli.Usagef("--add %q contains more than one value", value).WithHint("repeat the flag, or use --set to pass it as a single value")
+		if !manifest.HasSeveralURIs(value) {
+			continue
 		}
+		hint := "repeat the flag"
+		if member, item, _ := strings.Cut(value, "="); mayBeSingle(member, item) {
+			hint += ", or use --set to pass it as a single value"
+		}
+		return cli.Usagef("--add %q contains more than one value", value).WithHint("%s", hint)
 	}
 
 	return nil
+}
+
+// mayBeSingle reports whether a value with separators could be one valid item of a list field. Scopes and URIs
+// may contain commas, but no white space. Grant types and claims contain neither.
+func mayBeSingle(member, value string) bool {
+	return member != "grant_types" && member != "claims" && !strings.ContainsFunc(value, unicode.IsSpace)
 }
 
 // hasSeveral reports whether value contains several values. Only URIs are expected to contain

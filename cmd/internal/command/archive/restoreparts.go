@@ -93,10 +93,15 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *offlines
 		return err
 	}
 
+	var planned []plan.Object
 	r := writing.Reviewed{
 		Env:  e,
 		Args: args,
 		Yes:  yes,
+		Seen: func(preview *cluster.Applied) error {
+			planned = preview.Objects
+			return nil
+		},
 		What: func(a *cluster.Applied) string {
 			return "restore " + output.Plural(len(a.Objects), "object") + " from " + file
 		},
@@ -105,8 +110,8 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *offlines
 		},
 	}
 	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
-	if err == nil {
-		noteNewerObjects(e, file, parts)
+	if err == nil && restoresExistingTenant(parts, planned) {
+		noteNewerObjects(e, file)
 	}
 
 	// If the leader cannot decrypt the archive's secrets, its hint suggests a full restore. That would
@@ -120,13 +125,21 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *offlines
 	return err
 }
 
+// restoresExistingTenant reports whether parts selects a tenant that the planned changes do not create.
+func restoresExistingTenant(parts offlinesource.Parts, planned []plan.Object) bool {
+	exists := func(slug string) bool {
+		name := cli.ObjectName(store.Ref{Kind: kinds.Tenant, Tenant: slug})
+		return !slices.ContainsFunc(planned, func(o plan.Object) bool { return o.Name == name && o.Action == plan.Create })
+	}
+	if parts.Tenant != "" {
+		return exists(parts.Tenant)
+	}
+	return slices.ContainsFunc(parts.Objects, func(ref store.Ref) bool { return ref.Kind == kinds.Tenant && exists(ref.Tenant) })
+}
+
 // noteNewerObjects points out that a restored tenant may still differ from the archive. After a break-in, it
 // still has the intruder's client.
-func noteNewerObjects(e *cli.Env, file string, parts offlinesource.Parts) {
-	namesTenant := slices.ContainsFunc(parts.Objects, func(ref store.Ref) bool { return ref.Kind == kinds.Tenant })
-	if parts.Tenant == "" && !namesTenant {
-		return
-	}
+func noteNewerObjects(e *cli.Env, file string) {
 	if file == "-" {
 		file = "FILE"
 	}

@@ -15,6 +15,9 @@ func TestFieldFlagsRejectAmbiguousValues(t *testing.T) {
 			"--redirect-uri \"https://a/1,https://a/2\" contains more than one value\n  repeat the flag: --redirect-uri https://a/1 --redirect-uri https://a/2\n  to use it as a single value: --set 'redirect_uris=[\"https://a/1,https://a/2\"]'"},
 		{"client create a -t acme --scope openid,email",
 			"--scope \"openid,email\" contains more than one value\n  repeat the flag: --scope openid --scope email\n  to use it as a single value: --set 'scopes=[\"openid,email\"]'"},
+		{"client create a -t acme --grant-type refresh_token,client_credentials",
+			"--grant-type \"refresh_token,client_credentials\" contains more than one value\n  repeat the flag: --grant-type refresh_token --grant-type client_credentials"},
+		{"scope create a -t acme --claim b,c", "--claim \"b,c\" contains more than one value\n  repeat the flag: --claim b --claim c"},
 		{"client create a -t acme --add redirect_uris=https://a/1,com.example:/cb",
 			"--add \"redirect_uris=https://a/1,com.example:/cb\" contains more than one value\n  repeat the flag, or use --set to pass it as a single value"},
 		{"tenant create a --label a=b,c=d", "--label \"a=b,c=d\" contains more than one label\n  repeat the flag: --label a=b --label c=d\n  to use it as a single value: --set labels.a=b,c=d"},
@@ -73,4 +76,11 @@ func TestRepeatedFlagUsesTheLastValue(t *testing.T) {
 	if len(w.Requests) != 1 || w.Requests[0].Tenant != "other" {
 		t.Errorf("%+v, sent %v, want client/other/web", r, w.Written())
 	}
+}
+
+func TestFieldFlagsDoNotSuggestASingleValueWithSpaces(t *testing.T) {
+	clitest.NewWorld().Run("client", "create", "acme/a", "--scope", "openid email").Want(t, 2, "",
+		"cpctl: --scope \"openid email\" contains more than one value\n  repeat the flag: --scope openid --scope email\n")
+	clitest.NewWorld().Run("client", "create", "acme/a", "--add", "redirect_uris=https://a/1, https://a/2").Want(t, 2, "",
+		"cpctl: --add \"redirect_uris=https://a/1, https://a/2\" contains more than one value\n  repeat the flag\n")
 }

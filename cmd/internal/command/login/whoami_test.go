@@ -111,10 +111,15 @@ func TestErrorsNameTheEnvironmentVariableInEffect(t *testing.T) {
 	}
 
 	w = clitest.NewWorld()
-	w.Env["CPCTL_SERVER"], w.Fail = "h:1", lost
-	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset the variable to use the local node") {
-		t.Errorf("without a context: %q", r.Err)
+	dir := t.TempDir()
+	w.Env["CPCTL_SERVER"], w.Env["CPCTL_DATA_DIR"], w.Fail = "h:1", dir, lost
+	assert.Contains(t, w.Run("tenant", "list").Err, "the address is set by CPCTL_SERVER\n", "without a local node")
+	assert.Contains(t, w.Run("tenant", "list", "-o", "json").Err, `the address is set by CPCTL_SERVER"`, "the hint in JSON")
+
+	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
 	}
+	assert.Contains(t, w.Run("tenant", "list").Err, "CPCTL_SERVER; unset the variable to use the local node\n")
 }
 
 func TestErrorAfterLogoutSuggestsARemainingContext(t *testing.T) {

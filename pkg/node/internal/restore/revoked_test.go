@@ -318,3 +318,20 @@ func TestRestoreWarnsOfRetiredKeys(t *testing.T) {
 		t.Errorf("after reverting the restore: %q", got)
 	}
 }
+
+func TestRestoreSuggestsAddingASecretOnlyIfItIsNotRevoked(t *testing.T) {
+	t.Parallel()
+	w, path := newWorldAt(t, mutation.Level), store.ClientPath("acme", "batch")
+	older := w.Image().Get(path)
+	w.rotateSecret(0)
+	newer := w.Image().Get(path)
+	warnings := func(current, restored *store.Doc) string {
+		all, err := secretWarnings(store.Ref{Kind: "client", Tenant: "acme", Name: "batch"}, current, restored, store.TimeOf(time.Now()))
+		require.NoError(t, err)
+		return strings.Join(all, "\n")
+	}
+
+	// The cluster has the older state after its disks were reverted.
+	assert.Equal(t, "secret s1 of client/acme/batch stops working, because it is revoked or expired in the archive", warnings(older, newer))
+	assert.Contains(t, warnings(newer, older), "secret s2 of client/acme/batch stops working, because it is not in the archive; to add it again")
+}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
 )
@@ -87,7 +88,7 @@ func parseURI(s string) (*url.URL, error) {
 		c := s[i]
 		visible := c > ' ' && c <= '~'
 		if !visible || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
-			return nil, fmt.Errorf("contains the character %q, which must be percent-encoded", s[i:i+1])
+			return nil, characterError(s[i:])
 		}
 	}
 
@@ -106,6 +107,14 @@ func parseURI(s string) (*url.URL, error) {
 	}
 
 	return u, checkAuthority(u)
+}
+
+// characterError returns the error for the character at the start of rest, which a URI must not contain.
+func characterError(rest string) error {
+	if r, size := utf8.DecodeRuneInString(rest); size > 1 {
+		return fmt.Errorf("contains the non-ASCII character %q (%U); remove it, percent-encode it, or write a host name in its xn-- form", rest[:size], r)
+	}
+	return fmt.Errorf("contains the character %q, which must be percent-encoded", rest[:1])
 }
 
 // checkAuthority checks host and port. An empty host is accepted here.

@@ -202,3 +202,16 @@ func TestRedirectURIRejectsCharactersThatParsersTreatDifferently(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectURIErrorNamesANonASCIICharacter(t *testing.T) {
+	for uri, want := range map[string]string{
+		"\u201chttps://app.example/cb":  "character \"\u201c\" (U+201C)",
+		"https://app.example/cb\u00a0":  `character "\u00a0" (U+00A0)`,
+		"https://b\u00fccher.example/a": "xn--",
+		"https://app.example/\xfc":      `character "\xfc", which must be percent-encoded`,
+	} {
+		if err := CheckRedirectURI("web", uri); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("CheckRedirectURI(%q) = %v, want %s", uri, err, want)
+		}
+	}
+}

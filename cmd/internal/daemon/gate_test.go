@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
@@ -73,6 +74,33 @@ func TestGateWarnsOfAnExpiredCertificate(t *testing.T) {
 		}
 		if !slices.Equal(warnings, test.want) {
 			t.Errorf("%s: the warnings are %q, want %q", test.name, warnings, test.want)
+		}
+	}
+}
+
+func TestGateWarnsOfAnUnusableCAFile(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "ca.pem")
+	for _, test := range []struct {
+		name, to, caFile string
+		warnings         int
+	}{
+		{"missing", "https://127.0.0.1:3000", missing, 1},
+		{"valid", "https://127.0.0.1:3000", saveCertificate(t, time.Now().Add(time.Hour)), 0},
+		{"unset", "https://127.0.0.1:3000", "", 0},
+		{"not needed", "http://127.0.0.1:3000", missing, 0},
+	} {
+		t.Setenv("SSL_CERT_FILE", test.caFile)
+		env := new(cli.Env)
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		env.Flags.Add(flags)
+		require.NoError(t, flags.Set("tenant", "acme"))
+		f := gateOptions{listen: "127.0.0.1:0", resource: "https://ledger.acme.example", streamGrace: defaultStreamGrace, to: test.to}
+
+		_, warnings, err := f.serverConfig(env)
+		require.NoError(t, err, test.name)
+		require.Len(t, warnings, test.warnings, test.name)
+		for _, warning := range warnings {
+			require.Contains(t, warning, "SSL_CERT_FILE is ignored", test.name)
 		}
 	}
 }

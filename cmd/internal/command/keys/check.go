@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,11 @@ func runKeyCheck(ctx context.Context, env *cli.Env, owner *keyOwner) error {
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		r, err := c.CheckKeys(ctx, cluster.KeyCheckRequest{Tenant: slug})
+		if errors.Is(err, store.ErrNotFound) { // nodes report a missing tenant as one without keys
+			if _, _, tenantErr := noKeys(ctx, c, slug, cluster.ReadOptions{}); errors.Is(tenantErr, store.ErrNotFound) {
+				err = tenantErr
+			}
+		}
 		if err != nil {
 			return suggestOwner(ctx, c, slug, err)
 		}

@@ -110,7 +110,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	img := h.Node.Image()
 	issuer, answer := route(strings.TrimSuffix(r.URL.EscapedPath(), "/"))
 	tenant := tenantAt(img, h.host(w, r, img), issuer)
-	if answer == nil || tenant == nil {
+	if answer == nil {
+		refuse(w, notFound("this port serves only discovery, JWKS and client registration; "+
+			"request tokens from the authorization server, such as cpctl-provider"))
+		return
+	}
+	if tenant == nil {
 		refuse(w, notFound(errtext.NoTenantAtURL))
 		return
 	}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -140,5 +143,24 @@ func TestHistoryBudgetIsNotReportedAsTheClientQuota(t *testing.T) {
 	f := refusalOf(store.Errorf(store.CodeRefused, `tenant "acme" has used up its daily share of the history`))
 	if f.status != 429 || f.Description == quotaExceeded().Description {
 		t.Errorf("got %d %q, want 429 with a description of its own", f.status, f.Description)
+	}
+}
+
+// emptyNode is a node without tenants.
+type emptyNode struct{}
+
+func (emptyNode) Image() *store.Image { return store.NewImage() }
+func (emptyNode) Readable() error     { return nil }
+
+func TestNotFoundDistinguishesAnEndpointFromATenant(t *testing.T) {
+	h := New(Options{Node: emptyNode{}})
+	for path, want := range map[string]string{
+		"/t/acme/token":    "this port serves only discovery, JWKS and client registration",
+		"/t/acme/register": errtext.NoTenantAtURL, // the provider then tries the next node
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest("POST", path, nil))
+		assert.Equal(t, 404, w.Code, path)
+		assert.Contains(t, w.Body.String(), `{"error":"not_found","error_description":"`+want, path)
 	}
 }

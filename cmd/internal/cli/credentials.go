@@ -18,9 +18,14 @@ import (
 // MaxPEM is the maximum size of a file with certificates or a key, in bytes.
 const MaxPEM = 1 << 20
 
+// WaitingNote returns the function that tells the user why a request takes noticeably long.
+func WaitingNote(e *Env) func(server, why string) {
+	return func(server, why string) { e.Note("waiting for %s: %s", server, why) }
+}
+
 // ClientOptions returns the servers and credentials for a client.
 func (e *Env) ClientOptions() (rpc.Options, error) {
-	o := rpc.Options{Log: e.log(), Lookup: e.Lookup, Waiting: func(server, why string) { e.Note("waiting for %s: %s", server, why) }}
+	o := rpc.Options{Log: e.log(), Lookup: e.Lookup, Waiting: WaitingNote(e)}
 	var err error
 	o.Servers, err = e.Servers()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -70,10 +71,11 @@ func NewLogin(env *cli.Env) *cobra.Command {
 		if err := l.checkArgs(args); err != nil {
 			return err
 		}
+		ctx := stall.WithWaiting(cmd.Context(), cli.WaitingNote(env))
 		if l.trust.Name != "" {
-			return l.withTrust(cmd.Context())
+			return l.withTrust(ctx)
 		}
-		return l.withToken(cmd.Context())
+		return l.withToken(ctx)
 	}
 	return cmd
 }

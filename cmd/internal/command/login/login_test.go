@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // loginWorld is a fake cluster that accepts one login token. Like a real node, it accepts the
@@ -279,5 +280,36 @@ func TestLoginNamesTheContextAfterTheFirstServer(t *testing.T) {
 	l := newLoginWorld(t)
 	if r := l.Run("login", "h:1,h:2", "--token-file", l.file); r.Code != 0 || l.Kept(t).Current != "h-1" {
 		t.Errorf("exit %d: %s", r.Code, r.Err)
+	}
+}
+
+// cancelOnWrite is a stderr that interrupts the command when it first prints.
+type cancelOnWrite struct {
+	text   strings.Builder
+	cancel context.CancelFunc
+}
+
+func (w *cancelOnWrite) Write(b []byte) (int, error) {
+	w.cancel()
+	return w.text.Write(b)
+}
+
+func TestLoginReportsEarlyThatItCannotConnect(t *testing.T) {
+	for _, method := range []string{"token", "trust"} {
+		t.Run(method, func(t *testing.T) {
+			t.Parallel()
+			l, server := newLoginWorld(t), loopback.FreeAddress(t)
+			args := []string{"login", server, "--token-file", l.file}
+			if method == "trust" {
+				args = []string{"login", server, "--trust", "ci", "--ca-fingerprint", pki.FormatFingerprint(l.token.CA)}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			l.Ctx, l.OnEnroll = ctx, nil
+			stderr := &cancelOnWrite{cancel: cancel}
+
+			l.With(func(e *cli.Env) { e.Err = stderr }, args...)
+			assert.Regexp(t, "^waiting for "+server+": .*refused", stderr.text.String())
+		})
 	}
 }

@@ -1,11 +1,13 @@
 package archive
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -160,5 +163,39 @@ func TestRestore(t *testing.T) {
 	w.Stdin = "a text file"
 	if r := w.Run("restore", "-", "-y"); r.Code != 11 || w.Restored != nil {
 		t.Errorf("a text file: %+v", r)
+	}
+}
+
+// archiveLister is a cluster with one archive.
+type archiveLister struct {
+	*clitest.Fake
+	path string
+}
+
+func (l archiveLister) Archives(context.Context, cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	saved := store.TimeOf(clitest.Noon.Add(-10 * time.Minute))
+	return &cluster.ArchiveList{Items: []cluster.Archive{{Node: "n1", Kind: "backup", Path: l.path, Revision: 1234, Size: 5000, SavedAt: saved}}}, nil
+}
+
+func TestSnapshotListFits80Columns(t *testing.T) {
+	const (
+		deleted = "/var/lib/cpctl/deleted/revision-1234-acme-9f07bb543969.tgz"
+		backup  = "/var/lib/cpctl/backup/cpctl-7c5f7823-n1-20260210T235000Z-r1234.tgz"
+	)
+	for _, tt := range []struct {
+		name, path, format string
+		terminal           bool
+		want               string
+	}{
+		{"a deletion", deleted, "table", true, `^NODE +SAVED +PATH\nn1 +10m ago +/\S+\n$`},
+		{"a backup", backup, "table", true, `^NODE +PATH\nn1 +/\S+\n$`},
+		{"wide", backup, "wide", true, `(?s)KIND.*REVISION.*SIZE.*SAVED`},
+		{"a pipe", backup, "table", false, `^NODE +KIND +REVISION +SIZE +SAVED +PATH\n`},
+	} {
+		w := clitest.NewWorld()
+		w.Terminal, w.Columns, w.Env["NO_COLOR"] = tt.terminal, 80, "1"
+		dial := func(rpc.Options) cli.Cluster { return archiveLister{w.Fake, tt.path} }
+		r := w.With(func(e *cli.Env) { e.Dial = dial }, "snapshot", "list", "-o", tt.format)
+		assert.Regexp(t, tt.want, r.Out, tt.name)
 	}
 }

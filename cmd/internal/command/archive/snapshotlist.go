@@ -23,7 +23,8 @@ func newSnapshotList(env *cli.Env) *cobra.Command {
   restore   the state before a restore
   delete    the state before tenants were deleted
 
-The files that "cpctl snapshot save" writes are not listed.
+The files that "cpctl snapshot save" writes are not listed. If the paths leave no room for the other
+columns on your terminal, pass -o wide to see them.
 
 To restore an archive, run "cpctl restore PATH" on its node's machine, or copy the file. Members
 that do not respond are named on stderr. The command needs no leader.`,
@@ -51,6 +52,9 @@ func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
 
 	var paths []string
 	table := output.Table{Titles: []string{"NODE", "KIND", "REVISION>", "SIZE>", "SAVED", "PATH"}}
+	if e.Flags.Output != cli.FormatWide {
+		table.Minor = []string{"SIZE", "REVISION", "KIND", "SAVED"} // a path shows its revision, and a backup's also the time
+	}
 	for _, a := range list.Items {
 		paths = append(paths, a.Path)
 		saved := e.When(a.SavedAt)

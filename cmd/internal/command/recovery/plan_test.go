@@ -214,3 +214,18 @@ func TestRecoveryPlanWarnsAboutAnUnfinishedJoin(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryPlanFits80Columns(t *testing.T) {
+	n1 := survivor("n1", 12, 104200, 104198, 100300, time.Hour)
+	n1.Dir, n1.Name = "/var/lib/cpctl", "cpctl-1"
+	show := func(format string) string {
+		var out bytes.Buffer
+		e := &cli.Env{Out: &out, OutTerminal: true, Columns: func() int { return 80 }, Now: func() time.Time { return clock }}
+		e.Getenv = func(name string) string { return map[string]string{"NO_COLOR": "1"}[name] }
+		e.Flags.Output = format
+		assert.NoError(t, showPlan(e, &node.Outlook{All: []*node.Survivor{n1}, Best: n1, Voters: 3}))
+		return out.String()
+	}
+	assert.Regexp(t, `^NODE +TERM +INDEX .* STATE +DIR\ncpctl-1 .* intact +/var/lib/cpctl\n\n`, show(cli.FormatTable))
+	assert.Contains(t, show(cli.FormatWide), "SNAPSHOT")
+}

@@ -60,6 +60,8 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 	if wide {
 		t.Titles[7] = "CHANGED" // the wide format shows a timestamp instead of an age
 		t.Titles = append(t.Titles, "ID", "CLUSTER", "GENERATION>", "KEY")
+	} else {
+		t.Minor = []string{"SNAPSHOT", "DIGEST", "SHOWN", "REVISION"}
 	}
 
 	for i, s := range o.All {

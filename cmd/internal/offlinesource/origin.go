@@ -19,7 +19,7 @@ import (
 // OriginHelp is the help paragraph for commands that check whether an archive is authentic.
 const OriginHelp = `An archive is authentic if its HMAC proves that a holder of the cluster key wrote it, and forged
 if the HMAC does not match (exit code 11). If it has no HMAC or the key is unavailable, it is
-unauthenticated: the command prints a warning and continues, or exits with 11 if you pass
+unauthenticated: the command reports that and continues, or exits with 11 if you pass
 --require-authentic.`
 
 // maxClusterKey is the maximum size of cluster.key in bytes. A valid file has at most two lines of

@@ -29,6 +29,10 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			"--if-not-exists. With -f FILE, you can omit the name if the manifest contains it.",
 		Args: cli.AtMostArgs(cli.ManyNames),
 	}
+	if n.kind == kinds.Tenant {
+		cmd.Long += "\n\nEvery tenant starts with the six scopes of OpenID Connect: openid, profile, email, address, phone\n" +
+			"and offline_access."
+	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
 	ifNotExists := cmd.Flags().Bool("if-not-exists", false, "do nothing if the object already exists (exit 0)")
 	var secret *secretFlags

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -19,10 +20,16 @@ const (
 	memberInterval = 10 * time.Second // delay between updates of the member list
 )
 
+// followedPage is a page that [memberLogs.followMember] has fetched.
+type followedPage struct {
+	page
+	rewound bool // the member has lost records, so the page does not continue the previous one
+}
+
 // follow shows new records until ctx is done.
 func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
-	pages, found := make(chan page), make(chan []cluster.MemberName)
+	pages, found := make(chan followedPage), make(chan []cluster.MemberName)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
@@ -53,7 +60,12 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 				startFollowing(one)
 			}
 		case p := <-pages:
-			if err := t.addPage(p); err != nil {
+			if p.rewound {
+				cli.Warn(t.env, cli.EvenIfQuiet, "node %q has lost audit records, as after a power failure or a reverted disk; "+
+					"continuing with its new records, which reuse sequence numbers", p.of.node.Name)
+				clear(t.printed) // a lost change may be repeated with the same revision
+			}
+			if err := t.addPage(p.page); err != nil {
 				return err
 			}
 			for _, line := range p.of.lines {
@@ -87,14 +99,28 @@ func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan
 
 // followMember polls one member for new records and sends them on pages until the member is removed.
 // It tracks its position in a private copy of the memberLog, so it never modifies the shared one.
-func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *memberLog, pages chan<- page) {
+func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *memberLog, pages chan<- followedPage) {
+	began := t.env.CurrentTime()
+	wait := followWait
 	for ctx.Err() == nil {
-		p := t.fetchPage(ctx, &one, cluster.AuditRequest{WaitMS: followWait.Milliseconds()})
-		pause := retryPause
-		if p.err == nil && p.reply.Silent == "" {
-			one.startAtEnd = false
-			one.cursor = p.reply.Next
-			pause = 0
+		p := followedPage{page: t.fetchPage(ctx, &one, cluster.AuditRequest{WaitMS: wait.Milliseconds()})}
+		if p.answered() && t.hasLostRecords(ctx, &one, p.reply) {
+			// The cursor means nothing in the new log, so find the position by time. Records have microseconds.
+			since := cmp.Or(one.last.Time, began).Add(time.Microsecond)
+			p.page = t.fetchPage(ctx, &memberLog{node: one.node}, cluster.AuditRequest{Since: since})
+			p.rewound = p.answered()
+		}
+		if p.rewound {
+			one.last = audit.Line{Time: one.last.Time} // its hash belongs to the lost chain
+		}
+
+		var pause time.Duration
+		if p.answered() {
+			one.advance(p.reply)
+			wait = followWait
+		} else {
+			// The member may return with a shorter log, which must be noticed before it has grown again.
+			pause, wait = retryPause, 0
 		}
 		p.of = shared
 		select {
@@ -106,6 +132,25 @@ func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *me
 		}
 		loop.Sleep(ctx, pause)
 	}
+}
+
+// hasLostRecords reports whether a member's log lacks records that were already read, given the next page. Such a
+// log either ends before the cursor, or has grown past it with another hash chain.
+//
+// The chain can be compared only between adjacent records. A filter may hide those, and a caller who is bound to a
+// tenant gets no hashes.
+func (t *memberLogs) hasLostRecords(ctx context.Context, one *memberLog, r *cluster.AuditAnswer) bool {
+	if len(r.Lines) > 0 {
+		next := decode(r.Lines[0])
+		isAdjacent := one.last.Hash != "" && next.Seq == one.last.Seq+1
+		return isAdjacent && next.Prev != one.last.Hash
+	}
+	if r.Next.Seq > one.cursor.Seq { // the log has grown, but no record matches
+		return false
+	}
+	end, err := t.c.Audit(ctx, cluster.AuditRequest{Node: one.node.ID, End: true})
+	isKnown := err == nil && end.Next.Seq > 0 // a silent member or a hung disk gives zero
+	return isKnown && end.Next.Seq < one.cursor.Seq
 }
 
 // find returns the log of a member, or nil.

@@ -85,7 +85,7 @@ func (t *memberLogs) fetchAfter(ctx context.Context, one *memberLog, seq uint64,
 	position.cursor = audit.Cursor{Seq: seq}
 	for {
 		p := t.fetchPage(ctx, &position, cluster.AuditRequest{})
-		if p.err != nil || p.reply.Silent != "" {
+		if !p.answered() {
 			return logEnd{page: page{one, p.reply, p.err}}
 		}
 

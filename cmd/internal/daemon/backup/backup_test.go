@@ -28,6 +28,7 @@ import (
 type node struct {
 	name, cluster string
 	revision      uint64
+	term          uint64 // 0 means 1
 	age           time.Duration
 	full          bool
 	unreadable    error
@@ -40,7 +41,7 @@ func (n *node) Sound() *store.Error { return n.diverged }
 func (n *node) Image() *store.Image {
 	tx := store.NewImage().Begin()
 	tx.SetCounters(store.Counters{Revision: n.revision, Time: 1, Level: 1})
-	img, _ := tx.Freeze(n.revision, 1)
+	img, _ := tx.Freeze(n.revision, max(n.term, 1))
 	return img
 }
 
@@ -210,6 +211,69 @@ func TestRetentionToleratesAWrongClock(t *testing.T) {
 	}
 	if last := lastAfterRestart(k); last.After(clock) {
 		t.Errorf("after a restart the last backup is from %s, and it is %s", last, clock)
+	}
+}
+
+func TestRetentionUsesFileTimesOnlyAfterARevert(t *testing.T) {
+	type backup struct {
+		term, revision uint64
+		hour           int // of the file's time
+		kept           bool
+	}
+	for name, backups := range map[string][]backup{
+		"revert to an earlier term": {
+			{term: 5, revision: 10, hour: 1},
+			{term: 5, revision: 11, hour: 2},
+			{term: 5, revision: 12, hour: 3, kept: true},
+			{term: 2, revision: 20, hour: 4},
+			{term: 2, revision: 21, hour: 5, kept: true},
+			{term: 2, revision: 22, hour: 6, kept: true},
+		},
+		"revert within a term": {
+			{revision: 50, hour: 1},
+			{revision: 51, hour: 2},
+			{revision: 52, hour: 3, kept: true},
+			{revision: 20, hour: 4, kept: true},
+			{revision: 21, hour: 5, kept: true},
+		},
+		"the node overtakes the lost state": {
+			{revision: 50, hour: 1},
+			{revision: 20, hour: 2},
+			{revision: 51, hour: 3, kept: true},
+			{revision: 52, hour: 4, kept: true},
+			{revision: 53, hour: 5, kept: true},
+		},
+		"no revert, but the clock goes back": {
+			{revision: 10, hour: 9},
+			{revision: 11, hour: 7, kept: true},
+			{revision: 12, hour: 5, kept: true},
+			{revision: 13, hour: 3, kept: true},
+		},
+		"no revert, but an equal state has a later file time": {
+			{revision: 10, hour: 9},
+			{revision: 11, hour: 7, kept: true},
+			{revision: 12, hour: 8, kept: true},
+			{revision: 12, hour: 3, kept: true},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			start := time.Now().AddDate(1, 0, 0) // so that a file that was just saved is the oldest
+			dir, clock, n := t.TempDir(), start, new(node)
+			k := newKeeper(dir, n, &clock)
+			k.Keep = 3
+			var want []string
+			for _, b := range backups {
+				n.term, n.revision = b.term, b.revision
+				clock = start.Add(time.Duration(b.hour) * time.Hour)
+				path, err := k.Save(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, os.Chtimes(path, clock, clock))
+				if b.kept {
+					want = append(want, filepath.Base(path))
+				}
+			}
+			expectFiles(t, "kept", dir, want...)
+		})
 	}
 }
 

@@ -240,6 +240,8 @@ func (p *Provider) getFor(ctx context.Context, c client, kind, id string) (*gran
 	return g, p.validate(ctx, c, g)
 }
 
+var errForeignGrant = because(oauth.InvalidGrant, "the code or token belongs to another client")
+
 func (c client) owns(g *grant) bool { return g.Client == c.ClientID && g.UID == c.UID }
 
 // validate checks that a grant belongs to c and has not been revoked. It removes the scopes and
@@ -251,7 +253,15 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 	if err := c.narrow(g); err != nil {
 		return err
 	}
-	if err := p.checkNotLoggedOut(ctx, c, g); err != nil {
+	if g.LastLogout != nil && !loginrules.KeycloakMode(c.tenant) {
+		return because(oauth.InvalidGrant, "the login was in Keycloak mode, which is now off")
+	}
+	return p.checkNotEnded(ctx, g)
+}
+
+// checkNotEnded is the part of [Provider.validate] that no change of the client or tenant can undo.
+func (p *Provider) checkNotEnded(ctx context.Context, g *grant) error {
+	if err := p.checkNotLoggedOut(ctx, g); err != nil {
 		return err
 	}
 	if g.Family == "" {
@@ -260,10 +270,10 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 	return p.checkNotRevoked(ctx, g.Family)
 }
 
-// narrow is the part of [Provider.validate] that does not need the store.
+// narrow is the part of [Provider.validate] that compares a grant with the client's current settings.
 func (c client) narrow(g *grant) error {
 	if !c.owns(g) {
-		return because(oauth.InvalidGrant, "the code or token belongs to another client")
+		return errForeignGrant
 	}
 	if g.isMachine() {
 		c = c.asService()

@@ -273,12 +273,9 @@ func (p *Provider) lastLogouts(ctx context.Context, g *grant) (logouts, error) {
 var errLoggedOut = errors.New("the user has logged out")
 
 // checkNotLoggedOut returns invalid_grant if a logout has ended g.
-func (p *Provider) checkNotLoggedOut(ctx context.Context, c client, g *grant) error {
+func (p *Provider) checkNotLoggedOut(ctx context.Context, g *grant) error {
 	if g.LastLogout == nil {
 		return nil
-	}
-	if !loginrules.KeycloakMode(c.tenant) {
-		return because(oauth.InvalidGrant, "the login was in Keycloak mode, which is now off")
 	}
 	if time.Since(g.LastLogout.AsOf) > logoutMemory {
 		return because(oauth.InvalidGrant, "the login has no offline_access, and is older than 90 days")

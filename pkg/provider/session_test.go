@@ -319,3 +319,51 @@ func TestMemoryStoreEvictsOnlyTheOldestUnfinishedLogins(t *testing.T) {
 		}
 	}
 }
+
+// A login that is refused only for a while must not return after its client has ended it.
+func TestLogoutAndRevocationEndASuspendedLogin(t *testing.T) {
+	const api = "https://api.example"
+	setAudience := func(x *fixture, uri string) {
+		x.cpctl("client", "update", "web", "-t", x.slug, "--set", `audience=["`+uri+`"]`)
+	}
+	for _, test := range []struct {
+		name            string
+		suspend, resume func(*fixture)
+	}{
+		{
+			name:    "the client lacks the API",
+			suspend: func(x *fixture) { setAudience(x, "https://typo.example") },
+			resume:  func(x *fixture) { setAudience(x, api) },
+		},
+		{
+			name:    "Keycloak mode is off",
+			suspend: func(x *fixture) { x.setKeycloakSettings("false", "false") },
+			resume:  func(x *fixture) { x.setKeycloakSettings("true", "false") },
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			x := newFixture(t, nil, map[string]object{"web": confidential(object{"audience": []string{api}}), "other": confidential(nil)})
+			x.setKeycloakSettings("true", "false")
+			login := func() response { return x.tokens("web", "scope", "openid orders", "resource", api) }
+			logOut := func(id string, tokens response) response {
+				return x.post("/end_session", id, "refresh_token", tokens.get("refresh_token"))
+			}
+			loggedOut, revoked, bystander := login(), login(), login()
+
+			test.suspend(x)
+			x.want(x.refresh("web", bystander), http.StatusBadRequest, "invalid_grant")
+			x.want(logOut("other", bystander), http.StatusBadRequest, "invalid_grant")
+			x.want(logOut("web", loggedOut), http.StatusNoContent, "")
+			x.want(logOut("web", loggedOut), http.StatusBadRequest, "invalid_grant")
+			x.ok(x.post("/revoke", "web", "token", revoked.get("refresh_token")))
+
+			test.resume(x)
+			for _, ended := range []response{loggedOut, revoked} {
+				x.want(x.refresh("web", ended), http.StatusBadRequest, "invalid_grant")
+				x.equal("active after the end", x.isActive("web", ended), false)
+			}
+			x.equal("the bystander's active", x.isActive("web", bystander), true)
+			x.ok(x.refresh("web", bystander))
+		})
+	}
+}

@@ -1,11 +1,12 @@
-// Package slowhash limits the CPU time and memory that a node spends on the hashes of client secrets.
-// A tenant can import a hash that takes seconds and 256 MiB to verify, so every slow hash that a request
-// causes must go through a [Queue].
+// Package slowhash limits the CPU time and memory that a node or a provider spends on the hashes of client
+// secrets. A tenant can import a hash that takes seconds and 256 MiB to verify, so every slow hash that a
+// request causes must go through a [Queue].
 package slowhash
 
 import (
 	"context"
 	"runtime"
+	"runtime/metrics"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/secrethash"
@@ -38,9 +39,19 @@ func (q *Queue) Run(ctx context.Context, tenant, hash string, work func()) error
 	}
 	defer leave()
 
+	before := allocatedBytes()
 	work()
-	if queue == &q.large {
-		runtime.GC() // lets the next hash reuse the memory, instead of doubling the heap
+	// A collection lets the next large hash reuse the memory, instead of doubling the heap. But work may have
+	// found its result in a cache, and a burst of such calls must not wait for one collection each.
+	if queue == &q.large && allocatedBytes()-before > largeMemory {
+		runtime.GC()
 	}
 	return nil
+}
+
+// allocatedBytes returns the total size of the process's heap allocations so far.
+func allocatedBytes() uint64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }

@@ -2,6 +2,7 @@ package slowhash
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"sync/atomic"
 	"testing"
@@ -42,4 +43,19 @@ func TestSmallHashesFollowTheMemoryLimit(t *testing.T) {
 			t.Errorf("%d hashes run at once, want 5", got)
 		}
 	})
+}
+
+func TestCollectionFollowsOnlyAComputedLargeHash(t *testing.T) {
+	const large = "$argon2id$v=19$m=65536,t=2,p=1$salt$sum"
+	for size, want := range map[int]uint32{0: 0, 64 << 20: 1} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := New(1).Run(t.Context(), "acme", large, func() { runtime.KeepAlive(make([]byte, size)) }); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		if got := after.NumForcedGC - before.NumForcedGC; got != want {
+			t.Errorf("%d collections after work that allocates %d bytes, want %d", got, size, want)
+		}
+	}
 }

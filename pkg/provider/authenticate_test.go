@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"golang.org/x/crypto/argon2"
+
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
@@ -129,5 +132,61 @@ func TestSlowHashesOfOneTenantDoNotDelayAnother(t *testing.T) {
 		if slots := max(1, runtime.GOMAXPROCS(0)/2); !slices.Contains(order[:min(2*slots+1, len(order))], "200") {
 			t.Errorf("the requests finished in the order %v", order)
 		}
+	})
+}
+
+// importLargeHash creates a service whose secret has an Argon2 hash that is too large for the ordinary queue.
+func (x *fixture) importLargeHash(id string) {
+	const kib, salt = 33 << 10, "sixteen bytes..."
+	sum := argon2.IDKey([]byte(clientSecret(id)), []byte(salt), 1, kib, 1, 32)
+	encode := base64.RawStdEncoding.EncodeToString
+	hash := fmt.Appendf(nil, "$argon2id$v=19$m=%d,t=1,p=1$%s$%s", kib, encode([]byte(salt)), encode(sum))
+	x.cpctl("apply", "--owner", id, "-f", x.writeFile(marshal(x.t, object{
+		"kind": "client", "tenant": x.slug, "client_id": id,
+		"token_endpoint_auth_method": "client_secret_post",
+		"grant_types":                []string{"client_credentials"},
+		"client_secret":              object{"file": x.writeFile(hash)},
+	})))
+}
+
+func TestLargeHashesWaitWithoutDelayingOtherClients(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"chosen-shop": confidential(nil), "generated": confidential(nil)})
+	for _, id := range []string{"chosen-large", "chosen-rotated", "chosen-known"} {
+		x.importLargeHash(id)
+	}
+	x.cpctl("client", "secret", "rotate", "chosen-rotated", "-t", x.slug, "--secret-file", x.writeFile([]byte(clientSecret("chosen-new"))))
+	x.want(x.machineToken("unknown"), http.StatusUnauthorized, "invalid_client")
+
+	synctest.Test(t, func(t *testing.T) {
+		x.t = t
+		x.start(provider.Options{DisableUseReports: true})
+		x.ok(x.machineToken("chosen-known"))
+		release := x.provider.BlockLargeHashes()
+		defer release()
+
+		const guesses = 8
+		statuses := make(chan int, guesses+1)
+		for i := range guesses {
+			id := []string{"chosen-large", "chosen-rotated"}[i%2] // the latter has a small hash too
+			go func() { statuses <- x.machineToken(id, "client_secret", fmt.Sprint("wrong", i)).Code }()
+		}
+		go func() { statuses <- x.machineToken("chosen-large").Code }()
+		synctest.Wait()
+		assert.Zero(t, len(statuses), "requests that were checked beside another large hash")
+
+		start := time.Now()
+		for _, id := range []string{"chosen-shop", "generated", "chosen-known"} {
+			x.ok(x.machineToken(id))
+		}
+		x.equal("the wait of the tenant's other clients", time.Since(start), time.Duration(0))
+
+		x.want(x.machineToken("chosen-large", "client_secret", "one more"), http.StatusServiceUnavailable, "temporarily_unavailable")
+		for range guesses + 1 {
+			assert.Equal(t, http.StatusServiceUnavailable, <-statuses, "status after the longest wait")
+		}
+
+		release()
+		x.want(x.machineToken("chosen-large", "client_secret", "wrong0"), http.StatusUnauthorized, "invalid_client")
+		x.ok(x.machineToken("chosen-large"))
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/secrethash"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -109,18 +110,26 @@ func (n *FakeNetwork) dial(_ context.Context, _, address string) (net.Conn, erro
 	return near, nil
 }
 
-// BlockSlowHashes occupies every slot for slow hash checks until release is called.
+// BlockSlowHashes occupies every slot for slow hashes of ordinary size until release is called.
 func (p *Provider) BlockSlowHashes() (release func()) {
-	var leaves []func()
-	for range p.slow.hashes.Size {
-		leave, _ := p.slow.hashes.Enter(context.Background(), "another tenant")
-		leaves = append(leaves, leave)
+	return p.blockHashes("", secrethash.Concurrency(hashCores()))
+}
+
+// BlockLargeHashes occupies the slot for large hashes until release is called.
+func (p *Provider) BlockLargeHashes() (release func()) {
+	return p.blockHashes("$argon2id$v=19$m=65536,t=3,p=4$salt$sum", 1)
+}
+
+func (p *Provider) blockHashes(hash string, slots int) (release func()) {
+	entered, released := make(chan struct{}), make(chan struct{})
+	for range slots {
+		go p.slow.hashes.Run(context.Background(), "another tenant", hash, func() {
+			entered <- struct{}{}
+			<-released
+		})
+		<-entered
 	}
-	return func() {
-		for _, leave := range leaves {
-			leave()
-		}
-	}
+	return sync.OnceFunc(func() { close(released) })
 }
 
 // WatchUseReports makes the provider queue its use reports instead of sending them.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/secrethash"
+	"github.com/cpctl/cpctl/internal/member/slowhash"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -18,8 +19,8 @@ const maxCheckWait = 10 * time.Second
 // slowSecrets guards the secrets that were chosen or imported. They may be guessable, and have slow hashes.
 type slowSecrets struct {
 	// hashes limits the checks, each of which can need 19 MiB or more, to half of the cores, or to fewer under a
-	// memory limit. Tenants take turns.
-	hashes limit.Queue
+	// memory limit. Large hashes have a line of their own, and run one at a time. Tenants take turns.
+	hashes *slowhash.Queue
 
 	// guesses limits the different wrong secrets that one network can try for one client. A repeated secret
 	// counts once, so that a job with an outdated secret does not lock out the others at its address.
@@ -31,12 +32,14 @@ type slowSecrets struct {
 }
 
 func newSlowSecrets() *slowSecrets {
-	size := secrethash.Concurrency(max(1, runtime.GOMAXPROCS(0)/2))
 	return &slowSecrets{
-		hashes:  limit.Queue{Size: size, Share: size},
+		hashes:  slowhash.New(hashCores()),
 		guesses: limit.Buckets{Rate: limit.Rate{AtOnce: 10, PerSecond: 10.0 / 60}, Most: 50_000},
 	}
 }
+
+// hashCores returns the number of cores that small hashes may occupy.
+func hashCores() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 var (
 	errWrongSecret = because(oauth.InvalidClient, "the secret is wrong, expired or revoked")
@@ -85,12 +88,27 @@ func (p *Provider) checkSlowHash(ctx context.Context, c client, candidates []str
 	}
 	waiting, cancel := context.WithTimeout(ctx, maxCheckWait)
 	defer cancel()
-	leave, err := p.slow.hashes.Enter(waiting, c.tenant.UID)
-	if err != nil {
+	var match *reader.Secret
+	var matchErr error
+	check := func() { match, matchErr = p.matchSlow(ctx, c, candidates, guess) }
+	if err := p.slow.hashes.Run(waiting, c.tenant.UID, largestHash(c.Secrets), check); err != nil {
 		return nil, because(errUnavailable, "too many secrets with slow hashes are being checked, or the caller left")
 	}
-	defer leave()
+	return match, matchErr
+}
 
+// largestHash returns the hash that needs the most memory to verify, or "" if none needs a noticeable amount.
+func largestHash(secrets []reader.Secret) (hash string) {
+	for _, s := range secrets {
+		if secrethash.Memory(s.Hash) > secrethash.Memory(hash) {
+			hash = s.Hash
+		}
+	}
+	return hash
+}
+
+// matchSlow is the part of checkSlowHash that runs when it is the request's turn.
+func (p *Provider) matchSlow(ctx context.Context, c client, candidates []string, guess string) (*reader.Secret, error) {
 	// During the wait, the secret may have been revoked, or another request may have checked it.
 	current, err := p.client(ctx, c.ClientID)
 	if err != nil {

@@ -14,8 +14,9 @@ const (
 	// seconds.
 	lookupWait = 6 * time.Second
 
-	// lateResultLife is how long attempts use the addresses from a lookup that took longer than lookupWait.
-	lateResultLife = time.Minute
+	// lateResultLife is how long attempts use the addresses from a lookup that took longer than lookupWait. The
+	// result must outlast the rest of its round and the next pause, but it hides a member's move for as long.
+	lateResultLife = 30 * time.Second
 )
 
 // resolver keeps a name whose lookup hangs from holding up a round of connection attempts. The system's resolver may

@@ -131,7 +131,9 @@ func TestResolverReusesOnlyARecentLateResult(t *testing.T) {
 	}{
 		{name: "timely", delay: time.Second, wantLookups: 2},
 		{name: "late", delay: late, pause: maxBackoff, wantLookups: 1},
-		{name: "late and old", delay: late, pause: maxBackoff + lateResultLife, wantLookups: 2},
+		// The result arrives one second into the pause.
+		{name: "late and 29 seconds old", delay: late, pause: 30 * time.Second, wantLookups: 1},
+		{name: "late and 31 seconds old", delay: late, pause: 32 * time.Second, wantLookups: 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var lookups atomic.Int32

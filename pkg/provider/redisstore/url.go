@@ -10,6 +10,7 @@ import (
 
 // errInvalidURL replaces the errors of the parsers, which can quote a part of the password.
 var errInvalidURL = errors.New("invalid Redis URL: want redis://HOST:PORT/DB, rediss://HOST:PORT/DB or unix:///PATH; " +
+	"check for an unknown or invalid option; " +
 	`in a password, use percent-encoding for special characters, such as %2F for "/"`)
 
 var errSentinelOptions = errors.New("master_name must not be empty, and commands must not be routed to replicas")

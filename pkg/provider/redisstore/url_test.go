@@ -83,6 +83,7 @@ func TestURLErrorNamesTheCauseIfThatIsSafe(t *testing.T) {
 	for serverURL, want := range map[string]string{
 		"redis://127.0.0.1:1?timeout=5s":            "unexpected option: timeout",
 		"redis://:hunter2@127.0.0.1:1?master_name=": "master_name must not be empty",
+		"redis://:hunter2@127.0.0.1:1?timeout=5s":   "unknown or invalid option",
 		"redis://:/hunter2@127.0.0.1:1":             "percent-encoding",
 	} {
 		if _, err := Open(serverURL, ""); err == nil || !strings.Contains(err.Error(), want) {

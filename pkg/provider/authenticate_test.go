@@ -190,3 +190,17 @@ func TestLargeHashesWaitWithoutDelayingOtherClients(t *testing.T) {
 		x.ok(x.machineToken("chosen-large"))
 	})
 }
+
+// A secret in the header is tried with and without form decoding, which must not take twice the memory.
+func TestLargeHashIsCollectedAfterEachSpellingOfASecret(t *testing.T) {
+	x := newFixture(t, nil, nil)
+	x.importLargeHash("chosen-large")
+	credentials := "Basic " + base64.StdEncoding.EncodeToString([]byte("chosen-large:one+two"))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r := x.send("/oauth/token", form("grant_type", "client_credentials"), "Authorization", credentials)
+	runtime.ReadMemStats(&after)
+	x.want(r, http.StatusUnauthorized, "invalid_client")
+	assert.GreaterOrEqual(t, after.NumForcedGC-before.NumForcedGC, uint32(2), "collections")
+}

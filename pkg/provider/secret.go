@@ -120,7 +120,10 @@ func (p *Provider) matchSlow(ctx context.Context, c client, candidates []string,
 	if match, _ := matchFast(current.Client, candidates); match != nil {
 		return match, nil
 	}
-	for _, secret := range candidates {
+	for i, secret := range candidates {
+		if i > 0 {
+			slowhash.Reclaim(largestHash(current.Secrets))
+		}
 		if match := current.MatchSecret([]byte(secret), time.Now()); match != nil {
 			return match, nil
 		}

@@ -30,7 +30,7 @@ func New(cores int) *Queue {
 // hash that work verifies, or "" if work computes a new hash or something of similar cost.
 func (q *Queue) Run(ctx context.Context, tenant, hash string, work func()) error {
 	queue := &q.small
-	if secrethash.Memory(hash) > largeMemory {
+	if isLarge(hash) {
 		queue = &q.large
 	}
 	leave, err := queue.Enter(ctx, tenant)
@@ -41,13 +41,22 @@ func (q *Queue) Run(ctx context.Context, tenant, hash string, work func()) error
 
 	before := allocatedBytes()
 	work()
-	// A collection lets the next large hash reuse the memory, instead of doubling the heap. But work may have
-	// found its result in a cache, and a burst of such calls must not wait for one collection each.
-	if queue == &q.large && allocatedBytes()-before > largeMemory {
-		runtime.GC()
+	// Work may have found its result in a cache, and a burst of such calls must not wait for one collection each.
+	if allocatedBytes()-before > largeMemory {
+		Reclaim(hash)
 	}
 	return nil
 }
+
+// Reclaim collects garbage if hash is large, so that the next verification reuses the memory instead of doubling
+// the heap. [Queue.Run] calls it at the end. Work that verifies a hash more than once calls it in between.
+func Reclaim(hash string) {
+	if isLarge(hash) {
+		runtime.GC()
+	}
+}
+
+func isLarge(hash string) bool { return secrethash.Memory(hash) > largeMemory }
 
 // allocatedBytes returns the total size of the process's heap allocations so far.
 func allocatedBytes() uint64 {

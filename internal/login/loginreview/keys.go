@@ -49,7 +49,7 @@ func (c *comparison) compareKeys() error {
 	}
 	importsActiveKey := oldPlan.Active != plan.Active && oldPlan.Next == plan.Next
 	if oldPlan.Policy != plan.Policy || importsActiveKey {
-		c.findStrayNextKey(plan, after)
+		c.findStrayKeys(plan, after)
 	}
 	if old, ttl := c.before.KeyPolicy.VerificationTTL, c.after.KeyPolicy.VerificationTTL; ttl < old {
 		c.add(Advice, "key_policy.verification_ttl drops from %s to %s, so unexpired tokens may stop verifying if a key is retired within the next %s", old, ttl, old-ttl)
@@ -127,18 +127,23 @@ func (c *comparison) announceAlgorithm(plan loginrules.KeyPlan) {
 		plan.Policy, rotationNames[rotations], schedule, store.ShellWord(c.tenant.Tenant))
 }
 
-// findStrayNextKey reports a next key that has neither the policy's algorithm nor that of the active key. It would
-// sign for one rotation period, although the tenant no longer asks for its algorithm.
-func (c *comparison) findStrayNextKey(plan loginrules.KeyPlan, ks *store.Keyset) {
+// findStrayKeys reports a next or scheduled key that has neither the policy's algorithm nor that of the active key.
+// It would sign for one rotation period, although the tenant no longer asks for its algorithm.
+func (c *comparison) findStrayKeys(plan loginrules.KeyPlan, ks *store.Keyset) {
 	if ks.Tenant == store.GlobalOwner { // the platform has no policy, and its rotations report each change
 		return
 	}
+	isStray := func(alg string) bool { return alg != "" && alg != plan.Policy && alg != plan.Active }
 	for _, k := range ks.Keys {
-		if k.State == store.KeyNext && k.Alg != plan.Policy && k.Alg != plan.Active {
+		if k.State == store.KeyNext && isStray(k.Alg) {
 			name := store.Ref{Kind: kinds.Key, Tenant: ks.Tenant, Name: k.KID} // a bare key ID may look like a flag
 			c.add(Advice, "the next rotation switches from %s to %s, because the next key has that algorithm; if that is not intended, replace that key: cpctl key revoke %s",
 				plan.Active, k.Alg, store.ShellWord(name.String()))
 		}
+	}
+	if isStray(plan.Scheduled) {
+		c.add(Advice, "the scheduled rotation generates a key for %s; if that is not intended, run: cpctl key rotate -t %s --alg %s",
+			plan.Scheduled, store.ShellWord(ks.Tenant), store.ShellWord(plan.Policy))
 	}
 }
 
@@ -160,6 +165,9 @@ func (c *comparison) findDroppedKeys(ref store.Ref, before, after *store.Keyset)
 	}
 	if len(dropped) > 0 {
 		message := "unexpired tokens may stop verifying, because the restore drops or deactivates " + nameSome("key", dropped)
+		if was, is := keyPlan(c.before, before).Active, keyPlan(c.after, after).Active; was != is && was != "" && is != "" {
+			message += fmt.Sprintf("; the algorithm of the active key changes from %s to %s", was, is)
+		}
 		c.findings = append(c.findings, Finding{Kind: Advice, Object: ref, Message: message})
 	}
 }

@@ -259,6 +259,11 @@ func TestAlgorithmStaysOrItsChangeIsReported(t *testing.T) {
 func TestAlgorithmIsKeptByTheAdviceOfARotation(t *testing.T) {
 	steps := map[string]func(*operator) string{
 		"scheduled": func(o *operator) string { return o.stderr(rotate) },
+		"scheduled with a mistaken policy": func(o *operator) string {
+			stderr := o.stderr("tenant update acme --set key_policy.alg=ES384", rotate+" --alg ES384")
+			note, _, _ := strings.Cut(stderr, "\nwarning: ") // the warning is for those who want ES384
+			return note
+		},
 		"emergency": (*operator).rotateNow,
 		"automatic": func(o *operator) string { return strings.ReplaceAll(o.rotateAutomatically(), `"`, "") },
 		"revocation": func(o *operator) string {
@@ -270,6 +275,7 @@ func TestAlgorithmIsKeptByTheAdviceOfARotation(t *testing.T) {
 			withOperator(t, func(o *operator) {
 				o.run(rotate + " --alg EdDSA")
 				o.followAdvice(step(o))
+				time.Sleep(10 * time.Second) // a scheduled rotation takes effect
 				for range 2 {
 					o.rotateNow()
 					assert.Equal(o.t, map[string]string{"active": "EdDSA", "next": "EdDSA"}, o.keys("alg"))
@@ -277,6 +283,16 @@ func TestAlgorithmIsKeptByTheAdviceOfARotation(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAlgorithmReturnsByTheAdviceAfterAllKeysWereRevoked(t *testing.T) {
+	withOperator(t, func(o *operator) {
+		o.run(rotate + " --alg EdDSA")
+		_, advice, found := strings.Cut(o.revokeAll(), "return to EdDSA with this command, and then rotate twice: cpctl ")
+		require.True(o.t, found, "the revocation does not say how to return to EdDSA")
+		o.stderr(advice, rotateNow, rotateNow)
+		assert.Equal(o.t, map[string]string{"active": "EdDSA", "next": "EdDSA"}, o.keys("alg"))
+	})
 }
 
 func TestAlgorithmOfAStrayNextKeyIsNamedByApply(t *testing.T) {

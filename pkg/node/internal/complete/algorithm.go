@@ -66,10 +66,13 @@ func describeAlgChange(owner string, policy store.KeyPolicy, before, after mainA
 // update to name that key, because another key may be the next one by the time that somebody reads a log.
 func keepAlgAdvice(slug, alg string, keys mainAlgs) string {
 	update := fmt.Sprintf("cpctl tenant update %s --set key_policy.alg=%s", store.ShellWord(slug), store.ShellWord(alg))
-	if keys.next == alg {
-		return "if that is not intended, run: " + update
+	switch alg {
+	case keys.next:
+		return fmt.Sprintf("if that is not intended, keep %s with this command: %s", alg, update)
+	case keys.active:
+		return fmt.Sprintf("if that is not intended, keep %s with this command, and follow its advice: %s", alg, update)
 	}
-	return "if that is not intended, run this command and follow its advice: " + update
+	return fmt.Sprintf("if that is not intended, return to %s with this command, and then rotate twice: %s", alg, update)
 }
 
 // noteSmallerSuccessors points out that rotations replace an imported RSA key with smaller ones.

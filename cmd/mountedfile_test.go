@@ -48,7 +48,9 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	w.Env["CPCTL_DATA_DIR"] = dataDir
 	const create = "client create --grant-type client_credentials "
 	must("tenant create acme")
+	const rotation = "client secret rotate acme/batch --overlap 0s --secret-out DIR/secret --request-id job-1"
 	must(create + "acme/batch --secret-out DIR/secret")
+	must(rotation)
 	must("token create --role reader --name ana --out DIR/token")
 	deployed, err := os.ReadFile(dir + "/secret")
 	require.NoError(t, err)
@@ -64,6 +66,7 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	login := "login " + member.Address() + " --token-file DIR/token --config "
 	for _, line := range []string{
 		"client secret rotate acme/batch --overlap 0s --secret-out DIR/secret",
+		"client secret rotate acme/batch --overlap 0s --secret-out DIR/secret --request-id job-2",
 		create + "acme/other --secret-out DIR/secret",
 		login + "DIR/config",
 		login + "DIR/link",
@@ -79,6 +82,7 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	assert.Equal(t, 3, run("client get acme/other").Code, "exit code for the refused client")
 
 	// Commands that replace no mounted file still work.
+	must(rotation) // only a replay
 	must(create + "acme/batch --if-not-exists --secret-out DIR/secret")
 	must("client create acme/web --public --redirect-uri https://a.example --secret-out DIR/secret")
 	must("client secret rotate acme/batch --dry-run --secret-out DIR/secret")

@@ -25,7 +25,7 @@ func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 
 	if mayBeArchive(b) {
 		return nil, Usagef("%s is an archive or a compressed file, not text", InputName(path)).
-			WithHint("for a cpctl archive, use: cpctl restore %s\nextract any other file first", store.ShellWord(path))
+			WithHint("to restore a cpctl archive, use: cpctl restore %s\nextract any other file first", store.ShellWord(path))
 	}
 	decoded, err := text.Decode(b)
 	if errors.Is(err, text.ErrDER) {

@@ -2,12 +2,11 @@ package complete
 
 import (
 	"cmp"
-	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"strings"
-
-	"github.com/go-jose/go-jose/v4"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -77,11 +76,12 @@ func keepAlgAdvice(slug, alg string, keys mainAlgs) string {
 
 // noteSmallerSuccessors points out that rotations replace an imported RSA key with smaller ones.
 func (c *Completion) noteSmallerSuccessors(k *store.Key, policy store.KeyPolicy) {
-	var jwk jose.JSONWebKey
+	var jwk struct{ N string } // the modulus, which only an RSA key has
 	if !IsRSA(policy.Alg) || json.Unmarshal(k.PublicJWK, &jwk) != nil {
 		return
 	}
-	if public, ok := jwk.Key.(*rsa.PublicKey); ok && public.N.BitLen() > generatedRSABits {
-		c.addNote(fmt.Sprintf("key %s has %d bits, but the keys that replace it at later rotations have %d", k.KID, public.N.BitLen(), generatedRSABits))
+	modulus, _ := base64.RawURLEncoding.DecodeString(jwk.N) // the import has validated the key
+	if bits := new(big.Int).SetBytes(modulus).BitLen(); bits > generatedRSABits {
+		c.addNote(fmt.Sprintf("key %s has %d bits, but the keys that replace it at later rotations have %d", k.KID, bits, generatedRSABits))
 	}
 }

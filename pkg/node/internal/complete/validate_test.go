@@ -125,7 +125,7 @@ func TestKeyImportOrdersTheChainLeafFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			w.do(&mutation.Request{Op: mutation.OpTenantCreate, Tenant: "acme", Name: "acme"})
+			w.do(&mutation.Request{Op: mutation.OpTenantCreate, Tenant: "acme", Name: "acme", Patch: []byte(`{"key_policy": {"alg": "ES256"}}`)})
 			answer := w.do(&mutation.Request{Op: mutation.OpKeyImport, Tenant: "acme", Key: imported(t, key, c.file...)})
 			var want []string
 			for _, cert := range c.want {

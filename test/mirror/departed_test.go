@@ -292,7 +292,7 @@ func TestWaitWarnsIfNoMirrorOfALoginHasConfirmed(t *testing.T) {
 
 	r := w.try("restore --offline", archive, "--data-dir", filepath.Join(w.Dir, "new"), "--cluster-key-file", filepath.Join(w.Nodes[0].Dir, "cluster.key"))
 	require.Zero(t, r.Exit, r.Stderr)
-	assert.Regexp(t, `(?s)^[^\n]*mirrors.*revoke them again.*session revoke -t SLUG --all`, r.Stderr,
-		"an offline restore mentions the mirrors first")
+	assert.Regexp(t, `(?s)^[^\n]*revoke them again.*session revoke -t SLUG --all.*if you have mirrors`, r.Stderr,
+		"an offline restore mentions the revocations first, and then the mirrors")
 	assert.NotContains(t, r.Stderr, "--all --wait-all", "no mirror can connect to the new cluster yet")
 }

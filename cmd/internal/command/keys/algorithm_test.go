@@ -29,6 +29,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -189,6 +190,7 @@ func (o *operator) checkReport(step func() (report string)) {
 // However an algorithm was chosen, and however the keys are replaced, the algorithm stays or its change is
 // reported. If the user follows the warnings, it stays.
 func TestAlgorithmStaysOrItsChangeIsReported(t *testing.T) {
+	long.Test(t)
 	const replaced, stray = "later rotations replace EdDSA with ES256", "the next rotation switches from EdDSA to ES256"
 	choices := []struct {
 		name     string

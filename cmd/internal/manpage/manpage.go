@@ -15,7 +15,7 @@ var date = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // preamble starts every page, so that flags can be searched for and examples can be pasted. Without it,
 // groff 1.23 prints typographic variants of five ASCII characters, and hyphenates words despite cobra's .nh.
-// The last request prevents line breaks after the hyphens within a flag.
+// The .cflags line prevents line breaks after the hyphens within a flag.
 const preamble = `.char - \-
 .char ' \(aq
 .char ` + "`" + ` \(ga

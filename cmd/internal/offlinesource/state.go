@@ -73,7 +73,7 @@ func (s *State) State(_ context.Context, a cluster.StateRequest) (*cluster.State
 		r.Items = append(r.Items, item)
 	}
 
-	// Callers identify an item by its content, so they would take a broken one for another object.
+	// Callers read the name of an item from its JSON, so they would misidentify an invalid document.
 	valid := parallel.Map(r.Items, 256, func(item cluster.StateItem) bool { return json.Valid(item.Document) })
 	if slices.Contains(valid, false) {
 		if err := restorable.Check(s.Image, nil); err != nil { // it names the file

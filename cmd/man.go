@@ -126,5 +126,13 @@ func rolesManual() string {
 	if err := members.HelpRoles(e); err != nil {
 		panic(err) // impossible: writing to a buffer never fails
 	}
-	return ".SH ROLES\n.nf\n" + roffLines(b.String()) + ".fi\n"
+	section := ".SH ROLES\n"
+	for paragraph := range strings.SplitSeq(strings.TrimSpace(b.String()), "\n\n") {
+		if list, isList := strings.CutPrefix(paragraph, "  "); isList { // the page has an indentation of its own
+			section += ".PP\n.nf\n" + roffLines(strings.ReplaceAll(list, "\n  ", "\n")) + "\n.fi\n"
+		} else {
+			section += ".PP\n" + roffLines(paragraph) + "\n"
+		}
+	}
+	return section
 }

@@ -89,6 +89,18 @@ func TestManPagesListSubcommandsAsTheHelpDoes(t *testing.T) {
 	assert.Contains(t, pages["man/cpctl.1"], "\\fBcpctl tenant\\fP\nManage tenants\n")
 }
 
+// man wraps prose to the terminal's width, but only indents the lines between .nf and .fi.
+func TestManPageRolesFit80Columns(t *testing.T) {
+	const indentation = 7
+	lists := regexp.MustCompile(`(?s)\.nf\n(.*?)\.fi\n`).FindAllStringSubmatch(rolesManual(), -1)
+	require.NotEmpty(t, lists, "the lists of each role's actions")
+	for _, list := range lists {
+		for line := range strings.SplitSeq(strings.ReplaceAll(list[1], `\-`, "-"), "\n") {
+			assert.LessOrEqual(t, indentation+len(line), 80, line)
+		}
+	}
+}
+
 // groff 1.23 changes five ASCII characters unless a page defines them. Many distributions turn that off, so
 // rendering a page with the installed groff would prove nothing.
 func TestManPagesKeepASCIICharactersAndWholeFlags(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -176,9 +177,19 @@ func SaidOf(err error) histories.Said {
 		{store.ErrRefused, histories.Unavailable},
 		{store.ErrUnknown, histories.Unknown},
 	} {
-		if errors.Is(err, e.class) {
+		if hasClass(err, e.class) {
 			return e.said
 		}
 	}
 	return ""
+}
+
+// hasClass is like [errors.Is], but also counts the rotation of a full keyset as [store.ErrRefused].
+// The leader reports that limit as invalid input, which is otherwise a bug in a test or a node.
+func hasClass(err, class error) bool {
+	full := store.Field{Path: "keys", Message: "has 65 unrevoked keys; at most 64 are allowed"}
+	if e, ok := errors.AsType[*store.Error](err); ok && class == store.ErrRefused && slices.Equal(e.Fields, []store.Field{full}) {
+		return true
+	}
+	return errors.Is(err, class)
 }

@@ -152,7 +152,7 @@ func (w *Writers) Do(k Writer, req *mutation.Request) (*mutation.Answer, error) 
 
 func accepted(err error, classes []error) bool {
 	for _, class := range classes {
-		if errors.Is(err, class) {
+		if hasClass(err, class) {
 			return true
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -153,4 +155,34 @@ func TestLedgerIgnoresResponsesDuringOutage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A long run can rotate one tenant's keys more often than a keyset allows.
+func TestWritersContinueWhenAKeysetIsFull(t *testing.T) {
+	c := live.Found(t, 1)
+	c.Must(c.Servers(0), "tenant", "create", "acme", "--set", "key_policy.alg=EdDSA")
+	c.Must(c.Servers(0), "key", "rotate", "-t", "acme")
+	w := NewWriters(t, Open(t, c))
+	const room, rotations = 62, 65 // the keyset starts with two keys
+	w.Go(Writer{
+		Name:    "rotator",
+		Client:  rpc.NewClient(rpc.Options{Servers: []string{c.Nodes[0].Server()}}),
+		Accepts: Refusals,
+		Next: func(n int) *mutation.Request {
+			if n == rotations {
+				return nil
+			}
+			return &mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}
+		},
+	})
+	w.Wait()
+	w.Check(t, c)
+
+	acknowledged, _ := w.Acknowledged()
+	assert.Equal(t, room, acknowledged, "acknowledged rotations")
+	assert.Equal(t, rotations-room, w.Refused(), "refused rotations")
+
+	otherError := store.Invalid("keyset/acme", []store.Field{{Path: "keys", Message: "has 2 active keys; exactly one is required"}})
+	assert.Empty(t, SaidOf(otherError), "the outcome of any other invalid keyset")
+	assert.False(t, accepted(otherError, Refusals), "whether writers accept any other invalid keyset")
 }

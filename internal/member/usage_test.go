@@ -3,10 +3,15 @@ package member
 import (
 	"encoding/json"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/activity/usage"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -16,7 +21,32 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/simnet"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
+
+// A named pipe stands in for a slow disk: the member cannot finish loading until the test closes it.
+func TestSavedUsesAreLoadedBeforeRequestsAreAccepted(t *testing.T) {
+	dir := filepath.Join(tempdir.Short(t), "n1")
+	socket, saved := filepath.Join(dir, "cpctl.sock"), filepath.Join(dir, usage.FileName)
+	m, err := Open(t.Context(), Options{Node: node.Config{Dir: dir, Name: "n1", Log: slog.New(slog.DiscardHandler)}})
+	require.NoError(t, err)
+	poll.Until(t, time.Minute, "the state is readable", func() bool { return m.Node.Readable() == nil })
+	require.NoError(t, syscall.Mkfifo(saved, 0o600))
+
+	served := make(chan error, 1)
+	go func() { served <- m.Serve(socket) }()
+	var pipe *os.File
+	poll.Until(t, time.Minute, "the member reads the saved uses", func() bool {
+		pipe, err = os.OpenFile(saved, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails without a reader
+		return err == nil
+	})
+	assert.NoFileExists(t, socket, "the member accepts requests while it loads the saved uses")
+
+	require.NoError(t, pipe.Close())
+	require.NoError(t, <-served)
+	assert.FileExists(t, socket)
+	require.NoError(t, m.Close())
+}
 
 func TestRetiringSecretIsCountedUntilItIsRevoked(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {

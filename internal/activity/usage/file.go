@@ -26,8 +26,13 @@ func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 		return err
 	}
 	defer f.Close()
-	_, err = readLines(f, func(uses []cluster.Use) { t.Merge(img, uses, now) })
-	return err
+
+	transfer := Transfer{To: t}
+	if _, err := readLines(f, func(uses []cluster.Use) { transfer.Add(img, uses, now) }); err != nil {
+		return err
+	}
+	transfer.Finish(img, now)
+	return nil
 }
 
 // readLines passes the uses in a stream of JSON lines to handle, in batches. It skips lines that it

@@ -168,6 +168,37 @@ func TestLoadSkipsDamagedLines(t *testing.T) {
 	}
 }
 
+// Coverage without the uses that follow it in the file would make their clients look unused.
+func TestLoadAddsCoverageOnlyAfterAllUses(t *testing.T) {
+	const clients = batchSize + 1
+	img, dir := imageWith(t, clients), t.TempDir()
+	var saved Table
+	for i := range clients {
+		saved.Report(img, []cluster.Use{use(i, "s2", start)}, start)
+	}
+	path := filepath.Join(dir, FileName)
+	_, err := saved.Save(path)
+	check(t, err)
+	isCoverage := func(u cluster.Use) bool { return u.ClientID == "" }
+
+	// Entries are only appended, so a concurrent reader sees them in this order.
+	var complete Table
+	check(t, complete.Load(path, img, start))
+	assert.Equal(t, clients, slices.IndexFunc(fetch(&complete, new(cluster.UsageCursor)), isCoverage), "position of the coverage")
+
+	// Loading ends at a line that is too long, and the uses after it are lost.
+	content, err := os.ReadFile(path)
+	check(t, err)
+	lines := strings.SplitAfter(string(content), "\n")
+	lines[10] = strings.Repeat("\x00", maxLine+1)
+	check(t, os.WriteFile(path, []byte(strings.Join(lines, "")), 0o600))
+	var partial Table
+	assert.ErrorIs(t, partial.Load(path, img, start), bufio.ErrTooLong)
+	uses := fetch(&partial, new(cluster.UsageCursor))
+	assert.Len(t, uses, 9)
+	assert.False(t, slices.ContainsFunc(uses, isCoverage), "a partly loaded table has coverage")
+}
+
 // listen receives reports for a table in dir.
 func listen(t testing.TB, dir string, table *Table, img *store.Image) {
 	t.Cleanup(Listen(Socket{Dir: dir, Group: os.Getgid(), Network: network.For(dir), Log: slog.New(slog.DiscardHandler),

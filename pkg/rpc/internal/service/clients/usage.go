@@ -113,16 +113,17 @@ func (s *Service) fetchUsage(ctx context.Context, cursors map[string]cluster.Usa
 	defer cancel()
 	members := s.Node.Members()
 	reached, _ := local.AskEach(members, func(m cluster.Member) (cluster.UsageCursor, error) {
-		cursor := cursors[m.ID]
+		cursor, transfer := cursors[m.ID], usage.Transfer{To: &s.uses}
 		for more := m.ID != s.Node.ID(); more; {
 			page, err := local.Ask(ctx, s, m, PeerUsage, cursor)
 			if err != nil {
 				s.Log.Debug("cannot fetch the last reported uses of clients", "node", m.Name, "error", err)
 				return cursor, err
 			}
-			s.uses.Merge(s.Node.Image(), page.Uses, s.Now())
+			transfer.Add(s.Node.Image(), page.Uses, s.Now())
 			cursor, more = page.Cursor, page.More
 		}
+		transfer.Finish(s.Node.Image(), s.Now())
 		return cursor, nil
 	})
 

@@ -24,8 +24,12 @@ func TestUsageReachesEveryMemberAndSurvivesRestarts(t *testing.T) {
 	w.run("client create batch -t acme --grant-type client_credentials")
 	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
 	usedAt := func(n *live.Node) bool {
-		list := live.Decode[struct{ Items []secretUse }](t, w.Must(n.Server(), "client", "secret", "list", "batch", "-t", "acme", "--stale", "-o", "json"))
-		return list.Items[0].Use != nil && list.Items[0].LastReport != nil
+		list := live.Decode[struct {
+			Items []struct {
+				Use *time.Time `json:"last_reported_use"`
+			}
+		}](t, w.Must(n.Server(), "client", "secret", "list", "batch", "-t", "acme", "--stale", "-o", "json"))
+		return list.Items[0].Use != nil
 	}
 	if usedAt(first) {
 		t.Fatal("the secret has a use before any report")

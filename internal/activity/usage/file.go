@@ -28,10 +28,10 @@ func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 	defer f.Close()
 
 	transfer := Transfer{To: t}
-	if _, err := readLines(f, func(uses []cluster.Use) { transfer.Add(img, uses, now) }); err != nil {
+	if _, err := readLines(f, func(uses []cluster.Use) { transfer.add(img, uses, now) }); err != nil {
 		return err
 	}
-	transfer.Finish(img, now)
+	transfer.finish(img, now)
 	return nil
 }
 

@@ -86,29 +86,6 @@ func (t *Table) merge(img *store.Image, uses []cluster.Use, now store.Time) {
 	}
 }
 
-// Transfer merges a table that arrives in several parts. It holds back the coverage until the last
-// part has arrived, because a client whose use is still missing would otherwise look unused.
-type Transfer struct {
-	To       *Table
-	coverage []cluster.Use
-}
-
-// Add merges the uses of clients in one part.
-func (t *Transfer) Add(img *store.Image, part []cluster.Use, now store.Time) {
-	var uses []cluster.Use
-	for _, u := range part {
-		if u.ClientID == "" {
-			t.coverage = append(t.coverage, u)
-		} else {
-			uses = append(uses, u)
-		}
-	}
-	t.To.Merge(img, uses, now)
-}
-
-// Finish merges the coverage. It must not be called if a part is missing.
-func (t *Transfer) Finish(img *store.Image, now store.Time) { t.To.Merge(img, t.coverage, now) }
-
 // put merges a valid use into the table. t.mu must be held.
 func (t *Table) put(u cluster.Use, seq uint64) {
 	if t.index == nil {

@@ -168,6 +168,26 @@ func TestLoadSkipsDamagedLines(t *testing.T) {
 	}
 }
 
+func isCoverage(u cluster.Use) bool { return u.ClientID == "" }
+
+func TestTransferAddsCoverageWithTheLastPage(t *testing.T) {
+	const clients = pageSize + 1
+	img := imageWith(t, clients)
+	var from, to Table
+	for i := range clients {
+		from.Report(img, []cluster.Use{use(i, "s2", start)}, start)
+	}
+
+	transfer := Transfer{To: &to}
+	first := from.Page(transfer.Cursor, nil)
+	assert.True(t, slices.ContainsFunc(first.Uses, isCoverage), "the first page has no coverage")
+	transfer.AddPage(img, first, start)
+	assert.False(t, slices.ContainsFunc(to.uses(), isCoverage), "the coverage is visible before the last page")
+
+	transfer.AddPage(img, from.Page(transfer.Cursor, nil), start)
+	assert.ElementsMatch(t, from.uses(), to.uses())
+}
+
 // Coverage without the uses that follow it in the file would make their clients look unused.
 func TestLoadAddsCoverageOnlyAfterAllUses(t *testing.T) {
 	const clients = batchSize + 1
@@ -179,7 +199,6 @@ func TestLoadAddsCoverageOnlyAfterAllUses(t *testing.T) {
 	path := filepath.Join(dir, FileName)
 	_, err := saved.Save(path)
 	check(t, err)
-	isCoverage := func(u cluster.Use) bool { return u.ClientID == "" }
 
 	// Entries are only appended, so a concurrent reader sees them in this order.
 	var complete Table

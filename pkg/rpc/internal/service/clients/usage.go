@@ -69,11 +69,11 @@ func (s *Service) KeepUsage(path string, write func(*usage.Table) (int, error)) 
 	go func() {
 		defer close(done)
 		defer save()
-		var cursors map[string]cluster.UsageCursor
+		var transfers map[string]usage.Transfer
 		pruned, skipSaves := time.Now(), 0
 
 		for delay := firstUsageDelay; loop.Sleep(ctx, delay); {
-			firstRound := cursors == nil
+			firstRound := transfers == nil
 			current := !firstRound || s.catchUpForUsage(ctx)
 			load()
 			if !current || !loaded {
@@ -81,7 +81,7 @@ func (s *Service) KeepUsage(path string, write func(*usage.Table) (int, error)) 
 			}
 
 			delay = usage.Interval
-			cursors = s.fetchUsage(ctx, cursors)
+			transfers = s.fetchUsage(ctx, transfers)
 			s.retiringInUse.Store(int64(usage.CountStillUsed(&s.uses, s.Node.Image(), s.Now())))
 			if time.Since(pruned) >= usagePruneInterval {
 				s.uses.Prune(s.Node.Image(), s.Now())
@@ -106,28 +106,28 @@ func (s *Service) catchUpForUsage(ctx context.Context) bool {
 	return err == nil && s.Node.WaitApplied(ctx, index) == nil
 }
 
-// fetchUsage merges the other members' uses after the given cursors, which are keyed by node ID, and
-// returns the new cursors. It skips members that are unreachable or run an earlier version.
-func (s *Service) fetchUsage(ctx context.Context, cursors map[string]cluster.UsageCursor) map[string]cluster.UsageCursor {
+// fetchUsage continues the transfers of the other members' uses, which are keyed by node ID, and
+// returns their new state. It skips members that are unreachable or run an earlier version.
+func (s *Service) fetchUsage(ctx context.Context, transfers map[string]usage.Transfer) map[string]usage.Transfer {
 	ctx, cancel := context.WithTimeout(ctx, usage.Interval/2)
 	defer cancel()
 	members := s.Node.Members()
-	reached, _ := local.AskEach(members, func(m cluster.Member) (cluster.UsageCursor, error) {
-		cursor, transfer := cursors[m.ID], usage.Transfer{To: &s.uses}
+	reached, _ := local.AskEach(members, func(m cluster.Member) (usage.Transfer, error) {
+		transfer := transfers[m.ID]
+		transfer.To = &s.uses
 		for more := m.ID != s.Node.ID(); more; {
-			page, err := local.Ask(ctx, s, m, PeerUsage, cursor)
+			page, err := local.Ask(ctx, s, m, PeerUsage, transfer.Cursor)
 			if err != nil {
 				s.Log.Debug("cannot fetch the last reported uses of clients", "node", m.Name, "error", err)
-				return cursor, err
+				return transfer, err
 			}
-			transfer.Add(s.Node.Image(), page.Uses, s.Now())
-			cursor, more = page.Cursor, page.More
+			transfer.AddPage(s.Node.Image(), page, s.Now())
+			more = page.More
 		}
-		transfer.Finish(s.Node.Image(), s.Now())
-		return cursor, nil
+		return transfer, nil
 	})
 
-	next := map[string]cluster.UsageCursor{}
+	next := map[string]usage.Transfer{}
 	for i, m := range members {
 		next[m.ID] = reached[i]
 	}

@@ -133,6 +133,9 @@ type document struct {
 	needsSecret bool
 	secretNote  string // note shown in the diff when a secret becomes active
 
+	// awaitsSecret is set in a dry run if the client has no secret, and the real apply will supply one.
+	awaitsSecret bool
+
 	// revokesToken is set if the change revokes the client's registration access token.
 	revokesToken bool
 }
@@ -164,10 +167,7 @@ func (p *planner) buildDocument(ref store.Ref, doc *store.Doc, patch *store.Patc
 		if err != nil {
 			return nil, err
 		}
-
-		for _, warning := range patch.Warnings() {
-			p.plan.Warnings = append(p.plan.Warnings, ref.String()+": "+warning)
-		}
+		p.addWarnings(ref, patch)
 
 		d := &document{value: c, uid: &c.UID, applied: &c.Applied, meta: &c.Meta}
 		err = p.planSecret(ref, c, d, w)
@@ -189,7 +189,15 @@ func (p *planner) buildDocument(ref store.Ref, doc *store.Doc, patch *store.Patc
 	if err != nil {
 		return nil, err
 	}
+	p.addWarnings(ref, patch)
 	return &document{value: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
+}
+
+// addWarnings adds the warnings of a patch that has been applied to the object ref.
+func (p *planner) addWarnings(ref store.Ref, patch *store.Patch) {
+	for _, warning := range patch.Warnings() {
+		p.plan.Warnings = append(p.plan.Warnings, ref.String()+": "+warning)
+	}
 }
 
 // add adds the document next to the plan if it differs from the current document, doc. The
@@ -208,6 +216,9 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 		case sameValues && sameOwnership, sameValues && ref.Kind == kinds.Tenant && p.KeepTenants:
 			p.plan.Unchanged++
 			return nil
+		case sameValues && next.awaitsSecret:
+			// The secret makes the real apply an update, and both plans need the same fingerprint.
+			o.Action, next.secretNote = Update, newSecretNote
 		case sameValues:
 			o.Action = Adopt
 		default:

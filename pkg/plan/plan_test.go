@@ -387,3 +387,23 @@ func TestErrorListCountsEscapedBytes(t *testing.T) {
 	assert.GreaterOrEqual(t, len(sent), maxFieldErrorBytes/2, "bytes of the error")
 	assert.LessOrEqual(t, len(sent), maxFieldErrorBytes+100, "bytes of the error")
 }
+
+// An undo restores a deleted client without its owner and its secrets.
+func TestPreviewOfAnAdoptionMatchesTheApplyThatAddsASecret(t *testing.T) {
+	const batch = `client/acme/batch {"grant_types":["client_credentials"]}`
+	w := newWorld(t)
+	w.apply(mine, acme)
+	w.apply(Options{}, batch, web)
+
+	manifests := wanted(t, batch, web)
+	manifests[0].SecretFollows, manifests[1].SecretFollows = true, true
+	preview, err := New(w.img, manifests, mine, w.source)
+	require.NoError(t, err)
+	assert.Equal(t, "~client/acme/batch(client_secret) =client/acme/web", summary(preview))
+
+	manifests = wanted(t, batch, web)
+	manifests[0].Secret = new("generated")
+	applied, err := New(w.img, manifests, mine, w.source)
+	require.NoError(t, err)
+	assert.Equal(t, preview.Fingerprint(), applied.Fingerprint())
+}

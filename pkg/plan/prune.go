@@ -128,7 +128,7 @@ func appliedBy(d *store.Doc, owner string) bool {
 }
 
 // pruneTenantObjects deletes the owner's clients and scopes in a tenant that are no longer in the
-// manifests. System scopes cannot be deleted, so their applied fields are reset to the defaults.
+// manifests. System scopes cannot be deleted, so their applied fields are reset.
 func (p *planner) pruneTenantObjects(slug string) error {
 	for d := range p.img.Scan("tenants/" + slug + "/") {
 		ref, err := store.ParsePath(d.Path)
@@ -154,7 +154,7 @@ func (p *planner) pruneTenantObjects(slug string) error {
 	return nil
 }
 
-// release resets a document's applied fields to their defaults and removes its owner.
+// release resets a document's applied fields, as an empty manifest would, and removes its owner.
 func (p *planner) release(ref store.Ref, doc *store.Doc, applied *store.Applied) error {
 	patch, _, err := store.ManifestPatch(doc.Bytes, []byte("{}"), applied.Fields)
 	if err != nil {

@@ -7,6 +7,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// newSecretNote is a diff's note on a secret that the client does not have yet.
+const newSecretNote = "new secret"
+
 // planSecret gives the client the secret from its manifest, unless that secret is already active.
 func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wanted) error {
 	if !c.UsesSecret() {
@@ -40,6 +43,7 @@ func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wan
 		}
 	}
 	d.needsSecret = len(c.Secrets) == 0
+	d.awaitsSecret = d.needsSecret && w.SecretFollows
 	return nil
 }
 
@@ -67,7 +71,7 @@ func (p *planner) activate(ref store.Ref, c *store.Client, d *document, matches 
 	if err != nil {
 		return err
 	}
-	d.secretNote = "new secret"
+	d.secretNote = newSecretNote
 	return p.revoked.AddSecret(c, secret, now, store.DefaultOverlap)
 }
 

@@ -143,5 +143,6 @@ func (p *Patch) deriveDefaults(c *Client, reset, inherited derivedSet, countErro
 }
 
 // Warnings describes the defaults that [Patch.Client] derived again, and those that it kept although
-// a new client would get other values.
+// a new client would get other values. After [Patch.Scope], it names the standard claims that a
+// reset did not restore.
 func (p *Patch) Warnings() []string { return p.warnings }

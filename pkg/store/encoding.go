@@ -101,17 +101,21 @@ func isTrue(n *jsontree.Node) bool { return hasKind(n, jsontree.Bool) && n.Text 
 // expectKind reports whether n has the given JSON kind, and records an error if it does not.
 func (f *decoder) expectKind(n *jsontree.Node, kind byte) bool {
 	if n.Kind != kind {
-		quotes := ""
-		if kind == jsontree.String && isNumberOrBool(n) {
-			quotes = "; put it in quotes"
-		}
-		f.errorf("must be %s%s", kindNames[kind], quotes)
+		f.errorf("%s", wrongKind(n, kind))
 		return false
 	}
 	if f.given != nil && kind != jsontree.Object {
 		f.given[f.path.String()] = true
 	}
 	return true
+}
+
+// wrongKind returns the message for a value n that is not of the wanted JSON kind.
+func wrongKind(n *jsontree.Node, want byte) string {
+	if want == jsontree.String && isNumberOrBool(n) {
+		return "must be a string; put it in quotes"
+	}
+	return "must be " + kindNames[want]
 }
 
 // decode decodes n into dst.

@@ -26,7 +26,8 @@ var identityMembers = []string{
 // exist. The parameter before lists the fields that the previous manifest set.
 //
 // Fields in the manifest get the manifest's values. Fields that the previous manifest set and this
-// one omits are reset to their defaults. All other fields are left unchanged.
+// one omits are reset to their defaults, except that a built-in scope keeps the standard claims that
+// it has. All other fields are left unchanged.
 func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, named []string, err error) {
 	p := ReadPatch(manifest)
 	if err := p.asError("document"); err != nil {
@@ -50,6 +51,7 @@ func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, nam
 	for _, field := range before {
 		if _, found := slices.BinarySearch(named, field); !found {
 			resetField(p.root, field)
+			p.dropped = append(p.dropped, field)
 		}
 	}
 

@@ -84,3 +84,8 @@ func TestDocAppliedReturnsTheOwner(t *testing.T) {
 		}
 	}
 }
+
+func TestNumericNameInAPatchGetsTheAdviceToQuoteIt(t *testing.T) {
+	_, err := CompleteScope(nil, "acme", "4711", []byte(`{"name": 4711}`))
+	wantFieldError(t, "a number", err, "name: must be a string; put it in quotes")
+}

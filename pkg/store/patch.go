@@ -40,6 +40,9 @@ type Patch struct {
 
 	// isManifest is set by [ManifestPatch]. A manifest replaces a workload instead of merging with it.
 	isManifest bool
+
+	// dropped lists the fields that the patch resets because the manifest no longer sets them.
+	dropped []string
 }
 
 // ReadPatch parses a merge patch. Parse errors are returned by the method that applies the patch.
@@ -223,7 +226,7 @@ func (p *Patch) Scope(current *Scope, tenant, name string) (*Scope, error) {
 		p.add("system", "is set by the server and cannot be changed from %t", s.System)
 	}
 	p.remove("system")
-	p.merge(s, defaultScope(tenant, name), s.UID, []fixedMember{
+	p.merge(s, p.scopeDefaults(s), s.UID, []fixedMember{
 		{"format_version", FormatVersion},
 		{"kind", kinds.Scope},
 		{"tenant", tenant},
@@ -236,6 +239,42 @@ func (p *Patch) Scope(current *Scope, tenant, name string) (*Scope, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// scopeDefaults returns the values to which the patch resets the fields of s.
+//
+// An explicit null empties a field, even in a built-in scope. A field that a manifest has dropped
+// returns to its built-in value instead. The exception is a standard claim that s lacks, because
+// losing a file must not release personal data.
+func (p *Patch) scopeDefaults(s *Scope) *Scope {
+	defaults := defaultScope(s.Tenant, s.Name)
+	if !s.System {
+		return defaults
+	}
+	all := SystemScopes(s.Tenant)
+	i := slices.IndexFunc(all, func(builtin *Scope) bool { return builtin.Name == s.Name })
+	if i < 0 {
+		return defaults
+	}
+
+	if contains(p.dropped, "display_name") {
+		defaults.DisplayName = all[i].DisplayName
+	}
+	if !contains(p.dropped, "claims") {
+		return defaults
+	}
+	var withheld []string
+	for _, claim := range all[i].Claims {
+		if contains(s.Claims, claim) {
+			defaults.Claims = append(defaults.Claims, claim)
+		} else {
+			withheld = append(withheld, claim)
+		}
+	}
+	if len(withheld) > 0 {
+		p.warnings = append(p.warnings, "these standard claims stay withheld until you add them to claims: "+strings.Join(withheld, ", "))
+	}
+	return defaults
 }
 
 // documentName returns the name of a document for an error message, or only its kind if
@@ -300,7 +339,7 @@ func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 		switch {
 		case v == nil || v.Kind == jsontree.Null:
 		case v.Kind != jsontree.String:
-			p.add(x.name, "must be %s", kindNames[jsontree.String])
+			p.add(x.name, "%s", wrongKind(v, jsontree.String))
 		case v.Text != x.value:
 			p.add(x.name, "must be %s or omitted, not %s", quote(x.value), quote(v.Text))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -93,7 +94,7 @@ func looksExported(path string, text []byte, ref store.Ref) bool {
 	if doc.Secret != nil {
 		formatted, err = withSecret(doc.JSON, doc.Secret)
 	}
-	return err == nil && bytes.Equal(formatted, text) && minimal.LooksExported(ref.Kind, fields)
+	return err == nil && IsSameText(text, formatted) && minimal.LooksExported(ref.Kind, fields)
 }
 
 // isInherited reports whether a file is unchanged since inheritFiles recorded it.
@@ -131,7 +132,11 @@ func (t *Tree) recordFile(path string, text []byte, members []output.Member) {
 	}
 }
 
-func sum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
+// sum returns the checksum of content with LF line endings, because Git may convert them in a checkout.
+func sum(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text.Lines(content))) }
+
+// IsSameText reports whether an existing file has the generated content, apart from its line endings.
+func IsSameText(existing, generated []byte) bool { return bytes.Equal(text.Lines(existing), generated) }
 
 // changedAtSource returns the fields that have changed at the source since the file was generated,
 // and whose new values the existing file does not have. It ignores the file's secret reference.
@@ -187,7 +192,7 @@ func (t *Tree) SaveRecord() error {
 
 	path := t.record(t.By)
 	old, err := cli.ReadExisting(path, maxRecord)
-	if string(old) == b.String() && (err == nil || b.Len() == 0) {
+	if IsSameText(old, []byte(b.String())) && (err == nil || b.Len() == 0) {
 		return nil
 	}
 	return replaceFile(path, []byte(b.String()))

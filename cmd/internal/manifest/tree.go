@@ -148,7 +148,7 @@ func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte
 	if err != nil {
 		return nil, cli.Usagef("%s", cli.FileReason(path, err))
 	}
-	if bytes.Equal(old, text) {
+	if IsSameText(old, text) {
 		t.recordFile(path, text, members)
 		return nil, nil
 	}
@@ -163,7 +163,7 @@ func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte
 			if err != nil {
 				return nil, err
 			}
-			if bytes.Equal(old, text) {
+			if IsSameText(old, text) {
 				t.recordFile(path, text, members)
 				return nil, nil
 			}

@@ -3,7 +3,6 @@
 package apply_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -11,53 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
-	"github.com/cpctl/cpctl/pkg/plan"
-	"github.com/cpctl/cpctl/pkg/rpc"
 )
-
-// overtaken is a client of a real node. It calls another job just before it sends a change.
-type overtaken struct {
-	*rpc.Client
-	otherJob func()
-}
-
-func (c overtaken) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
-	if !args.DryRun && c.otherJob != nil {
-		c.otherJob()
-	}
-	return c.Client.Apply(ctx, wanted, args)
-}
-
-// jobs runs command lines in an empty directory, against a new node with the tenants acme and globex.
-type jobs struct {
-	t *testing.T
-	*clitest.World
-}
-
-func newJobs(t *testing.T) jobs {
-	_, dataDir := embeddedtest.Start(t)
-	t.Chdir(t.TempDir())
-	j := jobs{t, clitest.NewWorld().At(t)}
-	j.Env["CPCTL_DATA_DIR"] = dataDir
-	j.must("tenant create acme globex")
-	return j
-}
-
-func (j jobs) run(line string, otherJob func()) clitest.Result {
-	dial := func(o rpc.Options) cli.Cluster { return overtaken{rpc.NewClient(o), otherJob} }
-	return j.With(func(e *cli.Env) { e.Dial = dial }, strings.Fields(line)...)
-}
-
-func (j jobs) must(line string) {
-	j.t.Helper()
-	r := j.run(line, nil)
-	require.Zero(j.t, r.Code, "%s: %s", line, r.Err)
-}
 
 // writeManifests writes a file with a confidential client for each TENANT/ID.
 func (j jobs) writeManifests(path string, clients ...string) {

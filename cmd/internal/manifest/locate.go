@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -75,14 +76,14 @@ func LocateAll(refusals []Refusal) error {
 			code = typed.Code
 		}
 
-		fields := typed.Fields
-		if len(fields) == 0 {
-			fields = []store.Field{{Message: typed.Message}}
+		rejected := typed.Fields
+		if len(rejected) == 0 {
+			rejected = []store.Field{{Message: typed.Message}}
 		}
-		for _, f := range fields {
+		for _, f := range rejected {
 			fault := cli.Fault{Path: f.Path, Message: f.Message}
 			if r.Document != nil {
-				fault = r.Document.fault(f)
+				fault = r.Document.fault(fields.Clarify(r.Document.Ref.Kind, f))
 			}
 			fault.Object = r.Object
 			faults = append(faults, fault)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -98,6 +99,9 @@ func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 	default:
 		return w, invalid("kind", "%q is not a valid kind; must be tenant, client or scope", w.Kind)
 	}
+	if err := d.CheckName(w.Kind); err != nil {
+		return w, err
+	}
 	if w.Tenant == "" && w.Kind != kinds.Tenant {
 		slug, err := tenant()
 		if err != nil {
@@ -106,13 +110,41 @@ func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 		w.Tenant = slug
 	}
 	if w.Tenant == "" || (w.Name == "" && w.Kind != kinds.Tenant) {
-		return w, invalid(map[string]string{kinds.Tenant: "slug", kinds.Client: "client_id", kinds.Scope: "name"}[w.Kind], "is missing")
+		return w, invalid(nameMembers[w.Kind], "is missing")
 	}
 
 	// 2. Add the desired state.
 	var err error
 	w.Manifest, err = d.Manifest(w.Kind)
 	return w, err
+}
+
+// nameMembers has the field that names an object, by kind.
+var nameMembers = map[string]string{kinds.Tenant: "slug", kinds.Client: "client_id", kinds.Scope: "name"}
+
+// CheckName returns an error if the document's name or tenant is not a string, which [Document.Ref] treats as
+// missing. A number is not converted, because YAML may have changed its digits, as in 007 or 1e3.
+func (d *Document) CheckName(kind string) error {
+	members := []string{nameMembers[kind]}
+	if kind != kinds.Tenant {
+		members = append(members, "tenant")
+	}
+
+	var wrong []store.Field
+	for _, member := range members {
+		value, given := output.Lookup(d.members, member)
+		switch {
+		case !given, value[0] == '"', string(value) == "null":
+		case value[0] == '[', value[0] == '{':
+			wrong = append(wrong, store.Field{Path: member, Message: "must be a string"})
+		default:
+			wrong = append(wrong, store.Field{Path: member, Message: "must be a string; put it in quotes"})
+		}
+	}
+	if wrong == nil {
+		return nil
+	}
+	return store.Invalid(d.Where(), wrong)
 }
 
 // LocateObjects adds file positions to an error about several objects.

@@ -9,7 +9,6 @@ package fields
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -113,8 +112,9 @@ func Lookup(kind, path string) (Field, bool) {
 	return Field{}, false
 }
 
-// SuggestNames adds a "did you mean" suggestion to each unknown-field error in err that lacks one.
-// kind is the kind of the rejected object. Other errors are returned unchanged.
+// SuggestNames applies [Clarify] to the field errors in err, and adds a "did you mean" suggestion to
+// each unknown-field error that still lacks one. kind is the kind of the rejected object. Other
+// errors are returned unchanged.
 func SuggestNames(kind string, err error) error {
 	var typed *store.Error
 	if !errors.As(err, &typed) || typed != err {
@@ -123,13 +123,11 @@ func SuggestNames(kind string, err error) error {
 
 	fieldErrors := slices.Clone(typed.Fields)
 	for i, f := range fieldErrors {
-		if !errtext.NeedsFieldSuggestion(f.Message) {
-			continue
+		f = Clarify(kind, f)
+		if errtext.NeedsFieldSuggestion(f.Message) {
+			f = withSuggestion(f, Suggest(kind, f.Path))
 		}
-		// Do not suggest the same name: the field may be valid here but unknown to an older server.
-		if near := Suggest(kind, f.Path); near != "" && near != f.Path {
-			fieldErrors[i].Message = fmt.Sprintf("%s (%s %q?)", errtext.UnknownField, errtext.DidYouMean, near)
-		}
+		fieldErrors[i] = f
 	}
 
 	result := *typed

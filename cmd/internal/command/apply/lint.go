@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -215,7 +216,9 @@ func (m *manifests) invalidFields() map[store.Ref][]store.Field {
 	invalid := map[store.Ref][]store.Field{}
 	add := func(ref store.Ref, err error) {
 		if refusal, ok := errors.AsType[*store.Error](err); ok {
-			invalid[ref] = append(invalid[ref], refusal.Fields...)
+			for _, f := range refusal.Fields {
+				invalid[ref] = append(invalid[ref], fields.Clarify(ref.Kind, f))
+			}
 		}
 	}
 

@@ -159,6 +159,9 @@ func (n *noun) objectRef(e *cli.Env, arg string, src *manifest.Document, creates
 
 	var doc store.Ref
 	if src != nil {
+		if err := src.CheckName(n.kind); err != nil {
+			return doc, src.Locate(err)
+		}
 		doc = output.RefOf(withKind(src.JSON, n.kind))
 	}
 	if doc.Tenant == "" || (n.inTenant() && e.Flags.TenantGiven) {

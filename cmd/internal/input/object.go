@@ -20,6 +20,9 @@ type Object struct {
 	Name     string
 	Document *manifest.Document // nil without -f
 	Request  *mutation.Request
+
+	// SuspectSettings has the doubtful secrets in the settings of Request.
+	SuspectSettings manifest.SuspectSettings
 }
 
 // String returns the name of the object, or the position of a document without a name.

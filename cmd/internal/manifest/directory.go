@@ -17,6 +17,8 @@ func isDirectory(path string) bool {
 	return err == nil && st.IsDir() // other errors are reported when the file is read
 }
 
+func isHidden(path string) bool { return strings.HasPrefix(filepath.Base(path), ".") }
+
 // folder finds the manifests in a directory tree. It follows symbolic links, even out of the tree,
 // because Kubernetes volumes consist of links and tenants may share a directory. Each file is
 // listed once, however many links point to it. An unreadable directory is an error: if it were
@@ -24,6 +26,7 @@ func isDirectory(path string) bool {
 type folder struct {
 	files  []string        // sorted
 	others []string        // files and hidden directories skipped because of their names, sorted
+	empty  []string        // directories without entries, such as submodules that were not checked out
 	seen   map[string]bool // visited directories and files, by resolved path
 }
 
@@ -43,11 +46,13 @@ func (f *folder) read(dir string) error {
 		return cli.Usagef("%s", cli.FileReason(dir, err))
 	}
 
+	if len(entries) == 0 {
+		f.empty = append(f.empty, dir)
+	}
 	for _, entry := range entries {
 		path, mode := filepath.Join(dir, entry.Name()), entry.Type()
-		isHidden := strings.HasPrefix(entry.Name(), ".")
 		target := filepath.Join(real, entry.Name())
-		if mode&os.ModeSymlink != 0 && !isHidden {
+		if mode&os.ModeSymlink != 0 && !isHidden(path) {
 			st, err := os.Stat(path)
 			if err == nil {
 				target, err = filepath.EvalSymlinks(path)
@@ -60,7 +65,7 @@ func (f *folder) read(dir string) error {
 
 		isManifest := cli.IsManifestName(path)
 		switch {
-		case isHidden:
+		case isHidden(path):
 			f.others = append(f.others, path)
 		case mode.IsDir():
 			if err := f.read(path); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -58,8 +59,9 @@ func (s *source) allLines() []string {
 }
 
 // Read reads the files given with -f, in order. It detects JSON and YAML by content, not by
-// extension. A directory is read recursively in path order, and "-" means stdin. The error covers
-// the problems in all files. Read prints a note about skipped files that look like manifests.
+// extension. A directory is read recursively in path order, without its JSON Schemas, and "-" means
+// stdin. The error covers the problems in all files. Read prints a note about skipped files that
+// look like manifests.
 func Read(e *cli.Env, paths []string, limits Limits) ([]*Document, error) {
 	docs, err := ReadWith(e, paths, nil, limits)
 	if err != nil {
@@ -123,6 +125,9 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 
 			// 2. Parse its documents.
 			docs, wrong := file.split()
+			if file.found && len(wrong) == 0 && len(docs) == 1 && isSchema(docs[0].JSON) {
+				continue
+			}
 			if len(all)+len(docs) > limits.Documents {
 				return nil, cli.Usagef("the files passed to -f contain more than %d documents", limits.Documents).
 					WithHint("pass fewer files at a time")
@@ -141,6 +146,22 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 	}
 
 	return slices.DeleteFunc(all, func(d *Document) bool { return d.broken }), faultsError(cli.CodeUsage, faults)
+}
+
+// schemaDialect matches the URIs with which a JSON Schema names its version.
+var schemaDialect = lazy.Regexp(`^https?://json-schema\.org/`)
+
+// isSchema reports whether doc is a JSON Schema, such as the output of "cpctl schema". A document with a kind
+// is not, because skipping a manifest would prune its object.
+func isSchema(doc []byte) bool {
+	if !bytes.Contains(doc, []byte(`"$schema"`)) {
+		return false
+	}
+	members, _ := output.Members(doc) // only an object can be a schema
+	_, hasKind := output.Lookup(members, "kind")
+	value, _ := output.Lookup(members, "$schema")
+	dialect, _ := output.Text(value)
+	return !hasKind && schemaDialect().MatchString(dialect)
 }
 
 // noDocumentsError returns the error for a file or directory without documents.
@@ -211,16 +232,25 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 	return docs, unclear
 }
 
-// Blank returns the manifests in the directories of -f that contain only white space. [Read] accepts those.
+// Blank describes the places in the directories of -f where manifests may be missing, although [Read] accepts
+// them: files with only white space, empty directories, and links to directories that were checked out as text.
 func Blank(e *cli.Env, paths []string) (blank []string) {
-	for _, path := range paths {
-		files, _, _ := sources(path) // Read has already reported any error
-		for _, file := range files {
-			if !file.found { // it cannot be blank, and may be a pipe
-				continue
+	for _, dir := range paths {
+		f := &folder{seen: map[string]bool{}}
+		if dir == "-" || !isDirectory(dir) || f.read(dir) != nil { // Read has already reported any error
+			continue
+		}
+		for _, path := range f.files {
+			if b, err := e.ReadText(path, maxDocument); err == nil && len(bytes.TrimSpace(b)) == 0 {
+				blank = append(blank, path)
 			}
-			if b, err := e.ReadText(file.name, maxDocument); err == nil && len(bytes.TrimSpace(b)) == 0 {
-				blank = append(blank, file.name)
+		}
+		for _, path := range f.empty {
+			blank = append(blank, path+string(filepath.Separator))
+		}
+		for _, path := range f.others {
+			if target := linkTarget(path); target != nil && target.IsDir() && !isHidden(path) {
+				blank = append(blank, path+" (a link that was checked out as text)")
 			}
 		}
 	}

@@ -164,6 +164,9 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 		path = "./-"
 	}
 	b, err := e.ReadText(path, MaxSecretFile)
+	if err != nil && isLocked(path) {
+		return decodedGitCryptHeader, nil // a preview goes on with a warning, and a change is refused
+	}
 	if err != nil {
 		return "", err
 	}
@@ -191,7 +194,7 @@ const minStrongSecret = 16
 // NoteShort warns about a guessable secret. Such secrets are accepted because an application may
 // already use them.
 func NoteShort(e *cli.Env, client, secret string) {
-	if len(secret) < minStrongSecret && !MayBeUnresolved(secret) { // a reference has its own warning
+	if len(secret) < minStrongSecret && Suspect(secret, "") == nil { // a suspect secret has its own warning
 		cli.Warn(e, cli.UnlessQuiet, "%s: a secret of %d bytes is easy to guess; rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", client, len(secret))
 	}
 }

@@ -18,6 +18,9 @@ import (
 // and encrypted by the cluster.
 const secretFileMember = "secret_file"
 
+// sealedMember is the key in {"sealed": SECRET}, which asks the leader to encrypt a setting.
+const sealedMember = "sealed"
+
 // replaceSecretFiles replaces every {"secret_file": PATH} in a JSON value.
 func replaceSecretFiles(value json.RawMessage, replacement func(path string) (json.RawMessage, error)) (json.RawMessage, error) {
 	return replaceToDepth(value, jsontree.MaxDepth, replacement)
@@ -118,7 +121,7 @@ func ReadSettingSecret(e *cli.Env, value json.RawMessage) (json.RawMessage, erro
 
 // sealed wraps a secret in the form that asks the leader to encrypt it.
 func sealed(secret string) json.RawMessage {
-	return output.Object([]output.Member{output.TextMember("sealed", secret)})
+	return output.Object([]output.Member{output.TextMember(sealedMember, secret)})
 }
 
 // readSettingSecret reads a secret, which may have several lines, and removes the final newline.
@@ -128,7 +131,7 @@ func readSettingSecret(e *cli.Env, path string) (string, error) {
 	}
 	b, err := e.ReadText(path, store.MaxSettingSecret)
 	if err != nil {
-		return "", err
+		return "", ExplainUnreadable(path, err)
 	}
 	secret := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	if secret == "" {

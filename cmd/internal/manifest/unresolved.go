@@ -14,10 +14,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A pipeline that fails to resolve a reference, such as $(NAME), passes it on as text. As a client's secret,
-// that text would give tokens to anyone who can read the pipeline. Commands therefore refuse to make it the
-// active secret. Otherwise they only warn, because previews often run without secrets, and because a secret that
-// is already stored must not block other changes.
+// A pipeline that fails to resolve a reference, such as $(NAME), passes it on as text, and an incomplete checkout
+// leaves other content in a secret's file. As a client's secret, that text would give tokens to anyone who can read
+// the pipeline or the repository. Commands therefore refuse to make it the active secret. Otherwise they only warn,
+// because previews often run without secrets, and because a secret that is already stored must not block other
+// changes.
 
 var (
 	// referenceForm matches the references of Azure Pipelines, shells, GitHub Actions, 1Password and SOPS.
@@ -33,61 +34,147 @@ var (
 		`(?:vault:|ref\+\w+://|arn:aws:).+`, `@Microsoft\.KeyVault\(.+\)`, // secret stores
 		`null`, `None`, `undefined`, `\*+`, `\[(?:MASKED|REDACTED)\]`, // missing and masked values
 	}, "|") + `)["']?$`)
+
+	// conflictForm matches text with all three markers of a merge conflict.
+	conflictForm = lazy.Regexp(`(?ms)^<{7} .*^={7}\r?$.*^>{7} `)
+
+	// encryptedForm matches the files of age, Ansible Vault and SOPS.
+	encryptedForm = lazy.Regexp(`(?s)^-----BEGIN AGE ENCRYPTED FILE-----|^\$ANSIBLE_VAULT;|ENC\[AES256_GCM,.*\bsops`)
 )
 
-const resolveAdvice = "check that the pipeline defines the variable, or fetches or decrypts the value"
+// lfsHeader begins the pointer that stands for a file in Git LFS.
+const lfsHeader = "version https://git-lfs.github.com/spec/"
 
-// IsUnresolved reports whether secret is only a reference to a secret.
-func IsUnresolved(secret string) bool { return referenceForm().MatchString(strings.TrimSpace(secret)) }
-
-// MayBeUnresolved is like [IsUnresolved], but includes text that could also be a real secret.
-func MayBeUnresolved(secret string) bool {
-	return IsVariable(secret) || placeholderForm().MatchString(strings.TrimSpace(secret))
+// A Suspicion is a reason to doubt that a text is the secret that its user meant.
+type Suspicion struct {
+	what   string // what the text seems to be
+	advice string
+	level  suspicionLevel
 }
 
-// IsVariable is like [IsUnresolved], but includes $NAME. Its warning survives --quiet even if the secret is not new.
-func IsVariable(secret string) bool {
-	return IsUnresolved(secret) || bareVariable().MatchString(strings.TrimSpace(secret))
-}
+// suspicionLevel decides how commands treat a suspect secret. Each level includes those before it.
+type suspicionLevel int
 
-// UnresolvedError returns the error for a new secret that [IsUnresolved]. source names its client, file or variable.
-func UnresolvedError(source string) *store.Error {
-	return cli.Usagef("%s: expected a secret, but got an unresolved reference; nothing was changed", source).WithHint(resolveAdvice)
-}
+const (
+	mayBeIntended  suspicionLevel = iota // a warning, which survives --quiet if the secret is new
+	unusual                              // the warning can stop a command if the secret is new
+	likelyWrong                          // the warning always survives --quiet
+	certainlyWrong                       // it never becomes a client's active secret
+)
 
-// WarnUnresolved warns about a secret that [MayBeUnresolved]. isNew says whether the command would make it the
-// active secret. Only then can the warning stop the command.
-func WarnUnresolved(e *cli.Env, source, secret string, isNew bool) error {
-	const format = "%s: the secret looks like an unresolved reference; %s"
-	if isNew {
-		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, format, source, resolveAdvice)
+const (
+	unresolved    = "an unresolved reference"
+	resolveAdvice = "check that the pipeline defines the variable, or fetches or decrypts the value"
+)
+
+var (
+	suspectReference   = &Suspicion{unresolved, resolveAdvice, certainlyWrong}
+	suspectVariable    = &Suspicion{unresolved, resolveAdvice, likelyWrong}
+	suspectPlaceholder = &Suspicion{unresolved, resolveAdvice, unusual}
+	suspectLocked      = &Suspicion{"a file that git-crypt has not decrypted", "decrypt the checkout with: git-crypt unlock", certainlyWrong}
+	suspectPointer     = &Suspicion{"a Git LFS pointer", "fetch the file's content with: git lfs pull", likelyWrong}
+	suspectConflict    = &Suspicion{"a file with a merge conflict", "resolve the conflict", likelyWrong}
+	suspectLink        = &Suspicion{"a symbolic link that was checked out as text", "refer to the link's target, or clone with core.symlinks=true", likelyWrong}
+	suspectEncrypted   = &Suspicion{"an encrypted file", "decrypt it first, unless your server does that", mayBeIntended}
+)
+
+// Suspect returns the reason to doubt a secret, or nil. file is the path from which the secret was read, if any.
+func Suspect(secret, file string) *Suspicion {
+	trimmed := strings.TrimSpace(secret)
+	switch {
+	case strings.HasPrefix(secret, gitCryptHeader), strings.HasPrefix(secret, decodedGitCryptHeader):
+		return suspectLocked
+	case referenceForm().MatchString(trimmed):
+		return suspectReference
+	case bareVariable().MatchString(trimmed):
+		return suspectVariable
+	case placeholderForm().MatchString(trimmed):
+		return suspectPlaceholder
+	case strings.HasPrefix(trimmed, lfsHeader):
+		return suspectPointer
+	case conflictForm().MatchString(secret):
+		return suspectConflict
+	case encryptedForm().MatchString(trimmed):
+		return suspectEncrypted
+	case isLinkToFile(file):
+		return suspectLink
 	}
-	visibility := cli.UnlessQuiet
-	if IsVariable(secret) {
-		visibility = cli.EvenIfQuiet
-	}
-	cli.Warn(e, visibility, format, source, resolveAdvice)
 	return nil
 }
 
-// SuspectSettings has the secrets in one object's settings that [MayBeUnresolved], by path. They are never
-// refused, because a server may resolve its own settings.
-type SuspectSettings map[string]string
+// isLinkToFile reports whether path is a link to a file that was checked out as text.
+func isLinkToFile(path string) bool {
+	if path == "" || path == "-" {
+		return false
+	}
+	target := linkTarget(path)
+	return target != nil && !target.IsDir()
+}
 
-// Add adds the secrets in value, which is the field at path, or a whole document if path is empty.
+// String says what the secret seems to be.
+func (s *Suspicion) String() string { return s.what }
+
+// Refuses reports whether the secret must not become a client's active secret. s may be nil.
+func (s *Suspicion) Refuses() bool { return s != nil && s.level == certainlyWrong }
+
+// CanStop reports whether the secret would end the command if it were a client's new secret. s may be nil.
+func (s *Suspicion) CanStop(e *cli.Env) bool {
+	return s.Refuses() || (s != nil && s.level >= unusual && cli.StopsOnWarning(e))
+}
+
+// Outweighs reports whether s is more serious than other.
+func (s *Suspicion) Outweighs(other *Suspicion) bool { return s.level > other.level }
+
+// Refusal returns the error for a new secret that s refuses. source names its client, file or variable.
+func (s *Suspicion) Refusal(source string) *store.Error {
+	return cli.Usagef("%s: expected a secret, but got %s; nothing was changed", source, s.what).WithHint("%s", s.advice)
+}
+
+// WarnOfSecret warns about a suspect secret. isNew says whether the command would make it the active secret.
+// Only then can the warning stop the command.
+func WarnOfSecret(e *cli.Env, source string, s *Suspicion, isNew bool) error {
+	const format = "%s: the secret looks like %s; %s"
+	if isNew && s.level >= unusual {
+		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, format, source, s.what, s.advice)
+	}
+	visibility := cli.UnlessQuiet
+	if isNew || s.level >= likelyWrong {
+		visibility = cli.EvenIfQuiet
+	}
+	cli.Warn(e, visibility, format, source, s.what, s.advice)
+	return nil
+}
+
+// ExplainUnreadable returns err, the error from reading the secret at path, or a clearer one if git-crypt has not
+// decrypted the file. Such a file cannot be decoded if its length is odd.
+func ExplainUnreadable(path string, err error) error {
+	if path != "-" && isLocked(path) {
+		return suspectLocked.Refusal(path)
+	}
+	return err
+}
+
+// SuspectSettings has the suspect secrets in one object's settings, by path. They are never refused, because a
+// server may resolve its own settings.
+type SuspectSettings map[string]*Suspicion
+
+// Add adds the secrets in value, which is the field at path, or a whole document if path is empty. Call it both
+// before and after the secret_file references in value are replaced, because a link is recognized by its file.
 func (s SuspectSettings) Add(path string, value json.RawMessage) {
-	eachSealed(path, value, jsontree.MaxDepth, func(path string, content json.RawMessage) {
-		if secret, _ := output.Text(content); strings.HasPrefix(path, "settings.") && MayBeUnresolved(secret) {
-			s[path] = secret
+	add := func(path string, suspicion *Suspicion) {
+		if suspicion != nil && strings.HasPrefix(path, "settings.") {
+			s[path] = suspicion
 		}
-	})
+	}
+	eachWrapped(secretFileMember, path, value, jsontree.MaxDepth, func(path, file string) { add(path, Suspect("", file)) })
+	eachWrapped(sealedMember, path, value, jsontree.MaxDepth, func(path, secret string) { add(path, Suspect(secret, "")) })
 }
 
 // Warn warns about each of the secrets. created and changes describe what the command does to the object.
 func (s SuspectSettings) Warn(e *cli.Env, object string, created bool, changes []store.FieldDifference) error {
 	for _, path := range slices.Sorted(maps.Keys(s)) {
 		isNew := created || slices.ContainsFunc(changes, func(f store.FieldDifference) bool { return setsSecret(f, path) })
-		if err := WarnUnresolved(e, object+": "+path, s[path], isNew); err != nil {
+		if err := WarnOfSecret(e, object+": "+path, s[path], isNew); err != nil {
 			return err
 		}
 	}
@@ -101,21 +188,23 @@ func setsSecret(change store.FieldDifference, path string) bool {
 		return path == change.Path
 	}
 	existed := false
-	eachSealed(change.Path, change.Old, jsontree.MaxDepth, func(old string, _ json.RawMessage) { existed = existed || old == path })
+	eachWrapped(sealedMember, change.Path, change.Old, jsontree.MaxDepth, func(old, _ string) { existed = existed || old == path })
 	return !existed
 }
 
-// eachSealed calls visit for each {"sealed": CONTENT} in value, which is the field at path.
-func eachSealed(path string, value json.RawMessage, depth int, visit func(path string, content json.RawMessage)) {
-	if depth == 0 || !bytes.Contains(value, []byte(`"sealed"`)) {
+// eachWrapped calls visit for each {KEY: CONTENT} in value, which is the field at path. The content is empty
+// unless it is a string.
+func eachWrapped(key, path string, value json.RawMessage, depth int, visit func(path, content string)) {
+	if depth == 0 || !bytes.Contains(value, []byte(`"`+key+`"`)) {
 		return
 	}
 	members, _ := output.Members(value) // only objects can contain secrets
-	if len(members) == 1 && members[0].Name == "sealed" {
-		visit(path, members[0].Value)
+	if len(members) == 1 && members[0].Name == key {
+		content, _ := output.Text(members[0].Value)
+		visit(path, content)
 		return
 	}
 	for _, m := range members {
-		eachSealed(strings.TrimPrefix(path+"."+m.Name, "."), m.Value, depth-1, visit)
+		eachWrapped(key, strings.TrimPrefix(path+"."+m.Name, "."), m.Value, depth-1, visit)
 	}
 }

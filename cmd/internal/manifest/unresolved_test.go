@@ -35,6 +35,8 @@ func TestUnresolvedReferencesAreRecognized(t *testing.T) {
 		{`undefined`, false, true},
 		{`***`, false, true},
 		{`[MASKED]`, false, true},
+		{"<<<<<<< a password =======", false, false},
+		{"GITCRYPT-password", false, false},
 		{"nullable-password", false, false},
 		{"%a%password%b%", false, false},
 		{"$ecretPassw0rd", false, false},
@@ -44,8 +46,9 @@ func TestUnresolvedReferencesAreRecognized(t *testing.T) {
 		{"shop://password", false, false},
 		{"ENC[a]password", false, false},
 	} {
-		if refused, warned := IsUnresolved(c.secret), MayBeUnresolved(c.secret); refused != c.refused || warned != c.warned {
-			t.Errorf("%q: IsUnresolved = %v, MayBeUnresolved = %v; want %v, %v", c.secret, refused, warned, c.refused, c.warned)
+		suspicion := Suspect(c.secret, "")
+		if refused, warned := suspicion.Refuses(), suspicion != nil; refused != c.refused || warned != c.warned {
+			t.Errorf("%q: refused = %v, warned = %v; want %v, %v", c.secret, refused, warned, c.refused, c.warned)
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package apply_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -93,4 +94,21 @@ func TestApplyThatLosesAdvisesCheckingAFileThatItCannotCompare(t *testing.T) {
 	require.Equal(t, 5, r.Code, r.Err)
 	assert.Contains(t, r.Err, "the secrets in out/acme/a.secret may differ")
 	assert.NotContains(t, r.Err, "do not deploy")
+}
+
+func TestApplyGeneratesASecretAfterAnUndoneDeletion(t *testing.T) {
+	for name, settings := range map[string]string{"no settings": "{}", "a secret in settings": "{pin: {secret_file: pin}}"} {
+		t.Run(name, func(t *testing.T) {
+			j := newJobs(t)
+			j.write("pin", "1234")
+			j.write("a.yaml", "{kind: client, tenant: acme, client_id: a, grant_types: [client_credentials], settings: "+settings+"}")
+			j.must("apply -f a.yaml --secrets-out first")
+			var deletion struct{ Revision uint64 }
+			require.NoError(t, json.Unmarshal([]byte(j.run("client delete acme/a --yes -o json", nil).Out), &deletion))
+			j.must(fmt.Sprint("undo --yes ", deletion.Revision))
+
+			j.must("apply -f a.yaml --secrets-out out")
+			assert.True(t, j.works("acme/a"))
+		})
+	}
 }

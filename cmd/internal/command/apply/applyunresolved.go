@@ -14,11 +14,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkUnresolved refuses or warns about secrets that may be unresolved references. Only the leader knows
+// checkUnresolved refuses or warns about suspect secrets, such as unresolved references. Only the leader knows
 // whether a secret is new, so such a secret takes a dry run.
 func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *manifests) error {
-	suspects := m.suspectSecrets()
-	if len(suspects) == 0 && len(m.suspectSettings) == 0 {
+	if len(m.suspectSecrets) == 0 && len(m.suspectSettings) == 0 {
 		return nil
 	}
 
@@ -36,8 +35,8 @@ func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *mani
 
 	var refusals []manifest.Refusal
 	for _, o := range preview.Objects {
-		if manifest.IsUnresolved(suspects[o.Name]) && getsNewSecret(o) {
-			err := manifest.UnresolvedError(m.secrets[o.Name].String())
+		if suspicion := m.suspectSecrets[o.Name]; suspicion.Refuses() && getsNewSecret(o) {
+			err := suspicion.Refusal(m.secrets[o.Name].String())
 			refusals = append(refusals, manifest.Refusal{Object: o.Name, Document: m.documents[o.Name], Err: err})
 		}
 	}
@@ -52,8 +51,7 @@ func getsNewSecret(client plan.Object) bool {
 	return client.Action == plan.Create || slices.ContainsFunc(client.Fields, func(f plan.Field) bool { return f.Path == "client_secret" })
 }
 
-// warnUnresolved warns about the secrets that may be unresolved references. preview shows which of them are
-// new, and may be nil.
+// warnUnresolved warns about the suspect secrets. preview shows which of them are new, and may be nil.
 func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
 	var changed []plan.Object
 	if preview != nil {
@@ -78,38 +76,36 @@ func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
 	return nil
 }
 
-// warnOfClientSecrets prints one warning for all clients. If some of their secrets are new, it names only those.
+// warnOfClientSecrets prints one warning for all clients whose secrets seem to be the same kind of text.
 func (m *manifests) warnOfClientSecrets(e *cli.Env, changed []plan.Object) error {
-	suspects := m.suspectSecrets()
-	if len(suspects) == 0 {
-		return nil
-	}
-	var clients []string
+	isNew := map[string]bool{}
 	for _, o := range changed {
-		if suspects[o.Name] != "" && getsNewSecret(o) {
-			clients = append(clients, o.Name)
+		if m.suspectSecrets[o.Name] != nil {
+			isNew[o.Name] = getsNewSecret(o)
 		}
 	}
-	isNew := len(clients) > 0
-	if !isNew {
-		clients = slices.Collect(maps.Keys(suspects))
+	groups := map[string][]string{} // sorted client names, by what their secrets seem to be
+	for _, name := range slices.Sorted(maps.Keys(m.suspectSecrets)) {
+		what := m.suspectSecrets[name].String()
+		groups[what] = append(groups[what], name)
 	}
 
-	slices.Sort(clients)
-	// A variable comes first, because --quiet does not hide its warning.
-	first := clients[max(slices.IndexFunc(clients, func(name string) bool { return manifest.IsVariable(suspects[name]) }), 0)]
-	source := phrase.SomeOf([]string{first}, len(clients))
-	return manifest.WarnUnresolved(e, source, suspects[first], isNew)
-}
-
-// suspectSecrets returns the secrets of the manifests that may be unresolved references, by client name.
-func (m *manifests) suspectSecrets() map[string]string {
-	suspects := map[string]string{}
-	for i := range m.wanted {
-		w := &m.wanted[i]
-		if w.Secret != nil && manifest.MayBeUnresolved(*w.Secret) && m.secrets[w.Ref().String()] != nil {
-			suspects[w.Ref().String()] = *w.Secret
+	for _, what := range slices.Sorted(maps.Keys(groups)) {
+		clients := groups[what]
+		if slices.ContainsFunc(clients, func(name string) bool { return isNew[name] }) {
+			clients = slices.DeleteFunc(clients, func(name string) bool { return !isNew[name] })
+		}
+		// The most serious case is named, because it decides whether --quiet hides the warning.
+		first := clients[0]
+		for _, name := range clients {
+			if m.suspectSecrets[name].Outweighs(m.suspectSecrets[first]) {
+				first = name
+			}
+		}
+		source := phrase.SomeOf([]string{first}, len(clients))
+		if err := manifest.WarnOfSecret(e, source, m.suspectSecrets[first], isNew[first]); err != nil {
+			return err
 		}
 	}
-	return suspects
+	return nil
 }

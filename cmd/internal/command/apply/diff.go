@@ -145,7 +145,7 @@ func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *m
 	wanted.willGenerate = m.secretsOut != ""
 
 	result, err := wanted.apply(ctx, m.env, c, args)
-	m.warnOfBlankFiles(result)
+	m.warnOfMissingManifests(wanted, result)
 	switch {
 	case wanted.plan != nil && errors.Is(err, store.ErrConflict):
 		return m.doneAlready(ctx, c, wanted, wanted.plan.Difference, err)

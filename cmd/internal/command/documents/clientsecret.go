@@ -65,7 +65,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 				return err
 			}
 			defer out.discard()
-			if err := checkImportedSecret(ctx, env, c, req); err != nil {
+			if err := checkImportedSecret(ctx, env, c, req, secret.in); err != nil {
 				return reading.Suggest(ctx, c, ref, err)
 			}
 			ans, err := writing.Send(ctx, env, c, req)

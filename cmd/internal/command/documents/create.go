@@ -139,7 +139,7 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, obj *
 	annotate := func(err error) error {
 		return obj.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
 	}
-	if err := checkImportedSecret(ctx, e, c, req); err != nil {
+	if err := checkImportedSecret(ctx, e, c, req, secretFileOf(obj, secret)); err != nil {
 		return annotate(err)
 	}
 	ans, err := writing.Send(ctx, e, c, req)

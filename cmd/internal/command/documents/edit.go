@@ -175,12 +175,13 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 	}
 
 	req := &mutation.Request{Op: x.noun.update, Tenant: x.ref.Tenant, Name: x.ref.Name, IfRevision: &x.revision, Differ: true}
+	obj := &input.Object{Document: after, Request: req}
 	req.Patch, err = mergePatch(x.noun.kind, "", from, to)
 	if err == nil {
-		err = readReferencedSecret(x.env, &input.Object{Document: after, Request: req})
+		err = readReferencedSecret(x.env, obj)
 	}
 	if err == nil {
-		err = readSettingSecrets(x.env, req)
+		err = readSettingSecrets(x.env, obj)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -192,7 +193,7 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 	if err != nil {
 		return req, preview, after.Locate(err)
 	}
-	return req, preview, suspectSettings(req).Warn(x.env, preview.Name, false, preview.Difference)
+	return req, preview, obj.SuspectSettings.Warn(x.env, preview.Name, false, preview.Difference)
 }
 
 // confirm shows the diff and sends the request if the user confirms.

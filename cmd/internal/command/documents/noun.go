@@ -141,17 +141,21 @@ func (n *noun) fillRequest(e *cli.Env, in *input.Fields, obj *input.Object) erro
 	if err := in.FillRequest(obj.Request, patch); err != nil {
 		return err
 	}
-	return readSettingSecrets(e, obj.Request)
+	return readSettingSecrets(e, obj)
 }
 
-// readSettingSecrets reads the secret files that the settings in req refer to.
-func readSettingSecrets(e *cli.Env, req *mutation.Request) (err error) {
+// readSettingSecrets reads the secret files that the settings in the object's request refer to.
+func readSettingSecrets(e *cli.Env, obj *input.Object) (err error) {
+	req := obj.Request
+	obj.SuspectSettings = manifest.SuspectSettings{}
+	addSuspectSettings(obj)
 	req.Patch, err = manifest.ReadSettingSecrets(e, req.Patch)
 	for i := range req.Set {
 		if err == nil && strings.HasPrefix(req.Set[i].Path, "settings") {
 			req.Set[i].Value, err = manifest.ReadSettingSecret(e, req.Set[i].Value)
 		}
 	}
+	addSuspectSettings(obj)
 	return err
 }
 

@@ -14,16 +14,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkImportedSecret refuses a request that would make an unresolved reference the active secret.
-func checkImportedSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) error {
-	if !hasSuspectSecret(req) {
+// checkImportedSecret refuses a request that would make a text such as an unresolved reference the active secret.
+// file is the path from which the secret was read, if any.
+func checkImportedSecret(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request, file string) error {
+	suspicion := suspectSecret(req, file)
+	if suspicion == nil {
 		return nil
 	}
 	isNew, err := activatesSecret(ctx, c, *req)
 	if err != nil {
 		return err
 	}
-	return checkSuspectSecret(e, req, isNew)
+	return checkSuspectSecret(e, req, suspicion, isNew)
 }
 
 // checkSecretsFirst checks the secrets of several new clients before the first is created. It leaves
@@ -34,14 +36,12 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 	}
 	for _, obj := range all {
 		req := obj.Request
-		if !hasSuspectSecret(req) || req.DryRun {
-			continue
-		}
-		if !manifest.IsUnresolved(*req.Secret) && !cli.StopsOnWarning(e) {
+		suspicion := suspectSecret(req, secretFileOf(obj, nil))
+		if req.DryRun || !suspicion.CanStop(e) {
 			continue
 		}
 		if isNew, _ := activatesSecret(ctx, c, *req); isNew {
-			return obj.Document.Named(checkSuspectSecret(e, req, isNew))
+			return obj.Document.Named(checkSuspectSecret(e, req, suspicion, isNew))
 		}
 	}
 	return nil
@@ -51,7 +51,7 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 // leaves the leader's refusals to the real requests.
 func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Object) error {
 	for _, obj := range all {
-		suspects := suspectSettings(obj.Request)
+		suspects := obj.SuspectSettings
 		if len(suspects) == 0 {
 			continue
 		}
@@ -75,25 +75,39 @@ func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*i
 	return nil
 }
 
-func suspectSettings(req *mutation.Request) manifest.SuspectSettings {
-	suspects := manifest.SuspectSettings{}
-	suspects.Add("", req.Patch)
-	for _, field := range req.Set {
-		suspects.Add(field.Path, field.Value)
+// addSuspectSettings examines the secrets that the object's request has in its settings.
+func addSuspectSettings(obj *input.Object) {
+	obj.SuspectSettings.Add("", obj.Request.Patch)
+	for _, field := range obj.Request.Set {
+		obj.SuspectSettings.Add(field.Path, field.Value)
 	}
-	return suspects
 }
 
-func hasSuspectSecret(req *mutation.Request) bool {
-	return req.Secret != nil && manifest.MayBeUnresolved(*req.Secret)
+// suspectSecret returns the reason to doubt the client secret of req, or nil.
+func suspectSecret(req *mutation.Request, file string) *manifest.Suspicion {
+	if req.Secret == nil {
+		return nil
+	}
+	return manifest.Suspect(*req.Secret, file)
+}
+
+// secretFileOf returns the path from which a new client's secret is read, or "". flags may be nil.
+func secretFileOf(obj *input.Object, flags *secretFlags) string {
+	switch {
+	case flags != nil && flags.in != "":
+		return flags.in
+	case obj.Document != nil && obj.Document.Secret != nil:
+		return obj.Document.Secret.File
+	}
+	return ""
 }
 
 // checkSuspectSecret refuses or warns about the secret of req.
-func checkSuspectSecret(e *cli.Env, req *mutation.Request, isNew bool) error {
-	if isNew && !req.DryRun && manifest.IsUnresolved(*req.Secret) {
-		return manifest.UnresolvedError(clientName(req))
+func checkSuspectSecret(e *cli.Env, req *mutation.Request, suspicion *manifest.Suspicion, isNew bool) error {
+	if isNew && !req.DryRun && suspicion.Refuses() {
+		return suspicion.Refusal(clientName(req))
 	}
-	return manifest.WarnUnresolved(e, clientName(req), *req.Secret, isNew)
+	return manifest.WarnOfSecret(e, clientName(req), suspicion, isNew)
 }
 
 // activatesSecret reports whether req would replace the client's active secret, or give it its first. Only

@@ -1,0 +1,163 @@
+//go:build linux || darwin
+
+package apply_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	batchClient = "{kind: client, tenant: acme, client_id: batch, grant_types: [client_credentials], client_secret: {file: batch.secret}}\n"
+	realSecret  = "the-real-secret-of-batch"
+	lockedFile  = "\x00GITCRYPT\x00" + "\x91\xe3\x4b\xa7\x5c\x80\x63\xf1\x72\x3e\x88\xc4" // has an even length
+)
+
+// secretCommands take a new secret for a client from config/batch.secret or out/acme/job.secret.
+var secretCommands = []string{
+	"apply -f config/batch.yaml",
+	"apply -f job.yaml --secrets-out out",
+	"client create -f config/other.yaml",
+	"client create acme/job --grant-type client_credentials --secret-file config/batch.secret",
+	"client secret rotate acme/batch --secret-file config/batch.secret",
+}
+
+// newSecretJobs returns jobs for [secretCommands], in which acme/batch has [realSecret].
+func newSecretJobs(t *testing.T) jobs {
+	j := newJobs(t)
+	j.write("config/batch.yaml", batchClient)
+	j.write("config/other.yaml", strings.Replace(batchClient, "client_id: batch", "client_id: other", 1))
+	j.writeManifests("job.yaml", "acme/job")
+	j.write("config/batch.secret", realSecret+"\n")
+	j.must("apply -f config/batch.yaml")
+	return j
+}
+
+func TestLockedFileNeverBecomesAClientSecret(t *testing.T) {
+	for _, content := range []string{lockedFile, lockedFile + "\x55"} {
+		t.Run(fmt.Sprint(len(content), " bytes"), func(t *testing.T) {
+			j := newSecretJobs(t)
+			j.write("config/batch.secret", content)
+			j.write("out/acme/job.secret", content)
+			before := j.run("client list -t acme -o json", nil).Out
+
+			for _, command := range secretCommands {
+				r := j.run(command, nil)
+				assert.Equal(t, 2, r.Code, command)
+				assert.Contains(t, r.Err, "git-crypt unlock", command)
+			}
+			assert.Equal(t, before, j.run("client list -t acme -o json", nil).Out)
+
+			for _, preview := range []string{"diff", "apply --dry-run"} {
+				r := j.run(preview+" -f config/batch.yaml --stop-on-warning", nil)
+				assert.Zero(t, r.Code, r.Err)
+				assert.Regexp(t, "warning: .*git-crypt unlock", r.Err, preview)
+			}
+		})
+	}
+}
+
+func TestLinkTextStopsOnlyAsANewClientSecret(t *testing.T) {
+	j := newSecretJobs(t)
+	j.write("shared/batch.secret", realSecret+"\n")
+	j.write("config/batch.secret", "../shared/batch.secret")
+	j.write("out/acme/job.secret", "../../shared/batch.secret")
+	for _, command := range secretCommands {
+		r := j.run(command+" --stop-on-warning", nil)
+		assert.Equal(t, 8, r.Code, command)
+		assert.Contains(t, r.Err, "core.symlinks", command)
+	}
+
+	j.must("apply -f config/batch.yaml")
+	r := j.run("apply -f config/batch.yaml --stop-on-warning", nil)
+	assert.Zero(t, r.Code, "a stored secret must not block other changes")
+	assert.Contains(t, r.Err, "core.symlinks")
+}
+
+func TestOrdinarySecretFilesGetNoWarning(t *testing.T) {
+	var wide []byte
+	for _, unit := range utf16.Encode([]rune("a-long-pässword-in-utf-16")) {
+		wide = append(wide, byte(unit>>8), byte(unit))
+	}
+	for name, content := range map[string]string{
+		"UTF-16 without a mark":   string(wide),
+		"a path with a newline":   "../shared/another.secret\n",
+		"the path of no file":     "../shared/missing.secret",
+		"the path of a directory": "../shared/../shared",
+		"its own path":            "../config/batch.secret",
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newSecretJobs(t)
+			j.write("shared/another.secret", "x")
+			j.write("config/batch.secret", content)
+			r := j.run("apply -f config/batch.yaml --stop-on-warning", nil)
+			assert.Zero(t, r.Code, r.Err)
+			assert.NotContains(t, r.Err, "looks like")
+		})
+	}
+}
+
+func TestWrongFileForASecretInSettings(t *testing.T) {
+	for _, tt := range []struct {
+		name, content, want string
+		stops               bool
+	}{
+		{"git-crypt", lockedFile, "git-crypt unlock", true},
+		{"LFS pointer", "version https://git-lfs.github.com/spec/v1\noid sha256:0f\nsize 9\n", "git lfs pull", true},
+		{"merge conflict", "first line\r\n<<<<<<< HEAD\r\nours\r\n=======\r\ntheirs\r\n>>>>>>> main\r\nlast line\r\n", "merge conflict", true},
+		{"link text", "../shared/password", "core.symlinks", true},
+		{"age", "-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n-----END AGE ENCRYPTED FILE-----\n", "encrypted", false},
+		{"Ansible Vault", "$ANSIBLE_VAULT;1.1;AES256\n6162\n", "encrypted", false},
+		{"SOPS", "{\n\"data\": \"ENC[AES256_GCM,data:YQ==,type:str]\",\n\"sops\": {}\n}\n", "encrypted", false},
+	} {
+		for _, command := range []string{
+			"apply -f config/acme.yaml",
+			"tenant update -f config/acme.yaml",
+			`tenant update acme --set settings.smtp.password={"secret_file":"config/password"}`,
+		} {
+			t.Run(tt.name+"/"+command, func(t *testing.T) {
+				j := newJobs(t)
+				j.write("config/acme.yaml", "{kind: tenant, slug: acme, settings: {smtp: {password: {secret_file: password}}}}")
+				j.write("shared/password", "unused")
+				j.write("config/password", "a key\n=======\nof several lines\n")
+				require.NotContains(t, j.run(command, nil).Err, "warning")
+
+				j.write("config/password", tt.content)
+				r := j.run(command+" --stop-on-warning --quiet", nil)
+				assert.Equal(t, tt.stops, r.Code == 8, r.Err)
+				assert.Regexp(t, "settings.smtp.password: .*"+tt.want, r.Err)
+
+				j.must(command)
+				j.must(command + " --stop-on-warning") // the secret is no longer new
+			})
+		}
+	}
+}
+
+// Such a file cannot be decoded, so it has always been an error.
+func TestLockedFileOfOddLengthIsRefusedInSettings(t *testing.T) {
+	j := newJobs(t)
+	j.write("acme.yaml", "{kind: tenant, slug: acme, settings: {password: {secret_file: password}}}")
+	j.write("password", lockedFile+"\x55")
+	r := j.run("apply -f acme.yaml", nil)
+	assert.Equal(t, 2, r.Code)
+	assert.Contains(t, r.Err, "git-crypt unlock")
+}
+
+// A warning that never stops must not hide one that does.
+func TestApplyWarnsOfEachKindOfSuspectSecret(t *testing.T) {
+	j := newJobs(t)
+	for id, secret := range map[string]string{"a": `{"data": "ENC[AES256_GCM,data:YQ==]", "sops": {}}`, "b": "undefined"} {
+		j.write("config/"+id+".yaml", strings.ReplaceAll(batchClient, "batch", id))
+		j.write("config/"+id+".secret", secret)
+	}
+	r := j.run("diff -f config", nil)
+	assert.Regexp(t, "client/acme/a: .*encrypted", r.Err)
+	assert.Regexp(t, "client/acme/b: .*unresolved reference", r.Err)
+	assert.Equal(t, 8, j.run("apply -f config --stop-on-warning", nil).Code)
+}

@@ -1,0 +1,60 @@
+package manifest
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+)
+
+// This file recognizes what a Git checkout can leave in place of a file's content.
+
+const (
+	// gitCryptHeader begins every file that git-crypt has encrypted.
+	gitCryptHeader = "\x00GITCRYPT\x00"
+
+	// decodedGitCryptHeader is what [cli.Env.ReadText] returns for the header, which it takes for UTF-16. Such a
+	// file is still read that way, because its text may already be a stored secret.
+	decodedGitCryptHeader = "G\u4954\u4352\u5950\u5400"
+)
+
+// maxLinkText is the maximum length of a symbolic link's target, in bytes.
+const maxLinkText = 4 << 10
+
+// isLocked reports whether path is a regular file that git-crypt has not decrypted.
+func isLocked(path string) bool {
+	return bytes.HasPrefix(readRegular(path, maxDocument), []byte(gitCryptHeader))
+}
+
+// linkTarget returns the file or directory whose relative path is the whole content of the file at path, or nil.
+// With core.symlinks=false, Git checks out a symbolic link as such a file.
+func linkTarget(path string) fs.FileInfo {
+	content := readRegular(path, maxLinkText)
+	if len(content) == 0 || bytes.ContainsAny(content, "\r\n") || os.IsPathSeparator(content[0]) {
+		return nil
+	}
+	// filepath.Join would resolve ".." without following the links in the directory's path.
+	target, err := os.Stat(filepath.Dir(path) + string(filepath.Separator) + string(content))
+	if err != nil {
+		return nil
+	}
+	if self, err := os.Stat(path); err != nil || os.SameFile(self, target) {
+		return nil
+	}
+	return target
+}
+
+// readRegular returns the content of a regular file of at most limit bytes, or nil. It never opens a pipe, which
+// can be read only once.
+func readRegular(path string, limit int64) []byte {
+	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || st.Size() > limit {
+		return nil
+	}
+	content, err := cli.ReadExisting(path, limit)
+	if err != nil {
+		return nil
+	}
+	return content
+}

@@ -75,7 +75,8 @@ other server must [implement or reject](servers/files.md#requirements-of-a-clien
 const pageStart = `# Fields
 
 This page lists the fields of every kind of object. ` + "`cpctl explain client.redirect_uris`" + ` shows the same information in a terminal,
-along with the allowed values. A field that is omitted or set to ` + "`null`" + ` takes its default.
+along with the allowed values. A field that is omitted or set to ` + "`null`" + ` takes its default. In a built-in scope, ` + "`claims: null`" + `
+removes all claims, as ` + "`claims: []`" + ` does.
 
 ## Validate manifests as you write them
 

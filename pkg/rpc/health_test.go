@@ -185,3 +185,28 @@ func TestHealthReconnectsAfterAnIdleConnectionWasClosed(t *testing.T) {
 		}
 	})
 }
+
+func TestHealthNamesLostMembersOnlyToCallersWhoMayViewThem(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		for role, want := range map[access.Role]string{access.Reader: "n2,n3", access.Backup: "", access.Auditor: ""} {
+			members := []cluster.Member{{ID: "id-1", Name: "n1", Voter: true}, {ID: "id-3", Name: "n3"}, {ID: "id-2", Name: "n2", Voter: true}}
+			connect := servePort(t, &fake{leads: true, img: store.NewImage(), record: &fakeAuditLog{}, members: members})
+			h, err := connect(role, "kim").Health(soon(t), false)
+			require.NoError(t, err, "Health as %s", role)
+			assert.True(t, h.Ready, "Ready as %s", role)
+			assert.Equal(t, want, h.Lost, "Lost as %s", role)
+		}
+	})
+}
+
+func TestHealthOfANonVoterChecksOnlyTheVoters(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		members := []cluster.Member{{ID: "id-1", Name: "n1"}, {ID: "id-2", Name: "n2", Voter: true}, {ID: "id-3", Name: "n3"}}
+		c, _ := serveFake(t, &fake{leads: true, img: store.NewImage(), members: members})
+		h, err := c.Health(soon(t), false)
+		require.NoError(t, err)
+		assert.Equal(t, "n2", h.Lost)
+	})
+}

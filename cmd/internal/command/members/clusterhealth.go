@@ -27,7 +27,8 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 			"If the node cannot write its published files, writes still succeed, and a note gives the reason\n" +
 			"(\"files\" in JSON output). A sole member whose --join or join token belongs to another cluster\n" +
 			"exits with 10 if it has no tenants, and otherwise prints a note (\"warning\").\n\n" +
-			"A cluster with a bare quorum counts as healthy. For monitoring, add --can-lose 1: the command\n" +
+			"A cluster with a bare quorum counts as healthy. If you may view the members, a note names those\n" +
+			"that are lost (\"lost\", separated by commas). For monitoring, add --can-lose 1: the command\n" +
 			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
 			"degraded or lost. The error names the member. With --wait, it also waits until the contacted\n" +
 			"node is a voter, unless that node is meant to stay a non-voter.\n\n" +
@@ -89,8 +90,10 @@ func showLive(ctx context.Context, e *cli.Env) error {
 // cluster can lose that many voters.
 func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool, canLose *int) error {
 	h, err := c.Health(ctx, wait)
-	if err == nil && wait && canLose != nil {
-		h, err = awaitPromotion(ctx, c, h)
+	var st *cluster.Status // nil without canLose
+	if err == nil && canLose != nil {
+		e.FoundTarget()
+		h, st, err = checkMembers(ctx, c, h, *canLose, wait)
 	}
 	if err != nil {
 		return err
@@ -103,11 +106,8 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 
 	var more []output.Field
 	line := fmt.Sprintf("node %s is ready: leader %s, index %d", h.Node, h.Leader, h.Index)
-	if canLose != nil {
-		st, err := checkFailureTolerance(ctx, c, *canLose, wait)
-		if err != nil {
-			return err
-		}
+	if st != nil {
+		h.Lost = "" // the status has just shown that all members are alive
 		more = append(more, output.Field{"can_lose", st.CanLose})
 		line += ", can lose " + output.Plural(st.CanLose, "voter")
 	}
@@ -118,9 +118,37 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 	if h.Files != "" {
 		e.Note("the published files of node %s are out of date: %s", h.Node, h.Files)
 	}
+	if lost := strings.Split(h.Lost, ","); len(lost) > 1 {
+		e.Note("nodes %s are lost; see: cpctl cluster status", strings.Join(lost, ", "))
+	} else if h.Lost != "" {
+		e.Note("node %s is lost; see: cpctl cluster status", h.Lost)
+	}
 
 	doc := writing.Document("cluster_health", h, more...)
 	return e.View(doc, "node/"+h.Node, func() error { return e.Line(line) })
+}
+
+// checkMembers implements --can-lose for a node that has reported h. It returns the node's health and the
+// cluster's status as they are at the end of the wait, if there is one.
+func checkMembers(ctx context.Context, c cli.Cluster, h *cluster.HealthAnswer, voters int, wait bool) (*cluster.HealthAnswer, *cluster.Status, error) {
+	if !h.Ready {
+		return h, nil, nil
+	}
+	if !wait {
+		st, err := checkFailureTolerance(ctx, c, voters, false)
+		return h, st, err
+	}
+
+	h, err := awaitPromotion(ctx, c, h)
+	if err != nil || !h.Ready {
+		return h, nil, err
+	}
+	st, err := checkFailureTolerance(ctx, c, voters, true)
+	if err != nil {
+		return nil, nil, err
+	}
+	h, err = c.Health(ctx, true)
+	return h, st, err
 }
 
 // healthPollInterval is how often "cluster health --can-lose --wait" checks the members.

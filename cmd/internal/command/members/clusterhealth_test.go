@@ -7,8 +7,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func TestClusterHealthChecksHowManyVotersMayFail(t *testing.T) {
@@ -97,4 +100,30 @@ func inStates(states ...string) []cluster.NodeStatus {
 		all = append(all, n)
 	}
 	return all
+}
+
+func TestClusterHealthBlamesAVariableOnlyIfNoNodeResponds(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Env["CPCTL_SERVER"] = "10.0.0.1:7700"
+	w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: inStates("alive")}
+	for _, ready := range []bool{true, false} {
+		w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Ready: ready}
+		r := w.Run("cluster", "health", "--can-lose", "1")
+		assert.Equal(t, 10, r.Code, "ready = %t", ready)
+		assert.NotContains(t, r.Err, "CPCTL_SERVER", "ready = %t", ready)
+	}
+
+	w.Fail = store.Errorf(store.CodeUnavailable, "connection refused")
+	assert.Contains(t, w.Run("cluster", "health", "--can-lose", "1").Err, "CPCTL_SERVER")
+}
+
+func TestClusterHealthNamesLostMembersUnlessQuiet(t *testing.T) {
+	const ready = "node n1 is ready: leader n1, index 9\n"
+	w := clitest.NewWorld()
+	w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n1", Index: 9, Ready: true, Lost: "n4,n5"}
+	w.Run("cluster", "health", "--stop-on-warning").Want(t, 0, ready, "nodes n4, n5 are lost; see: cpctl cluster status\n")
+	w.Run("cluster", "health", "-q").Want(t, 0, ready, "")
+
+	w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: inStates("alive")} // it is newer than the health
+	assert.Empty(t, w.Run("cluster", "health", "--can-lose", "0").Err)
 }

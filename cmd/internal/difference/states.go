@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -17,8 +18,9 @@ import (
 // Kinds are the kinds of documents that States compares.
 var Kinds = []string{kinds.Tenant, kinds.Scope, kinds.Client, kinds.Keyset}
 
-// States returns the diff between two states. Each signing key is compared as a separate object.
-func States(before, after []cluster.StateItem) (*cluster.Applied, error) {
+// States returns the diff between two states. Each signing key is compared as a separate object. Session
+// revocations that have expired by the time at are ignored, because the leader removes them by itself.
+func States(before, after []cluster.StateItem, at store.Time) (*cluster.Applied, error) {
 	old, err := objectsOf(before)
 	if err != nil {
 		return nil, err
@@ -43,7 +45,7 @@ func States(before, after []cluster.StateItem) (*cluster.Applied, error) {
 			a.Deleted++
 		default:
 			o.Action = plan.Update
-			o.Fields, err = changedFields(old[name], now[name])
+			o.Fields, err = changedFields(old[name], now[name], at)
 			if err == nil && len(o.Fields) == 0 {
 				a.Unchanged++
 				continue
@@ -58,7 +60,8 @@ func States(before, after []cluster.StateItem) (*cluster.Applied, error) {
 	return a, nil
 }
 
-// objectsOf indexes documents by object name, with one entry for each key of a keyset.
+// objectsOf indexes documents by object name, with one entry for each key of a keyset. A scheduled rotation
+// becomes a field of the key that it will activate.
 func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 	objects := make(map[string]json.RawMessage, len(items))
 	for _, item := range items {
@@ -68,7 +71,10 @@ func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 			continue
 		}
 
-		var set struct{ Keys, More []json.RawMessage }
+		var set struct {
+			Keys, More []json.RawMessage
+			Rotation   *store.Rotation
+		}
 		if err := json.Unmarshal(item.Document, &set); err != nil {
 			return nil, err
 		}
@@ -78,6 +84,12 @@ func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 			}
 			if err := json.Unmarshal(key, &head); err != nil {
 				return nil, err
+			}
+			if set.Rotation != nil && set.Rotation.KID == head.KID {
+				var err error
+				if key, err = output.With(key, output.Field{"rotation", set.Rotation}); err != nil {
+					return nil, err
+				}
 			}
 			objects["key/"+ref.Tenant+"/"+head.KID] = key
 		}
@@ -107,14 +119,14 @@ func newFields(doc json.RawMessage) ([]plan.Field, error) {
 }
 
 // changedFields returns the fields that differ. Unlike a manifest diff, it also reports a changed
-// UID and changed secrets.
-func changedFields(old, now json.RawMessage) ([]plan.Field, error) {
+// UID, changed secrets and changed session revocations.
+func changedFields(old, now json.RawMessage, at store.Time) ([]plan.Field, error) {
 	fields, err := store.Difference(old, now)
 	if err != nil {
 		return nil, err
 	}
 
-	var before, after identity
+	var before, after serverFields
 	if err := errors.Join(json.Unmarshal(old, &before), json.Unmarshal(now, &after)); err != nil {
 		return nil, err
 	}
@@ -124,14 +136,19 @@ func changedFields(old, now json.RawMessage) ([]plan.Field, error) {
 	if !slices.Equal(before.Secrets, after.Secrets) {
 		fields = append(fields, plan.Field{Path: "secrets", Note: "changed"})
 	}
+	sameID := func(a, b store.SessionRevocation) bool { return a.ID == b.ID }
+	if !slices.EqualFunc(revocation.UnexpiredSessions(before.Sessions, at), revocation.UnexpiredSessions(after.Sessions, at), sameID) {
+		fields = append(fields, plan.Field{Path: "session_revocations", Note: "changed"})
+	}
 	return fields, nil
 }
 
-// identity holds the fields that distinguish two objects with the same name.
-type identity struct {
+// serverFields holds the fields that a manifest diff hides, but that distinguish two states of an object.
+type serverFields struct {
 	UID     string `json:"uid"`
 	Secrets []struct {
 		ID    string `json:"id"`
 		State string `json:"state"`
 	} `json:"secrets"`
+	Sessions []store.SessionRevocation `json:"session_revocations"`
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func newSnapshotDiff(env *cli.Env) *cobra.Command {
@@ -20,7 +21,9 @@ func newSnapshotDiff(env *cli.Env) *cobra.Command {
 		Use: "diff FILE [LATER-FILE]", Short: "Show what has changed since an archive was saved",
 		Long: "Show the differences between two archives, or between an archive and the cluster, by object\n" +
 			"and field. You can pass the data directory of a stopped node instead of an archive. Secrets\n" +
-			"are never shown.\n\n" + offlinesource.OriginHelp,
+			"are never shown.\n\n" +
+			"Scheduled key rotations and unexpired session revocations count too. A restore keeps newer session\n" +
+			"revocations, so they remain a difference after it.\n\n" + offlinesource.OriginHelp,
 		Example: "  cpctl snapshot diff friday.tgz\n  cpctl snapshot diff friday.tgz monday.tgz --exit-code",
 		Args:    cli.SeveralArgs("FILE"),
 	}
@@ -53,7 +56,7 @@ func newSnapshotDiff(env *cli.Env) *cobra.Command {
 			return err
 		}
 
-		d, err := difference.States(before, after)
+		d, err := difference.States(before, after, store.TimeOf(env.CurrentTime()))
 		if err != nil {
 			return err
 		}

@@ -164,7 +164,8 @@ func helpFlags(e *cli.Env) error {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
 	details := fmt.Sprintf(globalFlagsDetails,
-		commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults), commandsWith(misuse.TenantIgnored))
+		commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults),
+		commandsWith(misuse.TenantIgnored), commandsWith(misuse.TenantIgnoredInView))
 	wrap := func(text string) string { return output.Paragraphs(text, cmp.Or(width, pipeWidth)) }
 	_, err := fmt.Fprintf(e.Out, "%s\n\n%s\n%s\n", wrap(globalFlagsIntro), flagsText(flags, width), wrap(details))
 	return err
@@ -207,6 +208,8 @@ limits these commands, which otherwise cover all tenants: %s.
 For manifests, -t only supplies a missing tenant. This applies to %s and "lint -f".
 
 These commands ignore -t, with a warning: %s.
+
+These commands also ignore -t, but their warning never stops them: %s.
 
 If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
 and trusts of mirrors and gates, which take all the tenants that you name.

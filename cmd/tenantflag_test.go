@@ -96,3 +96,23 @@ func TestTenantFlagWarnsIfItReplacesAnother(t *testing.T) {
 		}
 	}
 }
+
+// A wrapper that always passes -t may run these commands with --stop-on-warning.
+func TestTenantFlagWarnsButNeverStopsAView(t *testing.T) {
+	archive := clitest.SaveFile(t, "a.tgz", string(clitest.EmptyArchive(t)))
+	help := strings.Join(strings.Fields(clitest.NewWorld().Run("help", "flags").Out), " ")
+	assert.Contains(t, help, "never stops them: cluster mirrors, snapshot inspect, snapshot list, snapshot verify.")
+
+	for _, args := range [][]string{{"snapshot", "inspect", archive}, {"snapshot", "verify", archive}, {"snapshot", "list"}, {"cluster", "mirrors"}} {
+		w := clitest.NewWorld()
+		w.Env["CPCTL_STOP_ON_WARNING"], w.Env["CPCTL_TENANT"] = "true", "acme"
+		plain := w.Run(args...)
+		assert.NotContains(t, plain.Err, "warning", "%s with CPCTL_TENANT", args)
+
+		typed := w.Run(append(args, "-t", "acme")...)
+		assert.Zero(t, typed.Code, "%s: %s", args, typed.Err)
+		assert.Equal(t, plain.Out, typed.Out, args)
+		assert.Regexp(t, `^warning: -t does not limit`, typed.Err, args)
+		assert.Empty(t, w.Run(append(args, "-t", "acme", "-q")...).Err, "%s with -q", args)
+	}
+}

@@ -1,6 +1,7 @@
 package misuse
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,6 +31,10 @@ const (
 	// TenantIgnored means that the command covers other tenants despite the flag, and warns about it.
 	TenantIgnored
 
+	// TenantIgnoredInView is like [TenantIgnored] for a command that only shows something. Working jobs pass
+	// the flag to it, so the warning never stops the command.
+	TenantIgnoredInView
+
 	// TenantUnrelated means that the command has no use for the flag, and nobody would expect one.
 	TenantUnrelated
 )
@@ -39,7 +44,7 @@ type TenantRule struct {
 	Effect   TenantEffect
 	Commands []string
 
-	// warning explains [TenantIgnored], and names an alternative if there is one. SLUG stands for the tenant.
+	// warning explains why the flag is ignored, and names an alternative if there is one. SLUG stands for the tenant.
 	warning string
 }
 
@@ -108,11 +113,26 @@ var TenantRules = []TenantRule{
 		Commands: []string{"context export"},
 		warning:  "the exported context keeps all its access; for access to one tenant, run: cpctl token create --role ROLE --name NAME -t SLUG",
 	},
+	{
+		Effect:   TenantIgnoredInView,
+		Commands: []string{"snapshot inspect", "snapshot verify"},
+		warning:  "it covers the whole archive; for one tenant's manifests, run: cpctl export -t SLUG --from FILE",
+	},
+	{
+		Effect:   TenantIgnoredInView,
+		Commands: []string{"snapshot list"},
+		warning:  "each archive contains all tenants",
+	},
+	{
+		Effect:   TenantIgnoredInView,
+		Commands: []string{"cluster mirrors"},
+		warning:  "it lists the mirrors and gates of all tenants",
+	},
 	{Effect: TenantUnrelated, Commands: []string{
 		"tenant create", "tenant get", "tenant update", "tenant edit", "tenant disable", "tenant enable", "tenant delete", "tenant access",
-		"cluster status", "cluster health", "cluster members", "cluster mirrors", "cluster check", "cluster remove", "cluster leave",
+		"cluster status", "cluster health", "cluster members", "cluster check", "cluster remove", "cluster leave",
 		"cluster transfer", "cluster promote", "cluster autoremove", "cluster rekey", "cluster rotate-ca",
-		"snapshot list", "snapshot verify", "snapshot inspect", "recover plan", "recover run",
+		"recover plan", "recover run",
 		"context list", "context use", "context delete", "logout", "trust get", "trust test", "request get",
 		"node", "mirror", "demo", "bench", "explain", "schema", "version", "completion", "docs", "help",
 	}},
@@ -129,9 +149,13 @@ func WarnOfTenantFlag(e *cli.Env, cmd *cobra.Command) (err error) {
 		return nil
 	}
 
-	switch rule := TenantRules[i]; {
+	rule := TenantRules[i]
+	ignored := fmt.Sprintf("-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
+	switch {
 	case rule.Effect == TenantIgnored:
-		err = cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
+		err = cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s", ignored)
+	case rule.Effect == TenantIgnoredInView:
+		cli.Warn(e, cli.UnlessQuiet, "%s", ignored)
 	case rule.Effect != TenantUnrelated && !readsEveryTenantFlag(cmd):
 		err = warnOfReplacedTenants(e)
 	}

@@ -112,7 +112,7 @@ tenants-merge   operator   -        -     https://token.actions.githubuserconten
 			command: "key list -A",
 			needed:  []string{"TENANT", "KID", "STATE"},
 			piped: `
-TENANT                    KID                                           ALG     STATE      AGE   VERIFIES
+TENANT                    KID                                           ALG     STATE      AGE   EXPIRES
 contoso-pharmaceuticals   vTVHq0bTzXq0Zc0tq6zqkRj3bJ0mOa7a8QnV2Jv1x5E   RS256   retiring    3h   in 1d
 `,
 		},

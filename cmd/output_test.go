@@ -100,7 +100,7 @@ acme     15m                             prod
 `,
 		},
 		{name: "keys of all tenants and of the platform", args: "key list -A --sort age", change: twoTenants, out: `
-TENANT   KID   ALG     STATE      AGE   VERIFIES
+TENANT   KID   ALG     STATE      AGE   EXPIRES
 acme     k1    EdDSA   active      3h   -
 global   p1    PS256   active      1d   -
 global   p2    ES256   active      2d   -
@@ -112,7 +112,7 @@ acme     k0    EdDSA   retiring   41d   in 1d
 TENANT   CLIENT   ID   STATE      HINT      AGE   EXPIRES   LAST REPORTED USE
 acme     batch    s1   active     ...k1Aa    1d   -         unknown
 globex   app      s1   retiring   ...aaaa    1d   in 1d     unknown
-globex   app      s2   retiring   ...bbbb    1d   1h        unknown
+globex   app      s2   expired    ...bbbb    1d   1h        unknown
 `},
 		{
 			name:   "a secret that expires, with the arguments that revoke it",
@@ -208,13 +208,13 @@ created_at: "2026-02-10T21:00:00Z"
 `, 2)[4:],
 		},
 		{name: "keys", args: "key list -t acme", out: `
-KID   ALG     STATE      AGE   VERIFIES
+KID   ALG     STATE      AGE   EXPIRES
 k1    EdDSA   active      3h   -
 k0    EdDSA   retiring   41d   in 1d
 `},
 		{name: "names of keys", args: "key list -t acme -o name", out: "key/acme/k1\nkey/acme/k0\n"},
-		{name: "a tenant without keys", args: "key list -t globex", err: "no keys\n"},
-		{name: "a platform without keys", args: "key list --global", err: "no keys\n"},
+		{name: "a tenant without keys", args: "key list -t globex", err: "no keys\nto generate the first keys, run: cpctl key rotate -t globex\n"},
+		{name: "a platform without keys", args: "key list --global", err: "no keys\nto generate the first keys, run: cpctl key rotate --global\n"},
 		{
 			name: "the public set is itself",
 			args: "key jwks -t acme",
@@ -230,6 +230,8 @@ s1   active   ...k1Aa    1d   -         unknown
   "index": 12,
   "items": [
     {
+      "tenant": "acme",
+      "client_id": "batch",
       "id": "s1",
       "state": "active",
       "hint": "...k1Aa",
@@ -433,6 +435,8 @@ NODE   ROLE       STATE        LAG   CONTACT   REASON
 n1     leader     ! degraded     0       0ms   clock_skew, 3m ahead
 n2     follower   ● alive        0       0ms   clock_skew, 1h behind
 n3     follower   ● alive        0       0ms   -
+`, err: `node n1: its clock differs from the other nodes' clocks; synchronize it
+node n2: its clock differs from the other nodes' clocks; synchronize it
 `},
 		{
 			name:   "a removed member",

@@ -215,7 +215,8 @@ func TestWaitFlagOutput(t *testing.T) {
 			out:     "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n",
 			stderr:  unstable,
 		},
-		{name: "apply without mirrors", args: apply, answers: answers{{Nodes: three}}},
+		{name: "apply without mirrors", args: apply, answers: answers{{Nodes: three}}, stderr: "in effect on 3 of 3 nodes\n"},
+		{name: "quiet apply without mirrors", args: apply + " -q", answers: answers{{Nodes: three}}},
 		{
 			name:    "apply without mirrors needs every node",
 			args:    apply + " --timeout 200ms --request-id r1",
@@ -233,7 +234,7 @@ func TestWaitFlagOutput(t *testing.T) {
 			name:    "rotate without mirrors",
 			args:    rotate,
 			answers: answers{{Nodes: lost}},
-			stderr:  "unconfirmed: node n3 is unreachable\n",
+			stderr:  "in effect on 2 of 3 nodes\nunconfirmed: node n3 is unreachable\n",
 		},
 		{
 			name:    "rotate with mirrors",

@@ -11,7 +11,11 @@ import (
 // unknownFlag returns the error for an unknown flag.
 func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	if shorts := unknown.GetSpecifiedShortnames(); shorts != "" {
-		return Usagef("unknown flag -%s", unknown.GetSpecifiedName()).WithHint("see: %s --help", cmd.CommandPath())
+		hint := "see: " + cmd.CommandPath() + " --help"
+		if shorts == "y" {
+			hint = strings.TrimSpace(ForeignFlagHint(cmd, "yes") + " " + hint)
+		}
+		return Usagef("unknown flag -%s", unknown.GetSpecifiedName()).WithHint("%s", hint)
 	}
 
 	var names []string
@@ -109,6 +113,9 @@ var foreignFlags = []struct {
 
 // ForeignFlagHint returns the hint for a flag that is known from another tool, or "".
 func ForeignFlagHint(cmd *cobra.Command, name string) string {
+	if name == "yes" {
+		return yesHint(cmd)
+	}
 	for _, f := range foreignFlags {
 		hasFlag := f.ours == "" || cmd.Flags().Lookup(f.ours) != nil
 		isCommand := f.command == "" || IsAmong(cmd, []string{f.command})
@@ -117,4 +124,15 @@ func ForeignFlagHint(cmd *cobra.Command, name string) string {
 		}
 	}
 	return ""
+}
+
+// yesHint explains why a command has no --yes.
+func yesHint(cmd *cobra.Command) string {
+	switch {
+	case cmd.HasSubCommands():
+		return "only commands that ask for confirmation have this flag;"
+	case cmd.Name() == "edit":
+		return `this command always asks for confirmation; in a script, use "update" instead;`
+	}
+	return "this command never asks for confirmation, so omit the flag;"
 }

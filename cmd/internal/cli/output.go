@@ -37,6 +37,7 @@ func (e *Env) ShowObjects(dryRun bool, doc any, summary string, names []string, 
 	}
 
 	e.Skimmable = dryRun
+	NoteDryRun(e)
 	for _, name := range names {
 		err := e.Line(name)
 		if err != nil && !dryRun {
@@ -66,7 +67,7 @@ func (e *UnprintedError) Unwrap() error { return e.Err }
 // grep -q, except for JSON and YAML, which are useless when truncated. In either case, it leaves
 // that error to [Env.End]; see [DeferClosedPipe]. A command that prints in a loop must check [Env.StdoutError].
 func (e *Env) View(doc any, name string, people func() error) error {
-	e.Skimmable = e.Flags.Output != FormatJSON && e.Flags.Output != FormatYAML
+	e.Skimmable = !PrintsDocuments(e)
 	return DeferClosedPipe(e, e.Print(doc, name, people))
 }
 
@@ -77,9 +78,24 @@ func (e *Env) Print(doc any, name string, people func() error) error {
 	case FormatJSON, FormatYAML:
 		return e.Document(doc)
 	case FormatName:
+		NoteDryRun(e)
 		return e.Line(name)
 	}
 	return people()
+}
+
+// PrintsDocuments reports whether the output format is JSON or YAML.
+func PrintsDocuments(e *Env) bool {
+	return e.Flags.Output == FormatJSON || e.Flags.Output == FormatYAML
+}
+
+// NoteDryRun is for a result that looks the same with and without --dry-run. If the flag is set, it prints
+// a note, but only once for each command.
+func NoteDryRun(e *Env) {
+	if IsSet(e.command, "dry-run") && !e.dryRunNoted {
+		e.dryRunNoted = true
+		e.Note("dry run: nothing was changed")
+	}
 }
 
 // Document prints v as JSON or YAML. Consecutive YAML documents are separated by "---".
@@ -168,7 +184,7 @@ func (e *Env) List(l Listing, plural string, names func() []string, t func() out
 	}
 
 	switch {
-	case e.Flags.Output == FormatJSON, e.Flags.Output == FormatYAML:
+	case PrintsDocuments(e):
 		return e.Document(l)
 	case len(l.Items) == 0:
 		e.Note("no %s", plural)
@@ -248,6 +264,14 @@ func (e *Env) When(t store.Time) string {
 		return "in " + output.Span(-age)
 	}
 	return output.Span(age)
+}
+
+// Deadline is like [Env.When] for a time that may be past or future. For a person, it adds "ago" to a past time.
+func Deadline(e *Env, t store.Time) string {
+	if t == 0 || !ForReading(e) {
+		return e.When(t)
+	}
+	return Ago(e, t)
 }
 
 // Progress starts a progress line on stderr, truncated to the terminal width. The caller must call

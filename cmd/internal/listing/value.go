@@ -19,6 +19,9 @@ func (c Column) text(value json.RawMessage, when func(store.Time) string) string
 	if c.spaced {
 		return strings.Join(entries(value), " ")
 	}
+	if c.When != nil {
+		when = c.When
+	}
 	if c.Moment {
 		var t store.Time
 		if json.Unmarshal(value, &t) == nil {

@@ -173,7 +173,7 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil
 	}
 
-	reason := "checking its HMAC requires --cluster-key-file"
+	reason := "not checked; to check its origin, pass --cluster-key-file"
 	if !o.Offline {
 		reason += " or --require-authentic"
 	}

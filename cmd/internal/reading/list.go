@@ -169,6 +169,11 @@ func (a *ListFlags) Print(e *cli.Env, l cli.Listing, plural string, objects []Li
 
 	var t output.Table
 	if e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide {
+		for i, c := range a.Shown {
+			if c.Moment && !c.Age {
+				a.Shown[i].When = func(t store.Time) string { return cli.Deadline(e, t) }
+			}
+		}
 		var err error
 		t, err = listing.Table(a.Shown, l.Items, e.When)
 		if err != nil {

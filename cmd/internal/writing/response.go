@@ -33,6 +33,9 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 	}
 
 	doc, err := AnswerDocument(ans)
+	if err == nil && ans.DryRun && cli.PrintsDocuments(e) {
+		doc, err = markDryRun(e, ans.Name, doc)
+	}
 	if err != nil {
 		return err
 	}
@@ -47,6 +50,16 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 		e.Note("save the secret now; it will not be shown again")
 		return e.Pairs([]output.Pair{{"client_secret", ans.Secret}})
 	})
+}
+
+// markDryRun adds the field dry_run to the result for a keyset. Other documents are valid input, which must not
+// gain a field, so they get a note instead.
+func markDryRun(e *cli.Env, name string, doc json.RawMessage) (json.RawMessage, error) {
+	if strings.HasPrefix(name, kinds.Keyset+"/") {
+		return output.With(doc, output.Field{"dry_run", true})
+	}
+	cli.NoteDryRun(e)
+	return doc, nil
 }
 
 // ManagedNote returns a warning if a write has changed fields that a manifest sets, or else "".
@@ -100,6 +113,7 @@ type Deletion struct {
 	Revision      uint64   `json:"revision"`
 	Index         uint64   `json:"index"`
 	Replayed      bool     `json:"replayed"`
+	DryRun        bool     `json:"dry_run,omitempty"` // nothing was deleted
 	Warnings      []string `json:"warnings,omitempty"`
 
 	Saved    *mutation.Saved `json:"saved,omitempty"`     // the archive of a deleted tenant
@@ -115,6 +129,7 @@ func DeletionOf(ans *mutation.Answer) Deletion {
 		Revision:      ans.Revision,
 		Index:         ans.Index,
 		Replayed:      ans.Replayed,
+		DryRun:        ans.DryRun,
 		Warnings:      ans.Warnings,
 		Saved:         ans.Saved,
 		NotSaved:      ans.NotSaved,
@@ -130,7 +145,7 @@ func DeletionOf(ans *mutation.Answer) Deletion {
 
 // ShowDeleted prints the response to a delete request.
 func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
-	if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
+	if cli.PrintsDocuments(e) {
 		return e.Document(DeletionOf(ans))
 	}
 

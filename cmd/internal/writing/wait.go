@@ -47,7 +47,7 @@ type Wait struct {
 	// all is --wait-all, which takes precedence over the options below.
 	all bool
 
-	// Terse reduces the summary to the unconfirmed nodes, on stderr, if there are no mirrors.
+	// Terse keeps the summary off stdout if there are no mirrors, and then omits it after a failure.
 	Terse bool
 
 	// Stderr prints the summary as a note, for a command whose output is data.
@@ -332,13 +332,8 @@ func stoppedWarning(stopped *cluster.Tally) string {
 // printSummary prints where the change is in effect, and where it is not. With an output format for
 // programs, it prints to stderr.
 func (w *Wait) printSummary(e *cli.Env, failed bool) {
-	if w.Terse && !w.hasMirrors() {
-		if failed { // the error suffices, and programs may parse stderr as one JSON document
-			return
-		}
-		for _, line := range unconfirmedLines(&w.answer.Nodes, "node") {
-			cli.PrintStderr(e, line)
-		}
+	terse := w.Terse && !w.hasMirrors()
+	if terse && failed { // the error suffices, and programs may parse stderr as one JSON document
 		return
 	}
 
@@ -363,7 +358,7 @@ func (w *Wait) printSummary(e *cli.Env, failed bool) {
 	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
 	for i, line := range lines {
 		switch {
-		case forPeople && !w.Stderr && !w.secretOnStdout():
+		case forPeople && !terse && !w.Stderr && !w.secretOnStdout():
 			e.Line(cli.RepeatSelection(e, line)) // Env.End reports write errors
 		case i == 0:
 			e.Note("%s", line)

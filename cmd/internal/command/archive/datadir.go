@@ -82,7 +82,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 			Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 	}
 
-	noteRebuildSteps(e, c, cmp.Or(e.Flags.DataDir, dir))
+	noteRebuildSteps(e, c, cmp.Or(e.Flags.DataDir, dir), dryRun)
 
 	out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 		ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,

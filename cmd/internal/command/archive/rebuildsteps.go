@@ -12,32 +12,44 @@ import (
 )
 
 // noteRebuildSteps prints what is left to do after "restore --offline" into dir, starting with what concerns
-// everybody. The suggested commands name dir, because a context would select the old cluster.
-func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string) {
-	e.Note("keys and secrets that were revoked after the archive's last change (%s) are valid again; revoke them again", archive.Manifest.CreatedAt)
-	if hasLogin(archive.Image) {
-		e.Note("sessions that were revoked since then work again too; for each tenant with a login, run: cpctl --data-dir %s session revoke -t SLUG --all",
-			store.ShellWord(dir))
+// everybody. The suggested commands name dir, because a context would select the old cluster. A dry run
+// prints what would be left to do.
+func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun bool) {
+	tense := func(done, predicted string) string {
+		if dryRun {
+			return predicted
+		}
+		return done
 	}
-	e.Note("the new cluster has the old one's signing keys and cluster key; protect it like production, and never use it as a staging system")
+
+	e.Note("keys and secrets that were revoked after the archive's last change (%s) %s valid again; %s them again",
+		archive.Manifest.CreatedAt, tense("are", "would be"), tense("revoke", "you would have to revoke"))
+	if hasLogin(archive.Image) {
+		e.Note("sessions that were revoked since then %s again too; for each tenant with a login, %s: cpctl --data-dir %s session revoke -t SLUG --all",
+			tense("work", "would work"), tense("run", "you would run"), store.ShellWord(dir))
+	}
+	e.Note("the new cluster %s the old one's signing keys and cluster key; protect it like production, and never use it as a staging system",
+		tense("has", "would have"))
 
 	var settings struct {
 		KeyImport string `json:"key_import"`
 	}
 	if archive.Image.System(applier.SettingsPath, &settings) && settings.KeyImport == cluster.KeyImportAdmins {
-		e.Note("operators may import signing keys again; to forbid that, start the node, and run: cpctl --data-dir %s cluster policy --key-import admins",
-			store.ShellWord(dir))
+		e.Note("operators %s import signing keys again; to forbid that, start the node, and run: cpctl --data-dir %s cluster policy --key-import admins",
+			tense("may", "would be able to"), store.ShellWord(dir))
 	}
 	var autoremove mutation.Autoremove
 	if archive.Image.System(applier.AutoremovePath, &autoremove) {
-		e.Note("lost members are no longer removed automatically; to enable that again, start the node, and run: "+
+		e.Note("lost members %s removed automatically; to enable that again, start the node, and run: "+
 			"cpctl --data-dir %s cluster autoremove --after %s --min-voters %d",
-			store.ShellWord(dir), store.ShellWord(autoremove.After.String()), autoremove.MinVoters)
+			tense("are no longer", "would no longer be"), store.ShellWord(dir), store.ShellWord(autoremove.After.String()), autoremove.MinVoters)
 	}
 
-	e.Note("stop the servers that read the files of the old members: they get no more revocations, and --wait-all no longer covers them")
+	e.Note("%s the servers that read the files of the old members: they %s no more revocations, and --wait-all %s them",
+		tense("stop", "you would have to stop"), tense("get", "would get"), tense("no longer covers", "would no longer cover"))
 	// The archive cannot tell whether there are any, because a mirror may be newer.
-	e.Note("if you have mirrors or gates, they get no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir")
+	e.Note("if you have mirrors or gates, they %s no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir",
+		tense("get", "would get"))
 }
 
 // hasLogin reports whether people can log in to any tenant.

@@ -16,7 +16,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
-			"Use - for stdin or stdout.\n\n" +
+			"Use - for stdin or stdout. Unless DEST is stdout, -o json describes the copy and its \"source\".\n\n" +
 			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. An archive of\n" +
 			"an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
 			"If the directory has archives of several clusters, a warning names the newest file of each. With\n" +
@@ -45,10 +45,20 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 					return err
 				}
 				env.Note("%s copied: revision %d of cluster %s, from %s", cli.InputName(source), info.Revision, info.ClusterID, info.CreatedAt)
-				return nil
+				if cli.IsStdout(dest) {
+					return nil
+				}
+				info.File = dest
+				return env.Show(copiedArchive{info, source}, dest, func() error { return nil }) // for a person, the note suffices
 			})
 		},
 	}
+}
+
+// copiedArchive is the JSON output of "snapshot copy".
+type copiedArchive struct {
+	*snapshot.Info
+	Source string `json:"source"` // the file that was copied, or - for stdin
 }
 
 // copyFile copies the file at path to dest, which may be stdout.

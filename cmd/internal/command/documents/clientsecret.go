@@ -3,6 +3,7 @@ package documents
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,22 +83,32 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// noteOldSecrets names each secret that a rotation has revoked or left valid. JSON and YAML output
-// already includes them.
+// noteOldSecrets names each secret that a rotation has revoked or left valid, or that a dry run would. JSON and
+// YAML output already includes them.
 func noteOldSecrets(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
-	if ans.DryRun || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
+	if cli.PrintsDocuments(e) {
 		return
 	}
 
 	var client clientSecrets
 	_ = json.Unmarshal(ans.Document, &client) // there is no document if the request was a retry
 	for _, s := range client.Ended {
-		if s.EndedBy != "" && s.EndedAt == client.UpdatedAt {
+		if s.EndedBy == "" || s.EndedAt != client.UpdatedAt { // it has expired, or was revoked earlier
+			continue
+		}
+		if ans.DryRun {
+			e.Note("the old secret %s would be revoked", s.ID)
+		} else {
 			e.Note("the old secret %s is revoked", s.ID)
 		}
 	}
 	for _, s := range client.Secrets {
-		if s.State == store.SecretRetiring {
+		if s.State != store.SecretRetiring {
+			continue
+		}
+		if ans.DryRun {
+			e.Note("the old secret %s would be valid until %s", s.ID, s.ExpiresAt.Std().Format(time.RFC3339))
+		} else {
 			e.Note("the old secret %s is valid until %s, so deploy the new one by then; to revoke the old one now: cpctl client secret revoke %s %s -t %s",
 				s.ID, s.ExpiresAt.Std().Format(time.RFC3339), store.ShellWord(ref.Name), store.ShellWord(s.ID), store.ShellWord(ref.Tenant))
 		}
@@ -156,19 +167,18 @@ func newSecretList(env *cli.Env) *cobra.Command {
 
 			usage := reading.ReadUsage(ctx, env, c, ref.Tenant, ref.Name)
 
+			now := store.TimeOf(env.CurrentTime())
 			var secrets, stillUsed []listedSecret
 			for _, doc := range docs {
 				var client clientSecrets
 				if err := json.Unmarshal(doc, &client); err != nil {
 					return err
 				}
-				for _, s := range client.items(*revoked) {
-					if arrange.All {
-						s.Tenant, s.ClientID = client.Tenant, client.ClientID
-					}
+				for _, s := range client.items(*revoked, now) {
+					s.Tenant, s.ClientID = client.Tenant, client.ClientID
 					secrets = append(secrets, listedSecret{s, usage.Secret(client.Tenant, client.UID, s.ID, s.CreatedAt)})
 				}
-				stillUsed = append(stillUsed, client.stillUsed(usage, store.TimeOf(env.CurrentTime()))...)
+				stillUsed = append(stillUsed, client.stillUsed(usage, now)...)
 			}
 			if !arrange.All && len(secrets) > 0 {
 				noteLastReport(env, ref.Tenant, secrets[0].TenantTime)
@@ -211,8 +221,8 @@ func completeSecret(env *cli.Env) cli.Completer {
 
 // secretItem is the output form of a client secret. It never includes the hash.
 type secretItem struct {
-	Tenant    string     `json:"tenant,omitempty"`    // set only with --all-tenants
-	ClientID  string     `json:"client_id,omitempty"` // set only with --all-tenants
+	Tenant    string     `json:"tenant,omitempty"`
+	ClientID  string     `json:"client_id,omitempty"`
 	ID        string     `json:"id"`
 	State     string     `json:"state"`
 	Hint      string     `json:"hint"`
@@ -262,16 +272,24 @@ type clientSecrets struct {
 	Ended     []store.EndedSecret `json:"ended_secrets"`
 }
 
-// items returns the client's secrets, optionally followed by the revoked and expired ones.
-func (c *clientSecrets) items(withEnded bool) []secretItem {
-	items := c.Secrets
+// secretExpired is the listed state of a secret whose overlap has ended.
+const secretExpired = "expired"
+
+// items returns the client's secrets in their state at the time now, optionally followed by the former ones.
+func (c *clientSecrets) items(withEnded bool, now store.Time) []secretItem {
+	items := slices.Clone(c.Secrets)
+	for i, s := range items {
+		if s.ExpiresAt != 0 && s.ExpiresAt <= now { // it is stored as retiring until the next rotation or revocation
+			items[i].State = secretExpired
+		}
+	}
 	if !withEnded {
 		return items
 	}
 	for _, s := range c.Ended {
 		item := secretItem{ID: s.ID, State: "revoked", ExpiresAt: s.EndedAt, RevokedBy: s.EndedBy, Reason: s.Reason}
 		if s.EndedBy == "" {
-			item.State = "expired"
+			item.State = secretExpired
 		}
 		items = append(items, item)
 	}

@@ -32,21 +32,23 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 
 	w := writing.NewFlags(cmd, true)
 	ignore := cmd.Flags().Bool("ignore-not-found", false, "do nothing if the object does not exist (exit 0)")
-	var more func(*mutation.Request)
-	if n.deleteFlags != nil {
-		more = n.deleteFlags(cmd)
+	mode := new(cli.Choice)
+	if n.kind == kinds.Scope {
+		mode = addDetachMode(cmd)
 	}
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(len(names)); err != nil {
 			return err
 		}
+		detach := mode.Value == modeDetach
+
 		// Prompt before sending any request, so that the user's time does not count toward --timeout.
 		var agreed []store.Ref
 		first := cli.Each(cmd.Context(), env, names, func(name string) error {
 			ref, err := n.resolve(env, name)
 			if err == nil {
-				err = confirmDelete(cmd.Context(), env, w, ref)
+				err = confirmDelete(cmd.Context(), env, w, ref, detach)
 			}
 			if err == nil {
 				agreed = append(agreed, ref)
@@ -64,19 +66,24 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 		then := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			return cli.Each(ctx, env, agreed, func(ref store.Ref) error {
 				req := w.Request(n.delete, ref)
-				req.IgnoreNotFound = *ignore
-				if more != nil {
-					more(req)
+				req.IgnoreNotFound, req.Detach = *ignore, detach
+				var users string
+				if detach {
+					users = scopeUsers(ctx, c, ref)
 				}
 
 				ans, err := writing.Send(ctx, env, c, req, expected...)
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
 				}
-				if ans.Outcome == mutation.Unchanged && ref.Kind != kinds.Tenant {
-					warnOfMissingTenant(ctx, env, c, ref.Tenant)
+				if ans.Outcome == mutation.Unchanged { // that word alone suggests that the object still exists
+					env.Note("%s not found, so there is nothing to delete", ans.Name)
+					if ref.Kind != kinds.Tenant {
+						warnOfMissingTenant(ctx, env, c, ref.Tenant)
+					}
 				}
 				err = writing.ShowDeleted(env, ans)
+				noteDetached(env, ans, users)
 				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
 				if (ref.Kind == kinds.Tenant && deletedNow) || ans.Saved != nil {
 					writing.NoteTenantArchive(env, ref.Name, (*cluster.Saved)(ans.Saved), ans.NotSaved)
@@ -106,9 +113,12 @@ func warnOfMissingTenant(ctx context.Context, e *cli.Env, c cli.Cluster, slug st
 }
 
 // confirmDelete prompts for confirmation. Deleting a tenant also deletes all its objects, so the
-// user must type the slug.
-func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.Ref) error {
+// user must type the slug. If detach is set, the prompt names the objects that lose the scope.
+func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.Ref, detach bool) error {
 	yes := w.Yes || w.DryRun
+	if detach && !yes {
+		return confirmDetach(ctx, e, ref)
+	}
 	if ref.Kind != kinds.Tenant {
 		return e.Confirm(ctx, yes, "delete "+describeRef(ref), "", "")
 	}
@@ -125,6 +135,26 @@ func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.
 		warning += ": " + output.ContentsText(counts)
 	}
 	return e.Confirm(ctx, false, what, warning, ref.Name)
+}
+
+// confirmDetach prompts for the deletion of a scope that may be in use.
+func confirmDetach(ctx context.Context, e *cli.Env, scope store.Ref) error {
+	what := "delete " + describeRef(scope)
+	if err := e.CanConfirm(false, what); err != nil {
+		return err
+	}
+
+	var warning string
+	err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		if users := scopeUsers(ctx, c, scope); users != "" {
+			warning = "this also removes the scope from " + users
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return e.Confirm(ctx, false, what, warning, "")
 }
 
 // CountTenant counts the clients, scopes and keys of a tenant. It uses only calls that nodes of every

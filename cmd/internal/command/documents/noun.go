@@ -31,9 +31,8 @@ type noun struct {
 
 	enable, disable string // merge patches for enable and disable; "" if unsupported
 
-	fields      func(*input.Fields)                          // adds the flags that set this kind's fields
-	layout      listing.Layout                               // columns for list
-	deleteFlags func(*cobra.Command) func(*mutation.Request) // adds flags to the delete command; may be nil
+	fields func(*input.Fields) // adds the flags that set this kind's fields
+	layout listing.Layout      // columns for list
 }
 
 // inTenant reports whether objects of this kind belong to a tenant.

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -22,9 +23,9 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Long: "List signing keys, without their private parts.\n\n" +
 			"The active key signs tokens, and the next key replaces it at the next rotation. A retiring key\n" +
 			"only verifies the tokens that it has signed, until it expires.\n\n" +
-			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, they show only when a\n" +
-			"scheduled key starts signing and when a retiring key expires. In --sort and --columns, the\n" +
-			"time in SIGNS is called signs_from.\n\n" +
+			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, EXPIRES shows when a\n" +
+			"retiring key stops verifying, and SIGNS shows only when a scheduled key starts signing. --sort\n" +
+			"uses these times.\n\n" +
 			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
 			"can no longer be verified; an active key does not expire.",
 		Example: "  cpctl key list -t acme",
@@ -63,7 +64,7 @@ func (l *keyListFlags) run() error {
 			if err != nil {
 				return err
 			}
-			return l.show(keys, info)
+			return l.show("", keys, info)
 		})
 	}
 
@@ -76,7 +77,7 @@ func (l *keyListFlags) run() error {
 		if err != nil {
 			return err
 		}
-		return l.show(keys, info)
+		return l.show(slug, keys, info)
 	})
 }
 
@@ -87,7 +88,9 @@ var keyLayout = listing.Layout{Document: Item{}, Example: "published_at", Column
 	{Title: "ALG", Field: "alg", Shown: listing.Always, Minor: 2},
 	{Title: "STATE", Field: "state", Shown: listing.Always},
 	listing.AgeColumn,
-	{Title: "VERIFIES", Field: "verify_until", Shown: listing.Plain, Moment: true, Minor: 3},
+	expiresColumn,
+	signsColumn,
+	verifiesColumn,
 	{Title: "CREATED", Field: "created_at", Shown: listing.Wide},
 	{Title: "SIGNS FROM", Field: "signs_from", Shown: listing.Wide},
 	{Title: "ACTIVATED", Field: "activated_at", Shown: listing.Wide},
@@ -96,27 +99,47 @@ var keyLayout = listing.Layout{Document: Item{}, Example: "published_at", Column
 	{Title: "REASON", Field: "revoke_reason", Shown: listing.Wide},
 }}
 
-// signsColumn shows when the next key starts signing. It is added to a script's default table while a
-// rotation is scheduled.
-var signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: true}
+var (
+	// expiresColumn shows when a retiring key stops verifying.
+	expiresColumn = listing.Column{Title: "EXPIRES", Field: "verify_until", Shown: listing.Plain, Moment: true, Minor: 3}
 
-func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
+	// signsColumn shows when the next key starts signing. It is added to a script's default table while a
+	// rotation is scheduled. A person gets the cells of [usageColumns] instead.
+	signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: true}
+
+	// verifiesColumn stands for a column of [usageColumns] on a terminal, and for expiresColumn in a script.
+	verifiesColumn = listing.Column{Title: "VERIFIES", Field: "verify_until", Moment: true}
+)
+
+// show prints the keys of the owner slug, or of all tenants if slug is empty.
+func (l *keyListFlags) show(slug string, keys []Item, info cluster.ReadInfo) error {
 	reading.NoteAge(l.env, l.read, info)
 	scheduled := slices.ContainsFunc(keys, func(k Item) bool { return k.SignsFrom != 0 })
 	isDefaultTable := l.arrange.Columns == "" && l.env.Flags.Output == cli.FormatTable
+	signs, verifies := signsColumn, expiresColumn
+	if cli.ForReading(l.env) {
+		signs, verifies = usageColumns(keys, l.env.CurrentTime())
+	}
+	for i, c := range l.arrange.Shown {
+		switch c.Title {
+		case signsColumn.Title:
+			l.arrange.Shown[i] = signs
+		case verifiesColumn.Title:
+			l.arrange.Shown[i] = verifies
+		}
+	}
 	switch {
 	case isDefaultTable && cli.ForReading(l.env):
-		others := slices.DeleteFunc(l.arrange.Shown, func(c listing.Column) bool { return c.Title == "VERIFIES" })
-		usage := usageColumns(keys, l.env.CurrentTime())
+		others := slices.DeleteFunc(l.arrange.Shown, func(c listing.Column) bool { return c.Title == expiresColumn.Title })
 		if l.arrange.All { // next to TENANT and KID, there is often room for only one column
-			usage[0].Minor, usage[1].Minor = 4, 3
+			signs.Minor, verifies.Minor = 4, 3
 		} else {
 			state := slices.IndexFunc(others, func(c listing.Column) bool { return c.Title == "STATE" })
 			others[state].Minor = 3 // SIGNS and VERIFIES imply it
 		}
-		l.arrange.Shown = append(others, usage...)
+		l.arrange.Shown = append(others, signs, verifies)
 	case isDefaultTable && scheduled:
-		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
+		l.arrange.Shown = append(l.arrange.Shown, signs)
 	}
 
 	var all []reading.Listed
@@ -132,11 +155,24 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 		all = append(all, reading.Listed{Name: "key/" + k.Tenant + "/" + k.KID, Document: item})
 	}
 
-	return l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
+	err := l.arrange.List(l.env, cli.Listing{Kind: "key_list", Index: info.Index}, "keys", all)
+	if err == nil && len(keys) == 0 && l.from.Path == "" && !cli.PrintsDocuments(l.env) {
+		suggestFirstKeys(l.env, slug)
+	}
+	return err
+}
+
+// suggestFirstKeys names the command that generates keys for the owner slug, which is empty for all tenants.
+func suggestFirstKeys(e *cli.Env, slug string) {
+	if slug == store.GlobalOwner {
+		e.Note("to generate the first keys, run: cpctl key rotate --global")
+		return
+	}
+	e.Note("to generate the first keys, run: cpctl key rotate -t %s", store.ShellWord(cmp.Or(slug, "SLUG")))
 }
 
 // usageColumns returns the columns that tell a person whether each key signs and verifies tokens.
-func usageColumns(keys []Item, now time.Time) []listing.Column {
+func usageColumns(keys []Item, now time.Time) (listing.Column, listing.Column) {
 	rotations := map[string]store.Time{} // by tenant; a rotation names one key, but covers every algorithm
 	for _, k := range keys {
 		rotations[k.Tenant] = max(rotations[k.Tenant], k.SignsFrom)
@@ -159,10 +195,8 @@ func usageColumns(keys []Item, now time.Time) []listing.Column {
 		}
 		return "no"
 	}
-	return []listing.Column{
-		{Title: "SIGNS", Format: formatKey(signs)},
-		{Title: "VERIFIES", Format: formatKey(verifies)},
-	}
+	return listing.Column{Title: signsColumn.Title, Format: formatKey(signs)},
+		listing.Column{Title: verifiesColumn.Title, Format: formatKey(verifies)}
 }
 
 // formatKey turns a function of a key into a [listing.Column.Format].

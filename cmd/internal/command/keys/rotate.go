@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -84,23 +86,32 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 		ans, err = writing.Send(ctx, f.env, c, req)
 		return suggestOwner(ctx, c, slug, err)
 	})
-	if err == nil && f.write.Wait.On() && !ans.DryRun {
+	if err != nil {
+		return err
+	}
+
+	var current json.RawMessage // the keyset after the wait, or nil
+	var waitErr error
+	if f.write.Wait.On() && !ans.DryRun {
 		// A later log entry activates the key. A replayed response has the index of the entry that
 		// scheduled the rotation.
 		if ans.Outcome != mutation.Rotated || ans.Replayed {
 			f.write.Wait.IncludeLatest()
 		}
-		if err = awaitRotation(ctx, f.env, slug, ans); err != nil {
+		if current, waitErr = awaitRotation(ctx, f.env, slug, ans); waitErr != nil {
 			f.write.Wait.Skip() // the rotation is not in effect anywhere
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if ans.Outcome == mutation.Rotated && !ans.DryRun && !ans.Replayed { // the node names the key of a scheduled rotation
-		noteActiveKey(f.env, ans)
-	}
 	warnOfOtherAlg(f.env, req.Alg, ans)
+	return cmp.Or(waitErr, f.show(ans, current)) // a failed wait must not hide that the rotation is scheduled
+}
+
+// show prints the result of a rotation. current is the keyset after a successful wait, or nil.
+func (f *keyRotateFlags) show(ans *mutation.Answer, current json.RawMessage) error {
+	rotatedNow := ans.Outcome == mutation.Rotated && !ans.DryRun && !ans.Replayed
+	if rotatedNow && f.env.Flags.Output == cli.FormatTable { // the node names the key of a scheduled rotation
+		noteActiveKey(f.env, ans.Document)
+	}
 	if !f.write.Wait.On() && !ans.DryRun && !ans.Replayed {
 		suggestWait(f.env, ans)
 	}
@@ -109,7 +120,42 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 			return d.Path == "rotation.kid" || d.Path == "rotation.effective_at"
 		})
 	}
+	if current == nil || !isScheduled(ans) {
+		return writing.ShowAnswer(f.env, ans)
+	}
+
+	var err error
+	if ans.Document, err = withKeysOf(ans.Document, current); err != nil {
+		return err
+	}
+	defer noteActiveKey(f.env, current)
 	return writing.ShowAnswer(f.env, ans)
+}
+
+// isScheduled reports whether ans describes a rotation that had not taken effect yet. An earlier request may have
+// scheduled it.
+func isScheduled(ans *mutation.Answer) bool {
+	var keyset store.Keyset
+	_ = json.Unmarshal(ans.Document, &keyset) // the response to a retry may have no document
+	return ans.Outcome == mutation.Scheduled || keyset.Rotation != nil
+}
+
+// withKeysOf returns a keyset with the keys of a later version. Its other fields still describe the write.
+func withKeysOf(keyset, later json.RawMessage) (json.RawMessage, error) {
+	if len(keyset) == 0 {
+		return nil, nil
+	}
+	fields, err := output.Members(keyset)
+	if err != nil {
+		return nil, err
+	}
+	fields = slices.DeleteFunc(fields, func(m output.Member) bool { return m.Name == "more" }) // later may have none
+	for name, value := range output.EachMember(later) {
+		if name == "keys" || name == "more" {
+			fields = output.Put(fields, name, value)
+		}
+	}
+	return output.Object(fields), nil
 }
 
 // suggestWait explains how to wait for a rotation, if it is only scheduled. Without --if-revision, the suggested
@@ -148,10 +194,10 @@ func warnOfOtherAlg(e *cli.Env, alg string, ans *mutation.Answer) {
 	}
 }
 
-// noteActiveKey names the key that a rotation has activated, unless the output has the whole keyset.
-func noteActiveKey(e *cli.Env, ans *mutation.Answer) {
+// noteActiveKey names the active key of a keyset.
+func noteActiveKey(e *cli.Env, doc json.RawMessage) {
 	var keyset store.Keyset
-	if e.Flags.Output != cli.FormatTable || json.Unmarshal(ans.Document, &keyset) != nil {
+	if json.Unmarshal(doc, &keyset) != nil {
 		return
 	}
 	for _, key := range keyset.Keys {
@@ -162,8 +208,8 @@ func noteActiveKey(e *cli.Env, ans *mutation.Answer) {
 }
 
 // awaitRotation waits until the contacted node has published the change in ans and no rotation is
-// pending. It times out only if the user set --timeout explicitly.
-func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.Answer) error {
+// pending, and returns the keyset. It times out only if the user set --timeout explicitly.
+func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.Answer) (json.RawMessage, error) {
 	if e.Flags.TimeoutGiven {
 		var cancel context.CancelFunc
 		ctx, cancel = e.WithTimeout(ctx)
@@ -176,9 +222,15 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 	explained := false
 	var stillPending error // set once a check has found the rotation pending
 	for {
+		var keyset json.RawMessage
 		var effectiveAt store.Time // zero if no rotation is pending
 		err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-			keys, _, err := readKeyset(ctx, c, slug, cluster.ReadOptions{MinIndex: ans.Index})
+			r, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Keyset, Tenant: slug, Read: cluster.ReadOptions{MinIndex: ans.Index}})
+			if err != nil {
+				return err
+			}
+			keyset = r.Document
+			keys, err := keysOf(slug, keyset, nil)
 			for i := range keys {
 				effectiveAt = max(effectiveAt, keys[i].SignsFrom)
 			}
@@ -190,10 +242,10 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 			defer startCountdown(e, effectiveAt).Stop()
 		}
 		if err != nil && !isTemporary(err) {
-			return err
+			return nil, err
 		}
 		if err == nil && !pending {
-			return nil
+			return keyset, nil
 		}
 		if pending {
 			stillPending = store.Errorf(store.CodeUnavailable, "the rotation is scheduled for %s, and had not taken effect before the timeout", effectiveAt).
@@ -201,9 +253,9 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 		}
 		if !loop.Sleep(ctx, time.Second) {
 			if stillPending != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return stillPending
+				return nil, stillPending
 			}
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }

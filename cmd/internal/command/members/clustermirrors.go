@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,13 +15,15 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func newClusterMirrors(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "mirrors", Short: "List the mirrors and gates, and their lag",
 		Long: "List the mirrors that are connected to any member, and the disconnected ones that --wait-all\n" +
-			"still waits for. This works even without a leader. Gates are listed too, with the ROLE gate.\n\n" +
+			"still waits for. This works even without a leader. Gates are listed too, with the ROLE gate.\n" +
+			"If a member does not respond, its mirrors are missing, and a note names it (\"unknown\" in JSON).\n\n" +
 			"LAG is the age of the oldest update that a mirror has not confirmed. A mirror is lagging if\n" +
 			"that is five seconds or more. REVISION is the last revision that it confirmed; changes to other\n" +
 			"tenants do not advance it. SINCE is the time since it connected or disconnected.\n\n" +
@@ -52,14 +55,16 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped b
 	if err != nil {
 		return err
 	}
+	unknown := map[string]string{}
 	for _, member := range list.Unknown {
+		unknown[member.Name] = member.Reason
 		e.Note("the mirrors and gates of node %s are unknown: %s", member.Name, member.Reason)
 	}
 	if slices.ContainsFunc(list.Items, func(m cluster.Mirror) bool { return m.Reason == cluster.MirrorAhead }) {
 		e.NoteLines(writing.AheadHint)
 	}
 
-	l := cli.Listing{Kind: "mirror_list", Index: list.Index}
+	l := cli.Listing{FormatVersion: store.FormatVersion, Kind: "mirror_list", Index: list.Index, Items: []json.RawMessage{}}
 	var names []string
 	for _, m := range list.Items {
 		item, err := output.JSON(m)
@@ -68,7 +73,17 @@ func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped b
 		}
 		l.Items, names = append(l.Items, item), append(names, "mirror/"+m.TokenName+"/"+m.Name)
 	}
+	if len(unknown) > 0 && cli.PrintsDocuments(e) {
+		e.Skimmable = true // like a complete list
+		return e.Document(partialList{l, unknown})
+	}
 	return e.List(l, plural, func() []string { return names }, func() output.Table { return mirrorTable(e, list.Items) })
+}
+
+// partialList is the JSON output of "cluster mirrors" if some members did not respond.
+type partialList struct {
+	cli.Listing
+	Unknown map[string]string `json:"unknown"` // the reason, by member name
 }
 
 func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {

@@ -80,6 +80,11 @@ func showNodes(e *cli.Env, st *cluster.Status) error {
 	if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
 		return err
 	}
+	for _, n := range st.Nodes {
+		if help := reasonHelp[n.Reason]; help != "" && !explainsInTable(e) {
+			e.Note("node %s: %s", n.Name, help)
+		}
+	}
 	if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 && !needsRebuild(e, st) {
 		e.Note("%s", recoverHint)
 	}
@@ -263,7 +268,7 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 		row := []string{n.Name, n.Role, n.State, lagText(n), contactText(n.LastContactMS)}
 		if reasons {
 			reason := reasonOf(n)
-			if help := reasonHelp[n.Reason]; help != "" && e.OutTerminal && !wide {
+			if help := reasonHelp[n.Reason]; help != "" && explainsInTable(e) {
 				reason += ": " + cli.RepeatSelection(e, help)
 			}
 			row = append(row, reason)
@@ -276,6 +281,9 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 
 	return t
 }
+
+// explainsInTable reports whether the column REASON includes the text of [reasonHelp]. Otherwise, notes do.
+func explainsInTable(e *cli.Env) bool { return e.OutTerminal && e.Flags.Output != cli.FormatWide }
 
 // figureText formats a number from a node's own progress report. It returns "" if the node is
 // unreachable.

@@ -50,6 +50,8 @@ func TestUnknownFieldHintNamesTheRightField(t *testing.T) {
 		{"client", "secret", `"client_secret"?`},
 		{"client", "clientSecret", `"client_secret"?`},
 		{"client", "secret-file", `"client_secret"?`},
+		{"client", "secret-out", `"client_secret"?`},
+		{"client", "url", `"client_uri"?`},
 		{"client", "label", `"labels"?`},
 		{"client", "cost_center", "put custom fields under settings"},
 		{"client", "team", "put custom fields under settings"},

@@ -233,7 +233,7 @@ func everyCallKind(c *Client) map[string]func(context.Context) error {
 		"write":    func(ctx context.Context) error { _, err := c.Write(ctx, someWrite()); return err },
 		"read":     func(ctx context.Context) error { _, err := c.Status(ctx); return err },
 		"once":     func(ctx context.Context) error { _, err := c.Health(ctx, false); return err },
-		"list":     func(ctx context.Context) error { return err2(c.List(ctx, ListArgs{Kind: "tenant"})) },
+		"list":     func(ctx context.Context) error { return err2(c.List(ctx, cluster.ListRequest{Kind: "tenant"})) },
 		"snapshot": func(ctx context.Context) error { _, err := c.Snapshot(ctx, io.Discard); return err },
 		"restore": func(ctx context.Context) error {
 			_, err := c.Restore(ctx, bytes.NewReader(make([]byte, 1<<20)), cluster.RestoreRequest{})

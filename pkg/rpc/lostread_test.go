@@ -29,7 +29,7 @@ func TestLostReadIndexIsUnavailable(t *testing.T) {
 			return here, nil
 		}
 		c, _ := serveFake(t, f)
-		_, err := callOnce(soon(t), c, server.ClusterGet, GetArgs{Kind: "tenant", Name: "acme"})
+		_, err := callOnce(soon(t), c, server.ClusterGet, cluster.GetRequest{Kind: "tenant", Name: "acme"})
 		if !errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown) {
 			t.Errorf("Get() = %#v, want only ErrUnavailable", err)
 		}
@@ -40,7 +40,9 @@ func TestLostReadIndexIsUnavailable(t *testing.T) {
 func TestReadsRetryAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	reads := map[string]func(context.Context, *Client) error{
-		"List":     func(ctx context.Context, c *Client) error { return err2(c.List(ctx, ListArgs{Kind: "tenant"})) },
+		"List": func(ctx context.Context, c *Client) error {
+			return err2(c.List(ctx, cluster.ListRequest{Kind: "tenant"}))
+		},
 		"Snapshot": func(ctx context.Context, c *Client) error { return err2(c.Snapshot(ctx, io.Discard)) },
 		"State":    func(ctx context.Context, c *Client) error { return err2(c.State(ctx, cluster.StateRequest{})) },
 	}

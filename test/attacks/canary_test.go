@@ -24,6 +24,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -296,7 +297,7 @@ func (c *target) enroll(t *testing.T, can *canaries, role access.Role, name stri
 	}
 	block, _ := pem.Decode(keyPEM)
 	can.addKey(t, "the key of "+name, block.Bytes)
-	e, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, rpc.EnrolArgs{CSR: csr})
+	e, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,7 +309,7 @@ func (c *target) export(t *testing.T, can *canaries, tenant, alg string) {
 	t.Helper()
 	local := rpc.NewClient(rpc.Options{Servers: []string{c.Nodes[0].Server()}})
 	defer local.Close()
-	e, err := local.Export(t.Context(), rpc.ExportArgs{Tenant: tenant})
+	e, err := local.Export(t.Context(), cluster.ExportRequest{Tenant: tenant})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -69,7 +70,7 @@ func TestInvalidCertificatesAreRejected(t *testing.T) {
 	unknown := rpc.NewClient(rpc.Options{Servers: []string{c.at(0)}, Credentials: ptr(certify(t, c.ca, ana, now))})
 	defer unknown.Close()
 	_, wrote := unknown.Write(t.Context(), &mutation.Request{Op: mutation.OpTenantCreate, Name: "initech"})
-	_, read := unknown.Get(t.Context(), rpc.GetArgs{Kind: "tenant", Name: "acme"})
+	_, read := unknown.Get(t.Context(), cluster.GetRequest{Kind: "tenant", Name: "acme"})
 	_, listed := unknown.Status(t.Context())
 	for what, err := range map[string]error{"wrote": wrote, "read": read, "saw the members": listed} {
 		if !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is unknown to this cluster") {

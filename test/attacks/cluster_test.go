@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -96,7 +97,7 @@ func (c *target) user(role access.Role, name, tenant string) pki.Credentials {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	var e *rpc.Enrolment
+	var e *cluster.Enrolment
 	if known, ok := c.people[who]; ok {
 		client := rpc.NewClient(rpc.Options{Servers: []string{c.at(0)}, Credentials: &known})
 		defer client.Close()
@@ -108,7 +109,7 @@ func (c *target) user(role access.Role, name, tenant string) pki.Credentials {
 		}
 		var token pki.Token
 		if token, err = pki.ParseToken(c.Must(c.Nodes[0].Server(), args...).Stdout); err == nil {
-			e, err = rpc.Enrol(c.t.Context(), []string{c.at(0)}, token, rpc.EnrolArgs{CSR: csr})
+			e, err = rpc.Enrol(c.t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
 		}
 	}
 	if err != nil {

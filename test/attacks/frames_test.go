@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -192,7 +193,7 @@ func TestUnreadResponsesUseBoundedMemory(t *testing.T) {
 	b := c.write(t)
 	before := usageOf(t, c.Nodes[0])
 	ci := c.user(access.Reader, "ci", "")
-	frame := framed(1, "Cluster.List", args(t, rpc.ListArgs{Kind: "client", Tenant: "acme"}, nil))
+	frame := framed(1, "Cluster.List", args(t, cluster.ListRequest{Kind: "client", Tenant: "acme"}, nil))
 	var greedy sync.WaitGroup
 	var conns []*wire
 	for range 20 {
@@ -210,7 +211,7 @@ func TestUnreadResponsesUseBoundedMemory(t *testing.T) {
 		})
 	}
 	greedy.Wait()
-	if _, err := c.client(c.user(access.Reader, "other", ""), 0).List(t.Context(), rpc.ListArgs{Kind: "client", Tenant: "acme", Limit: 2}); err != nil {
+	if _, err := c.client(c.user(access.Reader, "other", ""), 0).List(t.Context(), cluster.ListRequest{Kind: "client", Tenant: "acme", Limit: 2}); err != nil {
 		t.Errorf("another reader: %v", err)
 	}
 	b.More(t, 10)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -48,7 +49,7 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 		return attempt{string(r.Op), "Cluster.Write", request(fmt.Sprint("n", number), r)}
 	}
 	client := json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/cb"],"grant_types":["authorization_code"]}`)
-	read := rpc.ReadOptions{Stale: true}
+	read := cluster.ReadOptions{Stale: true}
 	for _, name := range append(hostileNames, "Acme", "ACME", "-acme", "acme-", "acme.", ".acme", "con:", "global", "") {
 		tries := []attempt{
 			write(mutation.Request{Op: mutation.OpTenantCreate, Name: name}),
@@ -58,19 +59,19 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 			write(mutation.Request{Op: mutation.OpClientDelete, Tenant: name, Name: "web"}),
 			write(mutation.Request{Op: mutation.OpScopeCreate, Tenant: name, Name: "app"}),
 			write(mutation.Request{Op: mutation.OpScopeDelete, Tenant: name, Name: "openid"}),
-			{"get a tenant", "Cluster.Get", rpc.GetArgs{Kind: "tenant", Name: name, Read: read}},
-			{"get a client of", "Cluster.Get", rpc.GetArgs{Kind: "client", Tenant: name, Name: "web", Read: read}},
-			{"get a document of kind", "Cluster.Get", rpc.GetArgs{Kind: name, Tenant: "acme", Name: "web", Read: read}},
-			{"list clients of", "Cluster.List", rpc.ListArgs{Kind: "client", Tenant: name, Read: read}},
-			{"list documents of kind", "Cluster.List", rpc.ListArgs{Kind: name, Tenant: "acme", Read: read}},
+			{"get a tenant", "Cluster.Get", cluster.GetRequest{Kind: "tenant", Name: name, Read: read}},
+			{"get a client of", "Cluster.Get", cluster.GetRequest{Kind: "client", Tenant: name, Name: "web", Read: read}},
+			{"get a document of kind", "Cluster.Get", cluster.GetRequest{Kind: name, Tenant: "acme", Name: "web", Read: read}},
+			{"list clients of", "Cluster.List", cluster.ListRequest{Kind: "client", Tenant: name, Read: read}},
+			{"list documents of kind", "Cluster.List", cluster.ListRequest{Kind: name, Tenant: "acme", Read: read}},
 			{"a token bound to", "Cluster.CreateToken", tokenArgs("ana", name+"x/")},
-			{"revoke the token", "Cluster.RevokeToken", rpc.TokenRef{ID: name}},
-			{"remove the node", "Cluster.Remove", rpc.RemoveArgs{Name: name}},
+			{"revoke the token", "Cluster.RevokeToken", cluster.TokenRef{ID: name}},
+			{"remove the node", "Cluster.Remove", cluster.RemoveRequest{Name: name}},
 		}
 		if name != "global" { // "global" is not a tenant, but has a keyset
 			tries = append(tries, write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: name}),
-				attempt{"get the keys of", "Cluster.Get", rpc.GetArgs{Kind: "keyset", Tenant: name, Read: read}},
-				attempt{"get the public keys of", "Cluster.Get", rpc.GetArgs{Kind: "jwks", Tenant: name, Read: read}})
+				attempt{"get the keys of", "Cluster.Get", cluster.GetRequest{Kind: "keyset", Tenant: name, Read: read}},
+				attempt{"get the public keys of", "Cluster.Get", cluster.GetRequest{Kind: "jwks", Tenant: name, Read: read}})
 		}
 		c.refused(t, w, name, tries)
 	}
@@ -82,9 +83,9 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 			write(mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: name}),
 			write(mutation.Request{Op: mutation.OpClientSecretRevoke, Tenant: "acme", Name: "web", SecretID: name}),
 			write(mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: name}),
-			{"get a client", "Cluster.Get", rpc.GetArgs{Kind: "client", Tenant: "acme", Name: name, Read: read}},
+			{"get a client", "Cluster.Get", cluster.GetRequest{Kind: "client", Tenant: "acme", Name: name, Read: read}},
 			{"a token for", "Cluster.CreateToken", tokenArgs(name, "")},
-			{"a token of the role", "Cluster.CreateToken", rpc.TokenArgs{ID: "0123456789abcdef", Hash: strings.Repeat("a", 64), Role: name, Name: "x", TTL: store.Duration(time.Hour)}},
+			{"a token of the role", "Cluster.CreateToken", cluster.TokenRequest{ID: "0123456789abcdef", Hash: strings.Repeat("a", 64), Role: name, Name: "x", TTL: store.Duration(time.Hour)}},
 		})
 		c.refused(t, socket, name, []attempt{ // only the socket can enroll a node without a token
 			{"enrol a node", "Cluster.Enrol", enrolment(t, name, "4e1b6a52-5a39-4d34-9c5e-0b8b2d1f0a11")},
@@ -103,7 +104,7 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 	// A continuation token cannot reach documents outside the list.
 	for _, name := range hostileNames {
 		for _, kind := range []string{"client", "scope", "tenant"} {
-			a, err := w.call("Cluster.List", args(t, rpc.ListArgs{Kind: kind, Tenant: "acme", Continue: name, Read: read}, nil))
+			a, err := w.call("Cluster.List", args(t, cluster.ListRequest{Kind: kind, Tenant: "acme", Continue: name, Read: read}, nil))
 			if err != nil {
 				t.Fatalf("list after %q: %v, %v", name, a, err)
 			}
@@ -162,17 +163,17 @@ func (c *target) refused(t *testing.T, w *wire, name string, tries []attempt) {
 	}
 }
 
-func tokenArgs(name, tenant string) rpc.TokenArgs {
-	return rpc.TokenArgs{ID: "0123456789abcdef", Hash: strings.Repeat("a", 64), Role: "operator", Name: name, Tenant: tenant, TTL: store.Duration(time.Hour)}
+func tokenArgs(name, tenant string) cluster.TokenRequest {
+	return cluster.TokenRequest{ID: "0123456789abcdef", Hash: strings.Repeat("a", 64), Role: "operator", Name: name, Tenant: tenant, TTL: store.Duration(time.Hour)}
 }
 
-func enrolment(t *testing.T, name, id string) rpc.EnrolArgs {
+func enrolment(t *testing.T, name, id string) cluster.EnrolRequest {
 	t.Helper()
 	csr, _, err := pki.NewCSR("x")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return rpc.EnrolArgs{NodeID: id, Name: name, CSR: csr}
+	return cluster.EnrolRequest{NodeID: id, Name: name, CSR: csr}
 }
 
 // names lists everything below a directory.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 )
@@ -43,7 +44,7 @@ func TestWritesDuringFloodsSucceed(t *testing.T) {
 		t.Fatal(err)
 	}
 	stranger := certify(t, twin, ana, time.Now())
-	list := args(t, rpc.ListArgs{Kind: "scope", Tenant: "acme"}, nil)
+	list := args(t, cluster.ListRequest{Kind: "scope", Tenant: "acme"}, nil)
 	var answered atomic.Int64
 	var report strings.Builder
 	fmt.Fprintf(&report, "%-44s %8s %10s %10s %7s\n", "writes, one at a time", "count", "median", "p99", "ratio")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -36,7 +37,7 @@ func TestArchivesAreDeniedToUnprivilegedRoles(t *testing.T) {
 			if _, err := honest.Snapshot(t.Context(), io.Discard); !errors.Is(err, store.ErrDenied) {
 				t.Errorf("%s saves a snapshot: %v", name, err)
 			}
-			if _, err := honest.Restore(t.Context(), bytes.NewReader(archive.Bytes()), rpc.RestoreArgs{}); !errors.Is(err, store.ErrDenied) {
+			if _, err := honest.Restore(t.Context(), bytes.NewReader(archive.Bytes()), cluster.RestoreRequest{}); !errors.Is(err, store.ErrDenied) {
 				t.Errorf("%s restores: %v", name, err)
 			}
 			honest.Close()

@@ -92,8 +92,8 @@ func costlyRequests(t *testing.T) (all []costlyRequest) {
 	call(verifiers, 1, "IdentifySecret", cluster.IdentifyRequest{Secret: guess, Continue: "-"})
 
 	// Reads.
-	call(readers, 1, "Get", rpc.GetArgs{Kind: "client", Tenant: "acme", Name: "large"})
-	call(readers, 1, "List", rpc.ListArgs{Kind: "client", Tenant: "acme"})
+	call(readers, 1, "Get", cluster.GetRequest{Kind: "client", Tenant: "acme", Name: "large"})
+	call(readers, 1, "List", cluster.ListRequest{Kind: "client", Tenant: "acme"})
 	call(readers, 1, "History", cluster.HistoryRequest{})
 	call(readers, 1, "CheckKeys", cluster.KeyCheckRequest{Tenant: "acme"})
 	call(readers, 1, "Wait", cluster.WaitRequest{AllTenants: true, WaitMS: 5000})

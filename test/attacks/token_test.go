@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -44,14 +45,14 @@ func TestEnrollmentRejectsReusedOrAlteredTokens(t *testing.T) {
 	}
 	ana := csr()
 	token := c.token(t, access.Operator, "ana")
-	first, err := rpc.Enrol(t.Context(), servers, token, rpc.EnrolArgs{CSR: ana})
+	first, err := rpc.Enrol(t.Context(), servers, token, cluster.EnrolRequest{CSR: ana})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(first.ClusterKey) != 0 {
 		t.Error("a person was given the cluster key")
 	}
-	again, err := rpc.Enrol(t.Context(), servers, token, rpc.EnrolArgs{CSR: ana})
+	again, err := rpc.Enrol(t.Context(), servers, token, cluster.EnrolRequest{CSR: ana})
 	if err != nil || string(again.CertPEM) != string(first.CertPEM) {
 		t.Errorf("the same request again, as after a lost answer: %v", err)
 	}
@@ -62,22 +63,22 @@ func TestEnrollmentRejectsReusedOrAlteredTokens(t *testing.T) {
 	open := c.token(t, access.Operator, "carl")
 	for name, try := range map[string]struct {
 		token pki.Token
-		req   rpc.EnrolArgs
+		req   cluster.EnrolRequest
 	}{
-		"the same token for another key":          {token, rpc.EnrolArgs{CSR: csr()}},
-		"with another secret":                     {altered, rpc.EnrolArgs{CSR: csr()}},
-		"with the secret of another":              {forged, rpc.EnrolArgs{CSR: csr()}},
-		"of another authority":                    {elsewhere, rpc.EnrolArgs{CSR: csr()}},
-		"a person's token for a node":             {open, rpc.EnrolArgs{CSR: csr(), NodeID: "4e1b6a52-5a39-4d34-9c5e-0b8b2d1f0a11", Name: "carl", Voter: true}},
-		"a node's token with a node's id as path": {c.token(t, access.Node, "n9"), rpc.EnrolArgs{CSR: csr(), NodeID: "../../n1", Name: "n9"}},
-		"a node's token for a person":             {c.token(t, access.Node, "n8"), rpc.EnrolArgs{CSR: csr()}},
+		"the same token for another key":          {token, cluster.EnrolRequest{CSR: csr()}},
+		"with another secret":                     {altered, cluster.EnrolRequest{CSR: csr()}},
+		"with the secret of another":              {forged, cluster.EnrolRequest{CSR: csr()}},
+		"of another authority":                    {elsewhere, cluster.EnrolRequest{CSR: csr()}},
+		"a person's token for a node":             {open, cluster.EnrolRequest{CSR: csr(), NodeID: "4e1b6a52-5a39-4d34-9c5e-0b8b2d1f0a11", Name: "carl", Voter: true}},
+		"a node's token with a node's id as path": {c.token(t, access.Node, "n9"), cluster.EnrolRequest{CSR: csr(), NodeID: "../../n1", Name: "n9"}},
+		"a node's token for a person":             {c.token(t, access.Node, "n8"), cluster.EnrolRequest{CSR: csr()}},
 	} {
 		if e, err := rpc.Enrol(t.Context(), servers, try.token, try.req); !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("Enrol(%s) = %v, %v; want ErrDenied or ErrInvalid", name, e, err)
 		}
 	}
 	c.Must(c.Servers(0), "token", "revoke", "--yes", open.ID)
-	if _, err := rpc.Enrol(t.Context(), servers, open, rpc.EnrolArgs{CSR: csr()}); !errors.Is(err, store.ErrDenied) {
+	if _, err := rpc.Enrol(t.Context(), servers, open, cluster.EnrolRequest{CSR: csr()}); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("a token that was revoked: %v", err)
 	}
 	b.More(t, 5)
@@ -126,7 +127,7 @@ func TestEnrollmentSurvivesSlowAndIdleConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, rpc.EnrolArgs{CSR: csr}); err != nil {
+	if _, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr}); err != nil {
 		t.Errorf("an honest newcomer among them: %v", err)
 	}
 	wantEnd(t, "a newcomer that sends a byte a second", slow, 10*time.Second)

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
@@ -100,7 +101,7 @@ func calm() { time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond) }
 func transfer(leader *nodes.Node) error {
 	one := nodes.Client(leader)
 	defer one.Close()
-	t, err := one.Transfer(context.Background(), rpc.TransferArgs{})
+	t, err := one.Transfer(context.Background(), cluster.TransferRequest{})
 	if err == nil && !t.Changed {
 		err = errors.New("leadership did not change")
 	}
@@ -176,7 +177,7 @@ func (b *bench) steady(d time.Duration, callers int) error {
 	})
 	busy.Go(func() {
 		reads, reading = load(func(c *rpc.Client, _ int) error {
-			_, err := c.Get(ctx, rpc.GetArgs{Kind: "tenant", Name: nodes.Tenant(0)})
+			_, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: nodes.Tenant(0)})
 			return err
 		})
 	})

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
@@ -148,7 +148,7 @@ func (b *bench) idleAfterRemovals() error {
 			}
 			for _, n := range c[0].Nodes[1:] {
 				n.End()
-				if _, err := client.Remove(context.Background(), rpc.RemoveArgs{Name: n.Name}); err != nil {
+				if _, err := client.Remove(context.Background(), cluster.RemoveRequest{Name: n.Name}); err != nil {
 					return err
 				}
 			}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/bench/nodes"
@@ -48,7 +49,7 @@ func (b *bench) write(connections, callers int, next func() (int, bool), request
 	for range connections { // connect before the measurement starts
 		c := nodes.Client(leader)
 		defer c.Close()
-		if _, err := c.Get(ctx, rpc.GetArgs{Kind: "tenant", Name: nodes.Tenant(0)}); err != nil {
+		if _, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: nodes.Tenant(0)}); err != nil {
 			return nodes.Load{}, err
 		}
 		all = append(all, c)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/bench/nodes"
@@ -73,7 +74,7 @@ func (b *bench) restoreUnderLoad(size int64) error {
 	})
 	busy.Go(func() {
 		read = paced(b.Nodes[2], &over, func(c *rpc.Client, _ int) error {
-			_, err := c.Get(ctx, rpc.GetArgs{Kind: "tenant", Name: "busy"})
+			_, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Name: "busy"})
 			return err
 		})
 	})
@@ -149,7 +150,7 @@ func paced(n *nodes.Node, over *atomic.Bool, call func(c *rpc.Client, i int) err
 }
 
 // send restores the archive through the first node, which need not be the leader.
-func (b *bench) send(ctx context.Context, archive string) (*rpc.RestoreReply, error) {
+func (b *bench) send(ctx context.Context, archive string) (*cluster.RestoreAnswer, error) {
 	f, err := os.Open(archive)
 	if err != nil {
 		return nil, err
@@ -157,12 +158,12 @@ func (b *bench) send(ctx context.Context, archive string) (*rpc.RestoreReply, er
 	defer f.Close()
 	client := nodes.Client(b.Nodes[0])
 	defer client.Close()
-	return client.Restore(ctx, f, rpc.RestoreArgs{})
+	return client.Restore(ctx, f, cluster.RestoreRequest{})
 }
 
 // published reports whether every node is alive and has published all but the latest
 // few writes.
-func published(st *rpc.ClusterStatus) bool {
+func published(st *cluster.Status) bool {
 	for _, n := range st.Nodes {
 		if n.PublishedIndex+50 < st.CommitIndex || n.State != "alive" {
 			return false

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
@@ -55,7 +55,7 @@ func (b *bench) reads() error {
 		}
 		return 0, err == nil && len(own) < len(b.Nodes) && time.Since(began) < raftsOwn
 	}, func(_, i int) error {
-		_, err := client.Get(context.Background(), rpc.GetArgs{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
+		_, err := client.Get(context.Background(), cluster.GetRequest{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
 		return err
 	})
 	if err != nil {

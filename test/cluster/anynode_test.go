@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"testing"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -49,8 +50,8 @@ func TestWriteIsImmediatelyVisibleOnOtherNodes(t *testing.T) {
 		if _, err := write(b, mutation.OpScopeCreate, name, `{"description":"two"}`); !errors.Is(err, store.ErrExists) {
 			t.Fatalf("round %d: another node makes %s once more: %v", i, name, err)
 		}
-		for _, read := range []rpc.ReadOptions{{}, {MinIndex: made.Index}} {
-			got, err := b.Get(ctx, rpc.GetArgs{Kind: "scope", Tenant: "acme", Name: name, Read: read})
+		for _, read := range []messages.ReadOptions{{}, {MinIndex: made.Index}} {
+			got, err := b.Get(ctx, messages.GetRequest{Kind: "scope", Tenant: "acme", Name: name, Read: read})
 			if err != nil {
 				t.Fatalf("round %d: %+v: another node does not show %s: %v", i, read, name, err)
 			}
@@ -61,7 +62,7 @@ func TestWriteIsImmediatelyVisibleOnOtherNodes(t *testing.T) {
 		if _, err := write(b, mutation.OpScopeDelete, name, ""); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Get(ctx, rpc.GetArgs{Kind: "scope", Tenant: "acme", Name: name}); !errors.Is(err, store.ErrNotFound) {
+		if _, err := a.Get(ctx, messages.GetRequest{Kind: "scope", Tenant: "acme", Name: name}); !errors.Is(err, store.ErrNotFound) {
 			t.Fatalf("round %d: a node shows %s, which another has deleted: %v", i, name, err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -224,13 +225,13 @@ func TestUserCertificateRenewsAtAnyNode(t *testing.T) {
 		}
 		assert.Empty(t, e.ClusterKey, "%s sent the cluster key", n.Name)
 		own = next
-		if _, err := c.client(own, n).Get(ctx, rpc.GetArgs{Kind: "tenant", Name: "acme"}); err != nil {
+		if _, err := c.client(own, n).Get(ctx, messages.GetRequest{Kind: "tenant", Name: "acme"}); err != nil {
 			t.Error(err)
 		}
 	}
 	if got := c.certs("ana"); assert.Len(t, got, 4) {
-		assert.Equal(t, rpc.CertRenewed, got[0].State, "the first certificate")
-		assert.Equal(t, rpc.CertGood, got[3].State, "the last certificate")
+		assert.Equal(t, messages.CertRenewed, got[0].State, "the first certificate")
+		assert.Equal(t, messages.CertGood, got[3].State, "the last certificate")
 		assert.Equal(t, got[0].Serial, got[3].Line, "the line of the last certificate")
 	}
 	csr, _, err := pki.NewCSR("root")
@@ -287,7 +288,7 @@ func TestRevocationClosesConnectionsWithinASecond(t *testing.T) {
 	for _, n := range c.Nodes {
 		_, call := c.client(ana, n).Status(ctx)
 		_, stream := c.client(ana, n).Snapshot(ctx, io.Discard)
-		_, upload := c.client(ana, n).Restore(ctx, strings.NewReader("no archive"), rpc.RestoreArgs{})
+		_, upload := c.client(ana, n).Restore(ctx, strings.NewReader("no archive"), messages.RestoreRequest{})
 		for what, err := range map[string]error{"a call": call, "a snapshot": stream, "a restore": upload} {
 			var bye *store.Error
 			assert.ErrorIs(t, err, store.ErrDenied, "%s at %s", what, n.Name)

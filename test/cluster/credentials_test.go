@@ -12,19 +12,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 )
 
 // certs returns the certificates issued to name, oldest first.
-func (c *cluster) certs(name string) (out []rpc.CertInfo) {
+func (c *cluster) certs(name string) (out []messages.CertInfo) {
 	c.t.Helper()
 	conn := rpc.NewClient(rpc.Options{Servers: strings.Split(c.Servers(0), ",")})
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
-	list, err := conn.Certs(ctx, rpc.ReadOptions{})
+	list, err := conn.Certs(ctx, messages.ReadOptions{})
 	if err != nil {
 		c.t.Fatalf("the certificates of %s: %v", name, err)
 	}
@@ -78,7 +79,7 @@ func (c *cluster) tryLogin(token pki.Token, name string) (*pki.Credentials, erro
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
-	e, err := rpc.Enrol(ctx, []string{c.address(c.Leader())}, token, rpc.EnrolArgs{CSR: csr})
+	e, err := rpc.Enrol(ctx, []string{c.address(c.Leader())}, token, messages.EnrolRequest{CSR: csr})
 	if err != nil {
 		return nil, err
 	}

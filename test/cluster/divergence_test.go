@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	files "github.com/cpctl/cpctl/pkg/reader"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
@@ -58,7 +58,7 @@ func TestDivergedNodeStopsServingUntilRepaired(t *testing.T) {
 	c.wantNotServing(affected, healthy)
 
 	r := c.Cpctl(healthy.Server(), nil, "cluster", "check", "-o", "json")
-	report := live.Decode[rpc.CheckReport](t, r)
+	report := live.Decode[messages.CheckReport](t, r)
 	for _, n := range report.Nodes {
 		if wrong := n.Name == affected.Name; (n.Drift != nil) != wrong || (len(n.Faults) > 0) != wrong {
 			t.Errorf("check of %s: %+v, drift %+v", n.Name, n, n.Drift)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/support/load"
@@ -27,7 +28,7 @@ func TestHeavyLoadCausesNoElection(t *testing.T) {
 		cl := rpc.NewClient(rpc.Options{Servers: []string{c.Nodes[i%len(c.Nodes)].Server()}})
 		w.Go(load.Writer{Name: fmt.Sprintf("caller %d", i), Client: cl, Next: func(k int) *mutation.Request {
 			if k > 0 { // one read per write
-				if _, err := cl.Get(t.Context(), rpc.GetArgs{Kind: "tenant", Name: "acme"}); err != nil {
+				if _, err := cl.Get(t.Context(), messages.GetRequest{Kind: "tenant", Name: "acme"}); err != nil {
 					t.Errorf("caller %d: %v", i, err)
 					return nil
 				}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
@@ -101,7 +102,7 @@ func TestConcurrentRemovalsOnlyOneSucceeds(t *testing.T) {
 	c := found(t, 3)
 	two := c.Followers()
 	errs := make([]error, 2)
-	var seen [2]*rpc.Roster
+	var seen [2]*messages.Roster
 	clients := make([]*rpc.Client, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
@@ -118,7 +119,7 @@ func TestConcurrentRemovalsOnlyOneSucceeds(t *testing.T) {
 	var done sync.WaitGroup
 	for i := range two {
 		done.Go(func() {
-			_, errs[i] = clients[i].Remove(ctx, rpc.RemoveArgs{Name: two[i].Name, Members: seen[i].Index})
+			_, errs[i] = clients[i].Remove(ctx, messages.RemoveRequest{Name: two[i].Name, Members: seen[i].Index})
 		})
 	}
 	done.Wait()

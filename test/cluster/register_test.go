@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -94,7 +95,7 @@ func (r *register) readOnce(ctx context.Context, c *rpc.Client, n *live.Node, wa
 	before := r.acked.Load()
 	within, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	got, err := c.Get(within, rpc.GetArgs{Kind: "tenant", Name: r.tenant})
+	got, err := c.Get(within, messages.GetRequest{Kind: "tenant", Name: r.tenant})
 	after := r.tried.Load()
 	switch {
 	case ctx.Err() != nil, errors.Is(err, store.ErrUnavailable):

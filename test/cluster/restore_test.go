@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
@@ -54,7 +54,7 @@ func TestRestoreReproducesIdenticalFiles(t *testing.T) {
 
 	c.wantRejectedElsewhere(archive)
 	c.deleteEverything(items)
-	restored := live.Decode[rpc.RestoreReply](t, c.Must(c.Followers()[0].Server(), "restore", archive, "--yes", "-o", "json"))
+	restored := live.Decode[messages.RestoreAnswer](t, c.Must(c.Followers()[0].Server(), "restore", archive, "--yes", "-o", "json"))
 	assert.Equal(t, info.Digest, restored.Digest, "Digest")
 	assert.Equal(t, info.Counts, restored.After)
 	assert.Zero(t, restored.Before.Tenants, "tenants before the restore")
@@ -208,7 +208,7 @@ func TestRestoreOfTenantWithTenThousandClients(t *testing.T) {
 	if r == nil || r.Exit != 0 {
 		t.Fatalf("restore: %+v", r)
 	}
-	restored := live.Decode[rpc.RestoreReply](t, r)
+	restored := live.Decode[messages.RestoreAnswer](t, r)
 	if restored.Replayed {
 		assert.Nil(t, restored.Difference, "the difference in a replayed response")
 	} else if assert.NotNil(t, restored.Difference, "the difference in the first response") {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -55,7 +55,7 @@ func TestRestoreSurvivesLeaderAndClientKills(t *testing.T) {
 		if err != nil || r.Exit != 0 {
 			t.Fatalf("restore: %+v, %v", r, err)
 		}
-		said := live.Decode[rpc.RestoreReply](t, r)
+		said := live.Decode[messages.RestoreAnswer](t, r)
 		live.SameTree(t, "restored", c.Identical(), before)
 		st := c.Status()
 		assert.Equal(t, revision+1, said.Revision, "the revision in the response")
@@ -108,7 +108,7 @@ func TestRestoreSurvivesLeaderAndClientKills(t *testing.T) {
 			return err != nil || !strings.Contains(r.Stderr, "another restore is in progress")
 		})
 		if ended == nil { // the restore finished before the kill
-			if said := live.Decode[rpc.RestoreReply](t, r); err != nil || said.ChangedTotal > 0 {
+			if said := live.Decode[messages.RestoreAnswer](t, r); err != nil || said.ChangedTotal > 0 {
 				t.Errorf("restored again with %+v, %v", said, err)
 			}
 			continue

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -136,7 +137,7 @@ func (l *rolling) client(name, kind, servers string, own *pki.Credentials) {
 			}
 			began := time.Now()
 			ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
-			_, err := cp.Get(ctx, rpc.GetArgs{Kind: "tenant", Name: "acme"})
+			_, err := cp.Get(ctx, messages.GetRequest{Kind: "tenant", Name: "acme"})
 			cancel()
 			l.took(kind+", reads", time.Since(began))
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -26,7 +26,7 @@ func TestNodeWithClockSkewIsReportedAndDoesNotLead(t *testing.T) {
 	off.Start()
 	c.Await(off)
 
-	var said rpc.NodeStatus
+	var said messages.NodeStatus
 	poll.Until(t, live.Patience, "it says that its clock is off", func() bool {
 		for _, m := range c.Status().Nodes {
 			if m.Name == off.Name {

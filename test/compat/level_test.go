@@ -15,8 +15,8 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 )
@@ -325,7 +325,7 @@ func (p *pair) keepsOut(old version) {
 	token := filepath.Join(p.Dir, "n4.token")
 	p.must(0, "token", "create", "--role", "node", "--name", "n4", "--out", token)
 	leader := p.Status()
-	address := leader.Nodes[slices.IndexFunc(leader.Nodes, func(n rpc.NodeStatus) bool { return n.Role == "leader" })].Address
+	address := leader.Nodes[slices.IndexFunc(leader.Nodes, func(n cluster.NodeStatus) bool { return n.Role == "leader" })].Address
 	n4 := p.Add("--join", address, "--token-file", token)
 	old.runs(n4)
 	n4.Start()

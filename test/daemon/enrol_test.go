@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -126,7 +127,7 @@ func enrol(t *testing.T, c *live.Cluster, servers []string, file string) *pki.Cr
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
-	e, err := rpc.Enrol(ctx, servers, shown, rpc.EnrolArgs{CSR: csr})
+	e, err := rpc.Enrol(ctx, servers, shown, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}

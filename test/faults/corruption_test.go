@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -236,7 +236,7 @@ func TestNodeWithDamagedLogExitsAndRejoins(t *testing.T) {
 	c.Voting()
 	c.Must(ask.Server(), "tenant", "create", "initech")
 	c.Identical()
-	if r := live.Decode[rpc.CheckReport](t, c.Must(ask.Server(), "cluster", "check", "-o", "json")); len(r.Nodes) != 3 {
+	if r := live.Decode[cluster.CheckReport](t, c.Must(ask.Server(), "cluster", "check", "-o", "json")); len(r.Nodes) != 3 {
 		t.Errorf("%d nodes were checked", len(r.Nodes))
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/load"
@@ -26,19 +26,19 @@ func mountSeparately(t *testing.T, n *live.Node, options string) {
 }
 
 // state returns one node's status, as another node or the same one reports it.
-func state(c *live.Cluster, at, of *live.Node) rpc.NodeStatus {
+func state(c *live.Cluster, at, of *live.Node) cluster.NodeStatus {
 	for _, m := range c.StatusAt(at).Nodes {
 		if m.Name == of.Name {
 			return m
 		}
 	}
-	return rpc.NodeStatus{}
+	return cluster.NodeStatus{}
 }
 
 // degraded waits until a node reports that it is degraded for the given reason.
 func degraded(t *testing.T, c *live.Cluster, n *live.Node, reason string) {
 	t.Helper()
-	var s rpc.NodeStatus
+	var s cluster.NodeStatus
 	defer func() {
 		if t.Failed() {
 			t.Logf("%+v", s)
@@ -204,7 +204,7 @@ func TestRestoreSucceedsWithOneFullDisk(t *testing.T) {
 	fill(t, n.Dir)
 	pid := n.PID()
 	r := c.Must(n.Server(), "restore", archive, "--yes", "-o", "json")
-	if live.Decode[rpc.RestoreReply](t, r).Published {
+	if live.Decode[cluster.RestoreAnswer](t, r).Published {
 		t.Error("a node with a full disk says that its files show the archive")
 	}
 	degraded(t, c, n, "disk_full")

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
 // Tree returns the contents of the files below dir by path, except .applied. It
@@ -90,7 +90,7 @@ func (c *Cluster) Identical() map[string][]byte {
 // Still is like [Cluster.Identical], and also returns the status that matches
 // the files. An abandoned write that was delayed on a slow link can still
 // commit, so Still retries if the revision changes while it reads.
-func (c *Cluster) Still() (map[string][]byte, *rpc.ClusterStatus) {
+func (c *Cluster) Still() (map[string][]byte, *cluster.Status) {
 	c.t.Helper()
 	st := c.Settled()
 	for range 10 {

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -24,7 +25,7 @@ func (c *Cluster) Await(nodes ...*Node) {
 
 // Status returns the cluster status from the first node that is running and not
 // paused.
-func (c *Cluster) Status() *rpc.ClusterStatus {
+func (c *Cluster) Status() *cluster.Status {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		if n.Running() && !n.paused {
@@ -37,7 +38,7 @@ func (c *Cluster) Status() *rpc.ClusterStatus {
 
 // StatusAt returns the cluster status from the given node. It uses RPC instead
 // of running "cpctl cluster status", because tests poll it often.
-func (c *Cluster) StatusAt(n *Node) *rpc.ClusterStatus {
+func (c *Cluster) StatusAt(n *Node) *cluster.Status {
 	c.t.Helper()
 	conn := rpc.NewClient(rpc.Options{Servers: []string{n.Server()}})
 	defer conn.Close()
@@ -99,9 +100,9 @@ func (c *Cluster) Followers() []*Node {
 
 // Settled waits until every node has applied and published all committed
 // entries, and returns the status.
-func (c *Cluster) Settled() *rpc.ClusterStatus {
+func (c *Cluster) Settled() *cluster.Status {
 	c.t.Helper()
-	var st *rpc.ClusterStatus
+	var st *cluster.Status
 	poll.Until(c.t, Patience, "every node has applied and published everything", func() bool {
 		st = c.Status()
 		for _, m := range st.Nodes {

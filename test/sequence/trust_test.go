@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -73,7 +74,7 @@ func (w *world) checkTrusts() {
 			continue
 		}
 		c := rpc.NewClient(rpc.Options{Servers: []string{w.addresses[w.node]}, Credentials: &t.credentials})
-		_, err := c.Get(w.t.Context(), rpc.GetArgs{Kind: "tenant", Tenant: t.tenant, Name: t.tenant})
+		_, err := c.Get(w.t.Context(), messages.GetRequest{Kind: "tenant", Tenant: t.tenant, Name: t.tenant})
 		c.Close()
 		if !errors.Is(err, store.ErrDenied) {
 			w.violate(tenantBinding, "trust %s or its tenant was deleted, but a read with its certificate gives: %v", t.name, err)

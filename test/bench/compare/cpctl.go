@@ -212,7 +212,7 @@ func (c oneOfCpctl) write(ctx context.Context, i int) error {
 }
 
 func (c oneOfCpctl) read(ctx context.Context, i int) error {
-	r, err := c[rand.N(len(c))].Get(ctx, rpc.GetArgs{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
+	r, err := c[rand.N(len(c))].Get(ctx, cluster.GetRequest{Kind: "client", Tenant: nodes.Tenant(i), Name: nodes.ClientID(i)})
 	if err == nil && len(r.Document) == 0 {
 		err = fmt.Errorf("client %d is empty", i)
 	}

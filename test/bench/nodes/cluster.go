@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/support/loopback"
 )
@@ -161,15 +162,15 @@ func (c *Cluster) Whole(ctx context.Context) error {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}
-	return c.Until(ctx, "the cluster is whole", func(st *rpc.ClusterStatus) bool {
-		return st.Leader != "" && len(st.Nodes) == len(c.Nodes) && !slices.ContainsFunc(st.Nodes, func(m rpc.NodeStatus) bool {
+	return c.Until(ctx, "the cluster is whole", func(st *cluster.Status) bool {
+		return st.Leader != "" && len(st.Nodes) == len(c.Nodes) && !slices.ContainsFunc(st.Nodes, func(m cluster.NodeStatus) bool {
 			return m.State != "alive" || m.Role == "non-voter" || m.Lag > 0
 		})
 	})
 }
 
 // Until polls the cluster status until holds returns true.
-func (c *Cluster) Until(ctx context.Context, what string, holds func(*rpc.ClusterStatus) bool) error {
+func (c *Cluster) Until(ctx context.Context, what string, holds func(*cluster.Status) bool) error {
 	for {
 		st, err := c.Status(ctx)
 		if err != nil {
@@ -187,7 +188,7 @@ func (c *Cluster) Until(ctx context.Context, what string, holds func(*rpc.Cluste
 }
 
 // Status returns the cluster status from the first node that responds.
-func (c *Cluster) Status(ctx context.Context) (*rpc.ClusterStatus, error) {
+func (c *Cluster) Status(ctx context.Context) (*cluster.Status, error) {
 	all := Client(c.Nodes...)
 	defer all.Close()
 	return all.Status(ctx)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/histories"
@@ -62,10 +63,10 @@ func (r *Reader) compareAnswer(ctx context.Context, conn *rpc.Client, was *memor
 }
 
 // GetArgs returns the arguments that read the document at path.
-func GetArgs(path string) (rpc.GetArgs, error) {
+func GetArgs(path string) (cluster.GetRequest, error) {
 	ref, err := store.ParsePath(path)
 	if ref.Kind == "tenant" {
 		ref.Name = ref.Tenant
 	}
-	return rpc.GetArgs{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name}, err
+	return cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name}, err
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/support/histories"
@@ -26,7 +27,7 @@ type Restorer struct {
 }
 
 func (r Restorer) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
-	reply, err := r.Restore(ctx, bytes.NewReader(r.Archive.Bytes), rpc.RestoreArgs{RequestID: req.ID})
+	reply, err := r.Restore(ctx, bytes.NewReader(r.Archive.Bytes), cluster.RestoreRequest{RequestID: req.ID})
 	if err != nil {
 		return nil, err
 	}

@@ -11,10 +11,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// Effect describes the documents that a command changed, for [Config.Changed]. It has these fields:
+//
+//   - Command and Index are the command and its index in the log.
+//   - Before and After have the Revision and the Digest of the state before and after the command.
+//   - Documents lists the Path of each document, with its Old and New version. Old is nil for a new
+//     document, and New is nil for a deleted one.
+//   - Again is set while the log is replayed after a restart.
+type Effect = history.Effect
+
 // applyAndNotify applies a command and, if the revision advanced, reports the changed documents to
 // [Config.Changed].
 func (f *FSM) applyAndNotify(e *raft.Log, c *mutation.Command, replaying bool) applier.Result {
-	effect := &history.Effect{Command: c, Index: e.Index, Before: history.PointOf(f.tx), Again: replaying}
+	effect := &Effect{Command: c, Index: e.Index, Before: history.PointOf(f.tx), Again: replaying}
 	changed := f.trackChanges(e, c)
 	result := applier.Apply(f.tx, e.Index, c)
 	effect.After = history.PointOf(f.tx)

@@ -106,7 +106,7 @@ func TestChangesAreReportedPerCommand(t *testing.T) {
 }
 
 // operations returns each effect's operation and changed paths.
-func operations(told []*history.Effect) (all []string) {
+func operations(told []*Effect) (all []string) {
 	for _, e := range told {
 		var paths []string
 		for _, d := range e.Documents {

@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -35,7 +34,7 @@ type recorder struct {
 	events     []string // in order, such as "commit 5", "publish 5", "replace 9", "idle 6"
 	stops      []error
 	published  []string // paths of the published documents
-	told       []*history.Effect
+	told       []*Effect
 }
 
 // start returns a state machine that starts from img.
@@ -53,7 +52,7 @@ func start(t testing.TB, img *store.Image) (*FSM, *recorder) {
 }
 
 // changed checks that a command is reported before its effect is visible.
-func (o *recorder) changed(e *history.Effect) {
+func (o *recorder) changed(e *Effect) {
 	if visible := o.fsm.Image().Revision(); e.After.Revision <= e.Before.Revision || visible >= e.After.Revision {
 		o.t.Errorf("%s is reported at revision %d, after %d, while %d is visible",
 			e.Command.Op, e.After.Revision, e.Before.Revision, visible)

@@ -145,7 +145,7 @@ func manual() string {
 	b.WriteString(".TP\n\\fI$XDG_CONFIG_HOME/cpctl/config.yaml\\fP\n" +
 		roff("The contexts and their TLS keys (default ~/.config/cpctl/config.yaml; override with --config or CPCTL_CONFIG). The file must have mode 0600. "+
 			"Commands lock config.yaml.lock while they write it. An unfinished login is stored in config.yaml.login-ID.") + "\n")
-	b.WriteString(".TP\n\\fI/usr/share/doc/cpctl/docs/README.md\\fP\nThe index of the manual, with a short route and a guide for new users.\n")
+	b.WriteString(".TP\n\\fI/usr/share/doc/cpctl/docs/README.md\\fP\nThe index of the manual, with a tutorial and a guide for new users.\n")
 	b.WriteString(rolesManual())
 	b.WriteString(".SH REQUEST IDS\n")
 	b.WriteString(roff("Every change has a request ID, which is either set with --request-id or generated. Repeating a change "+

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -79,11 +81,11 @@ func (d *runningDemo) readTo(pattern string) (read []string) {
 	return nil
 }
 
-// arrivals reads until the demo has reported line for all three nodes and the mirror.
-func (d *runningDemo) arrivals(line string) {
+// arrivals reads until the demo has reported line for the given number of nodes and mirrors.
+func (d *runningDemo) arrivals(count int, line string) {
 	d.t.Helper()
 	arrived := map[string]bool{}
-	for len(arrived) < 4 {
+	for len(arrived) < count {
 		read := d.readTo(`^  (n\d|mirror) +\d+ ms   ` + regexp.QuoteMeta(line) + `$`)
 		arrived[strings.Fields(read[len(read)-1])[0]] = true
 	}
@@ -105,13 +107,13 @@ func (d *runningDemo) gone(but ...string) {
 		return slices.Equal(names, but)
 	})
 	poll.Until(d.t, live.Patience, "its processes have ended", func() bool {
-		processes, err := filepath.Glob("/proc/[0-9]*/cmdline")
+		processes, err := filepath.Glob("/proc/[0-9]*/cwd")
 		if err != nil {
 			d.t.Fatal(err)
 		}
 		return !slices.ContainsFunc(processes, func(path string) bool {
-			line, _ := os.ReadFile(path) // empty if the process has exited
-			return strings.Contains(string(line), d.home+"/cpctl-demo")
+			dir, _ := os.Readlink(path) // empty if the process has exited
+			return strings.Contains(dir, filepath.Join(filepath.Base(filepath.Dir(d.home)), filepath.Base(d.home), "cpctl-demo"))
 		})
 	})
 }
@@ -126,7 +128,7 @@ func TestDemoRunsAndCleansUp(t *testing.T) {
 	d := startDemo(t, home, []string{"CPCTL_CONTEXT=production", "CPCTL_SERVER=unix:" + mine, "CPCTL_OUTPUT=json", "CPCTL_TENANT=mine",
 		"CPCTL_DATA_DIR=" + mine, "CPCTL_FILES_DIR=" + mine, "CPCTL_BACKUP_DIR=" + mine, "CPCTL_KEYS_GROUP=no-such-group", "CPCTL_ADVERTISE=192.0.2.1:1"},
 		"--kill-leader-every", "1s")
-	d.arrivals(`"https://acme.example/new"`)
+	d.arrivals(3, `"https://acme.example/new"`)
 
 	const revocation = `(?s)200 OK +eyJ.*/orders +200 OK +hello, batch\n.* --wait\n  in effect on 3 of 3 nodes, 1 of 1 mirror and 1 of 1 gate\n` +
 		`.*401 Unauthorized +invalid_client\n.*/orders +401 Unauthorized`
@@ -153,7 +155,7 @@ func TestDemoRunsAndCleansUp(t *testing.T) {
 	if out, err := terminal.CombinedOutput(); err != nil {
 		t.Errorf("typed: %q\nprinted: %s%v", typed, out, err)
 	}
-	d.arrivals(`"https://acme.example/mine"`)
+	d.arrivals(4, `"https://acme.example/mine"`)
 	if out := run(t, "", "sh", "-c", typed[3]); !strings.Contains(out, `"https://acme.example/mine"`) {
 		t.Errorf("%s printed:\n%s", typed[3], out)
 	}
@@ -168,6 +170,28 @@ func TestDemoRunsAndCleansUp(t *testing.T) {
 	d.gone()
 }
 
+// After its own failover, the demo suggests killing the node that leads now, and reports only that kill.
+func TestDemoSuggestsKillingTheCurrentLeader(t *testing.T) {
+	t.Parallel()
+	d := startDemo(t, t.TempDir(), nil)
+	printed := strings.Join(d.readTo("^Press Ctrl-C to stop"), "\n")
+	find := func(pattern string) string {
+		match := regexp.MustCompile(pattern).FindStringSubmatch(printed)
+		require.NotNil(t, match, "%s in:\n%s", pattern, printed)
+		return match[1]
+	}
+	killed := find(`The leader, (n\d), is killed`)
+	suggested := find(`kill -9 \$\(cat \S+/(n\d)/lock`)
+	if suggested == killed { // on a busy machine, the restarted node can have won another election
+		status := run(t, "", "env", "CPCTL_SERVER="+find(`export CPCTL_SERVER=(\S+)`), "bash", "-c", `exec -a cpctl "$0" cluster health --wait`, live.Self())
+		require.Contains(t, status, "leader "+suggested)
+	}
+
+	run(t, "", "sh", "-c", find(`(?m)^  (kill -9 .*)$`))
+	assert.Equal(t, suggested, strings.Fields(strings.Join(d.readTo(" was killed"), " "))[0], "the first report after the tour")
+	require.NoError(t, errors.Join(d.Process.Signal(syscall.SIGINT), d.Wait()))
+}
+
 // With --once, the exit code tells whether the whole tour worked. The demo cleans up in any case.
 func TestDemoOnce(t *testing.T) {
 	t.Parallel()
@@ -177,7 +201,10 @@ func TestDemoOnce(t *testing.T) {
 		exitCode int
 	}{
 		{"success", func(*runningDemo) error { return nil }, 0},
-		{"failure", func(d *runningDemo) error { // a file takes the place of the mirror's directory
+		{"failed backup", func(d *runningDemo) error {
+			return os.Mkdir(filepath.Join(d.home, "cpctl-demo", "backup.tgz"), 0o700)
+		}, 1},
+		{"failed mirror", func(d *runningDemo) error { // a file takes the place of the mirror's directory
 			return os.WriteFile(filepath.Join(d.home, "cpctl-demo", "mirror"), nil, 0o600)
 		}, 1},
 		{"interrupt", func(d *runningDemo) error { return d.Process.Signal(syscall.SIGINT) }, 130},
@@ -263,7 +290,7 @@ func TestIdleDemoPollsSlowly(t *testing.T) {
 // directory with the same name is kept.
 func TestKilledDemoLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
-	for _, moment := range []string{"^Starting", "^A change reaches", " ms  "} {
+	for _, moment := range []string{"^Starting", " ms  ", " is the new leader", "^  All three nodes"} {
 		home := t.TempDir()
 		if err := os.Mkdir(filepath.Join(home, "cpctl-demo"), 0o700); err != nil {
 			t.Fatal(err)

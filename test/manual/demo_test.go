@@ -15,7 +15,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/support/long"
@@ -26,19 +28,21 @@ const (
 	demoOnceCommand = demoCommand + " --once"
 )
 
-func TestDemoShowsAChangeReachAllNodesAndTheMirror(t *testing.T) {
+func TestDemoTourIsShortAndReachesAllNodes(t *testing.T) {
 	t.Parallel()
 	w := open(t)
 	demo := exec.Command(filepath.Join(w.home, "bin", "cpctl"), "demo")
 	demo.Env = w.env
-	printed := printedByDemo(t, demo)
-	if _, rest, _ := strings.Cut(printed, "\n\n"); strings.Count(rest, "\n") > 24-2 { // the first paragraph depends on TMPDIR
-		t.Errorf("the demo does not fit on a screen of 24 lines:\n%s", printed)
+	_, tour, _ := strings.Cut(printedByDemo(t, demo), "\n\n") // the first paragraph depends on TMPDIR
+	tour, _, _ = strings.Cut(tour, "\n\nTry it yourself")
+
+	lines := strings.Split(tour, "\n")
+	assert.LessOrEqual(t, len(lines), 40-2, "the lines of:\n%s", tour)
+	for _, line := range lines {
+		assert.LessOrEqual(t, utf8.RuneCountInString(line), 80, "the columns of: %s", line)
 	}
-	for _, name := range []string{"n1", "n2", "n3", "mirror"} {
-		if !regexp.MustCompile(`(?m)^  ` + name + ` +\d+ ms +"https://acme.example/new"$`).MatchString(printed) {
-			t.Errorf("the demo does not show the change at %s:\n%s", name, printed)
-		}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		assert.Regexp(t, `(?m)^  `+name+` +\d+ ms +"https://acme.example/new"$`, tour)
 	}
 }
 
@@ -80,11 +84,11 @@ func TestDemoWorksWithGoRun(t *testing.T) {
 	printed := printedByDemo(t, demo)
 
 	commands := regexp.MustCompile(`(?m)^  (export .*|go run .*|cat .*)$`).FindAllStringSubmatch(printed, -1)
-	if len(commands) != 6 { // the demo ran the first two itself
+	if len(commands) != 4 {
 		t.Fatalf("%d commands in:\n%s", len(commands), printed)
 	}
 	var typed []string
-	for _, c := range commands[2:] {
+	for _, c := range commands {
 		typed = append(typed, c[1])
 	}
 	// The last command reads the mirror's file, which may lag behind the write.
@@ -117,7 +121,7 @@ func TestDemoOnceWorksWithGoRun(t *testing.T) {
 	demo := exec.CommandContext(ctx, "sh", "-c", "exec "+demoOnceCommand)
 	demo.Dir = root
 	out, err := demo.CombinedOutput()
-	varying := regexp.MustCompile(`in /\S+|\w+ +\d+ ms|eyJ\S+`) // the nodes appear in any order
+	varying := regexp.MustCompile(`in /\S+|\bn\d\b| +\d+ ms|-9 \d+|[\d.]+ (s|kB)\b|eyJ\S+`) // any node may lead
 	printed := varying.ReplaceAllString(string(out), "")
 	if err != nil || !strings.Contains(varying.ReplaceAllString(read(t, "README.md"), ""), "```text\n"+printed+"```") {
 		t.Errorf("%s: %v; the README must show:\n%s", demoOnceCommand, err, out)

@@ -6,12 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/live"
@@ -85,42 +82,4 @@ func TestGuide(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(w.home, "work", dir)); err == nil {
 		t.Errorf("the guide leaves %s behind", dir)
 	}
-}
-
-// The local steps of the index's short route work with nothing but a node. Their output has fewer objects
-// than the pages show, so this test checks exit codes and results, and leaves the output to TestGuide.
-func TestShortRouteNeedsOnlyANode(t *testing.T) {
-	t.Parallel()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip(err)
-	}
-	_, route, _ := strings.Cut(read(t, "docs/README.md"), "\n## The short route\n")
-	localSteps, _, found := strings.Cut(route, "\n| 5. Scripts |")
-	require.True(t, found, "the short route has no step 5, Scripts")
-
-	w := open(t)
-	w.ignoreOutput = true
-	w.replacements = []string{"127.0.0.1:8080", live.ReserveAddress(t), "127.0.0.1:7790", live.ReserveAddress(t)}
-	w.must(slowElections, "export CPCTL_NAME=laptop CPCTL_LISTEN=127.0.0.1:0")
-	for _, link := range regexp.MustCompile(`\[([^]]+)\]\((guide/[^#)]+)#`).FindAllStringSubmatch(localSteps, -1) {
-		heading, page := link[1], "docs/"+link[2]
-		section := slices.DeleteFunc(allBlocks(t, page), func(b block) bool { return b.heading != heading })
-		require.NotEmpty(t, section, "the blocks of %s under %q", page, heading)
-		for _, b := range section {
-			require.NotRegexp(t, `(?m)^\$ (cpctl-provider|cpctl (mirror|gate|dev)|curl) `, b.text(), b.position())
-			switch b.language {
-			case "console":
-				w.block(b)
-			case "yaml":
-				w.writeNamedFile("cpctl-guide", b)
-			}
-		}
-	}
-	w.must(
-		"test $(jobs -r | wc -l) = 1",
-		"cpctl diff -f tenants --exit-code",
-		"cpctl client verify-secret acme/batch <second.secret",
-		"! cpctl client verify-secret acme/batch <batch.secret",
-		"cpctl snapshot verify backup-new.tgz --cluster-key-file safe-new.key --require-authentic",
-	)
 }

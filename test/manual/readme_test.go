@@ -20,21 +20,24 @@ func TestReadmeRunsACluster(t *testing.T) {
 	w := open(t)
 	w.likeATerminal, w.outputOptional = true, true
 	w.must("export CPCTL_HEARTBEAT_TIMEOUT=2s")
-	shellState := func() string {
-		out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Join(out, "\n")
-	}
 
-	before := shellState()
+	before := w.shellState()
 	for _, b := range cluster {
 		w.block(b)
 	}
-	if after := shellState(); after != before {
+	if after := w.shellState(); after != before {
 		t.Errorf("before the commands:\n%s\nafter them:\n%s", before, after)
 	}
+}
+
+// shellState describes what a page's commands could leave behind: the directory, files, jobs and variables.
+func (w *terminal) shellState() string {
+	w.t.Helper()
+	out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return strings.Join(out, "\n")
 }
 
 func TestHelpExamplesRunAsPrinted(t *testing.T) {

@@ -55,6 +55,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(`^(n\d) \d+ \d+ - \d+ (\d+ DIGEST)`), "$1 TERM INDEX - INDEX $2"},
 	// Any of the three nodes may be the leader, and the last-contact times vary.
 	{regexp.MustCompile(`\bleader n\d\b`), "leader NAME"},
+	{regexp.MustCompile(`\bon node "n\d"`), "on node NAME"},
 	{regexp.MustCompile(`^node n\d is ready`), "node NAME is ready"},
 	{regexp.MustCompile(`^(n\d) (leader|follower) (● alive) \d+ AGE$`), "$1 MEMBER $3"},
 }

@@ -67,9 +67,6 @@ type terminal struct {
 	// outputOptional makes check accept any output of a successful command for which the page shows none.
 	outputOptional bool
 
-	// ignoreOutput makes check require only that a command succeeds. It still waits for the ready line of a server.
-	ignoreOutput bool
-
 	// replacements has pairs of a value that a page shows, such as an address or a token ID, and the
 	// real value. Commands are typed with the real one.
 	replacements []string
@@ -195,9 +192,7 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 			}
 			typed = fmt.Sprintf("{ %s; } | NO_COLOR=1 script --quiet --flush --return --command 'stty cols 300; %s' '%s'", keyboard, quoted, screen)
 		}
-		showsNoOutput := w.outputOptional && len(want) == 0
-		ignored := w.ignoreOutput && !strings.HasSuffix(command, "&")
-		if showsNoOutput || ignored {
+		if w.outputOptional && len(want) == 0 {
 			w.must(typed)
 			return
 		}

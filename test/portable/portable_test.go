@@ -14,7 +14,16 @@ import (
 func TestDemoOnce(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
-	m.run("go run . demo --once", 0, "go run . client secret rotate batch")
+	m.run("go run . demo --once", 0, "the same token, which has not expired")
+	m.awaitEmptyTemp()
+}
+
+func TestDemoSuggestsCommandsWithGoRun(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	demo := m.start("exec go run . demo")
+	demo.await(`go run \. cluster status`)
+	m.must(demo.Process.Kill())
 	m.awaitEmptyTemp()
 }
 
@@ -70,7 +79,7 @@ func TestReadmeTour(t *testing.T) {
 			script.WriteString(command)
 		}
 	}
-	m.run(script.String(), 0, "backup.tgz restored: 1 added")
+	m.run(script.String(), 0, "web.json")
 	m.awaitEmptyTemp()
 }
 

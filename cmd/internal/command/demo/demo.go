@@ -3,20 +3,18 @@
 package demo
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/gorun"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -26,9 +24,9 @@ import (
 func NewDemo(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Run a local three-node demo cluster",
-		Long: "Run three nodes and a mirror in a temporary directory, with two sample tenants. Change a\n" +
-			"client, and show the change as it reaches the published files of each node and of the mirror.\n" +
-			"Then get a token, revoke the client's secret, and show that a gate refuses that token at once.\n" +
+		Long: "Run three nodes in a temporary directory, and show how the cluster handles a change, the death of\n" +
+			"its leader, and a tenant that is deleted by mistake and restored from a backup. Then start a mirror,\n" +
+			"the provider and a gate, and show that revoking a client's secret stops its token.\n" +
 			"The nodes keep running until you press Ctrl-C, which also removes the directory.",
 		Example: "  cpctl demo --once\n  cpctl demo --kill-leader-every 5s",
 		Args:    cli.ExactArgs(),
@@ -58,7 +56,7 @@ func runDemo(ctx context.Context, env *cli.Env, once bool, every time.Duration) 
 	if byGoRun && !once {
 		defer gorun.TakeTerminal()()
 	}
-	err := d.show(ctx, once, every)
+	err := d.run(ctx, once, every)
 	interrupted := ctx.Err() != nil && !once
 	if interrupted {
 		err = nil // Ctrl-C is the normal way to exit
@@ -80,24 +78,15 @@ type demo struct {
 	revision uint64 // revision of the last change that was printed
 }
 
-// arrival is a change that has appeared in the published file of a node or the mirror.
-type arrival struct {
-	node     string
-	revision uint64
-	took     time.Duration // time from the leader accepting the change until the file was written
-	line     string        // first new line in the file
-}
-
-// show starts the cluster, changes a client and revokes a secret. Unless once is set, it then shows
-// changes until the context ends.
-func (d *demo) show(ctx context.Context, once bool, every time.Duration) error {
+// run starts the cluster and gives the tour. Unless once is set, it then shows changes until the context ends.
+func (d *demo) run(ctx context.Context, once bool, every time.Duration) error {
 	if err := d.cluster.makeDir(); err != nil {
 		return err
 	}
-	if err := d.text("Starting three nodes, a mirror, the provider and a gate in %s.", d.cluster.dir); err != nil {
+	if err := d.text("Starting three nodes in %s, with the tenants acme and globex.", d.cluster.dir); err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // for the provider, whose URL is the tenant's issuer
 	if err != nil {
 		return err
 	}
@@ -106,44 +95,25 @@ func (d *demo) show(ctx context.Context, once bool, every time.Duration) error {
 		return err
 	}
 
-	if err := d.change(ctx); err != nil {
+	if err := d.tour(ctx, listener); err != nil || once {
 		return err
 	}
-	if err := d.revokeSecret(ctx, listener); err != nil || once {
-		return err
-	}
-	if err := d.printNextSteps(every > 0); err != nil {
+	d.cluster.poll() // the tour has reported its own changes
+	if err := d.printNextSteps(ctx, every > 0); err != nil {
 		return err
 	}
 	return d.follow(ctx, every)
 }
 
-// change changes a client and shows the change in the files of all nodes and the mirror.
-func (d *demo) change(ctx context.Context) error {
-	args := []string{"client", "update", "web", "-t", "acme", "--redirect-uri", "https://acme.example/new"}
-	if err := errors.Join(
-		d.printLines(""),
-		d.text("A change reaches every node, and the mirror publishes it as a file:"),
-		d.commands(d.typed+" "+strings.Join(args, " "))); err != nil {
-		return err
-	}
-
-	d.cluster.poll() // record the files before the change
-	if _, err := d.cluster.run(ctx, append(args, "--wait")...); err != nil {
-		return err
-	}
-	arrivals := d.cluster.poll()
-	if len(arrivals) != demoProcesses {
-		return fmt.Errorf("the change reached only %d of %d nodes and mirrors", len(arrivals), demoProcesses)
-	}
-	return d.printArrivals(arrivals)
-}
-
 // printNextSteps suggests commands for the user to try.
-func (d *demo) printNextSteps(killing bool) error {
-	leader, last := d.cluster.nodes[0], d.cluster.nodes[demoNodes-1]
+func (d *demo) printNextSteps(ctx context.Context, killing bool) error {
+	leader, err := d.cluster.leader(ctx)
+	if err != nil {
+		return err
+	}
+	follower := d.cluster.nodes[(slices.Index(d.cluster.nodes, leader)+1)%demoNodes]
 	commands := []string{
-		"export CPCTL_SERVER=" + store.ShellWord(last.socket()),
+		"export CPCTL_SERVER=" + store.ShellWord(follower.socket()),
 		d.typed + " client update web -t acme --redirect-uri https://acme.example/mine",
 		d.typed + " cluster status",
 		"cat " + store.ShellWord(d.cluster.mirror.clientFile()),
@@ -192,7 +162,7 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 				return nil
 			}
 			if !end.ready {
-				return end.node.notStarted()
+				return end.node.failure("did not start")
 			}
 			message, err := d.cluster.replace(ctx, c, end.node)
 			if err := errors.Join(err, d.printLines("", message)); err != nil {
@@ -201,56 +171,3 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 		}
 	}
 }
-
-// printArrivals prints a line for each arrival. An empty line separates different changes.
-func (d *demo) printArrivals(arrivals []arrival) (err error) {
-	for _, a := range arrivals {
-		line := fmt.Sprintf("  %-6s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line)))
-		if d.revision != 0 && d.revision != a.revision {
-			line = "\n" + line
-		}
-		d.revision = a.revision
-		err = errors.Join(err, d.printLines(line))
-	}
-	return err
-}
-
-// text prints a paragraph in lines that fit the terminal.
-func (d *demo) text(format string, args ...any) error {
-	width := 78
-	if columns := d.env.Width(); columns > 0 {
-		width = min(width, columns)
-	}
-	return d.printLines(output.Wrap(output.Clean(fmt.Sprintf(format, args...)), width)...)
-}
-
-// commands prints commands, each on one line so that it can be copied.
-func (d *demo) commands(lines ...string) error {
-	for i, line := range lines {
-		lines[i] = "  " + d.env.Painter().Title(output.Clean(line))
-	}
-	return d.printLines(lines...)
-}
-
-func (d *demo) printLines(lines ...string) error {
-	_, err := fmt.Fprintln(d.env.Out, strings.Join(lines, "\n"))
-	return err
-}
-
-// firstNewLine compares two versions of a file and returns the first line that only the new version
-// has.
-func firstNewLine(before, after []byte) string {
-	old := map[string]bool{}
-	for line := range bytes.Lines(before) {
-		old[trimLine(line)] = true
-	}
-	for line := range bytes.Lines(after) {
-		if s := trimLine(line); !old[s] {
-			return s
-		}
-	}
-	return ""
-}
-
-// trimLine strips the indentation and trailing comma from a line of JSON.
-func trimLine(line []byte) string { return strings.TrimSuffix(strings.TrimSpace(string(line)), ",") }

@@ -6,7 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -53,6 +53,9 @@ type demoEnd struct {
 
 // demoNodes is the number of nodes.
 const demoNodes = 3
+
+// demoTimeout limits each wait. It allows for a busy machine.
+const demoTimeout = 2 * time.Minute
 
 // demoProcesses counts the nodes and the mirror.
 const demoProcesses = demoNodes + 1
@@ -119,29 +122,45 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 
 	c := exec.CommandContext(ctx, self, args...)
 	c.Args[0] = "cpctl"
+	c.Dir = d.dir
 	c.SysProcAttr = gorun.ChildAttr()
 	c.Env = os.Environ()
 	for _, flag := range slices.Concat(envvars.GlobalFlags, envvars.NodeFlags, envvars.MirrorFlags, envvars.GateFlags) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
 	}
-	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT=2m")
+	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT="+demoTimeout.String())
 	return c, nil
 }
 
-// run runs a cpctl command and returns its output.
-func (d *demoCluster) run(ctx context.Context, args ...string) (string, error) {
+// printed is the output of a command.
+type printed struct{ stdout, stderr string }
+
+// run runs a cpctl command in the demo's directory.
+func (d *demoCluster) run(ctx context.Context, args ...string) (printed, error) {
 	c, err := d.command(ctx, args...)
 	if err != nil {
-		return "", err
+		return printed{}, err
 	}
-	out, err := c.CombinedOutput()
-	if err != nil {
-		return "", store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).WithHint("%s", bytes.TrimSpace(out))
+	var stdout, stderr strings.Builder
+	c.Stdout, c.Stderr = &stdout, &stderr
+	if err := c.Run(); err != nil {
+		return printed{}, store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).
+			WithHint("%s", strings.TrimSpace(stdout.String()+stderr.String()))
 	}
-	return string(out), nil
+	return printed{stdout.String(), stderr.String()}, nil
 }
 
-// start starts the nodes, creates the tenants, and starts a mirror of acme.
+// runAll runs cpctl commands until one fails.
+func (d *demoCluster) runAll(ctx context.Context, commands [][]string) error {
+	for _, args := range commands {
+		if _, err := d.run(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// start starts the nodes, creates the tenants, and waits until the cluster can lose a node.
 func (d *demoCluster) start(ctx context.Context, issuer string) error {
 	for i := range demoNodes {
 		name := fmt.Sprintf("n%d", i+1)
@@ -156,25 +175,55 @@ func (d *demoCluster) start(ctx context.Context, issuer string) error {
 		}
 	}
 
-	tokenFile := filepath.Join(d.dir, "mirror.token")
-	for _, args := range [][]string{
+	return d.runAll(ctx, [][]string{
 		{"cluster", "health", "--wait"},
 		{"tenant", "create", "acme", "--display-name", "Acme Inc.", "--issuer", issuer, "--set", "key_policy.alg=ES256", "--set", "gated=true"},
 		{"tenant", "create", "globex", "--display-name", "Globex"},
-		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb", "--wait"},
+		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb"},
 		{"client", "create", "batch", "-t", "acme", "--grant-type", "client_credentials", "--add", "audience=" + demoResource, "--secret-out", d.secretFile()},
-		{"key", "rotate", "-t", "acme"},
-		{"token", "create", "--role", "mirror", "--name", "demo", "-t", "acme", "--signing-keys", "--out", tokenFile},
-		{"token", "create", "--role", "gate", "--name", "demo", "-t", "acme", "--out", d.gateTokenFile()},
-	} {
-		if _, err := d.run(ctx, args...); err != nil {
-			return err
-		}
-	}
-	return d.startMirror(ctx, tokenFile)
+		{"cluster", "health", "--wait", "--can-lose", "1"},
+		{"key", "rotate", "-t", "acme", "--wait"},
+	})
 }
 
-func (d *demoCluster) startMirror(ctx context.Context, tokenFile string) error {
+// leader returns the node that leads the cluster. During an election, it waits for the winner.
+func (d *demoCluster) leader(ctx context.Context) (*demoNode, error) {
+	c := rpc.NewClient(rpc.Options{Servers: d.servers()})
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
+	defer cancel()
+	health, err := c.Health(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(d.nodes, func(n *demoNode) bool { return n.name == health.Leader })
+	if !health.Ready || i < 0 {
+		return nil, errors.New("the cluster has no leader")
+	}
+	return d.nodes[i], nil
+}
+
+// kill kills a node with SIGKILL, and waits for its exit, so that [demo.follow] does not report it later.
+func (d *demoCluster) kill(n *demoNode) error {
+	if err := n.process.Process.Kill(); err != nil {
+		return err
+	}
+	if end := <-d.ended; end.node != n {
+		return end.node.failure("stopped unexpectedly")
+	}
+	return nil
+}
+
+// startMirror starts a mirror of acme, and creates the token for a gate.
+func (d *demoCluster) startMirror(ctx context.Context) error {
+	tokenFile := filepath.Join(d.dir, "mirror.token")
+	if err := d.runAll(ctx, [][]string{
+		{"token", "create", "--role", "mirror", "--name", "demo", "-t", "acme", "--signing-keys", "--out", tokenFile},
+		{"token", "create", "--role", "gate", "--name", "demo", "-t", "acme", "--out", d.gateTokenFile()},
+	}); err != nil {
+		return err
+	}
+
 	c := rpc.NewClient(rpc.Options{Servers: d.servers()})
 	defer c.Close()
 	status, err := c.Status(ctx)
@@ -231,7 +280,7 @@ func (d *demoCluster) startGate(ctx context.Context, api string) (url string, st
 func (d *demoCluster) launchAndWait(ctx context.Context, n *demoNode) error {
 	ready, err := d.launch(ctx, n)
 	if err == nil && !<-ready {
-		err = n.notStarted()
+		err = n.failure("did not start")
 	}
 	return err
 }
@@ -270,34 +319,10 @@ func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, err
 	return ready, nil
 }
 
-// notStarted returns an error that includes the node's log, which is about to be removed.
-func (n *demoNode) notStarted() error {
+// failure returns an error that includes the node's log, which is about to be removed.
+func (n *demoNode) failure(event string) error {
 	out, _ := os.ReadFile(n.log())
-	return store.Errorf(store.CodeInternal, "%s did not start", n.name).WithHint("%s", bytes.TrimSpace(out))
-}
-
-// poll returns an arrival for each process whose client file has changed since the last poll.
-func (d *demoCluster) poll() (arrivals []arrival) {
-	for _, n := range d.processes() {
-		text, err := os.ReadFile(n.clientFile())
-		if err != nil || bytes.Equal(text, n.published) {
-			continue // unchanged, or deleted
-		}
-		info, err := os.Stat(n.clientFile())
-		if err != nil {
-			continue
-		}
-		var client struct {
-			Revision  uint64
-			UpdatedAt time.Time `json:"updated_at"`
-		}
-		json.Unmarshal(text, &client) // published files are valid JSON
-
-		took := max(0, info.ModTime().Sub(client.UpdatedAt)) // file times can lag by a clock tick
-		arrivals = append(arrivals, arrival{n.name, client.Revision, took, firstNewLine(n.published, text)})
-		n.published = text
-	}
-	return arrivals
+	return store.Errorf(store.CodeInternal, "%s %s", n.name, event).WithHint("%s", bytes.TrimSpace(out))
 }
 
 // killLeader kills the leader, provided that the cluster can survive the loss of a node.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,9 +19,15 @@ import (
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 )
 
-// revokeSecret starts the provider on the mirror's files, and a gate in front of a small API. It requests a
-// token and calls the API, before and after a revocation.
+// revokeSecret starts a mirror, the provider on the mirror's files, and a gate in front of a small API. It
+// requests a token and calls the API, before and after a revocation.
 func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
+	if err := d.step("5. With the optional provider and gate, revoking a secret stops its tokens."); err != nil {
+		return err
+	}
+	if err := d.cluster.startMirror(ctx); err != nil {
+		return err
+	}
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the provider would log the refusal
 	p, err := ssoprovider.New(ssoprovider.Config{DataDir: d.cluster.mirror.dir, KeysDir: d.cluster.keysDir()})
 	if err != nil {
@@ -68,17 +73,18 @@ func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 		paint := d.env.Painter().Color
 		return d.printLines("  POST /oauth/token   "+paint(color, issued), "  GET  /orders        "+paint(color, status+"   "+body))
 	}
-	if err := errors.Join(d.printLines(""), d.text("A gate accepts the provider's token, until you revoke the client's secret:"), tryBoth(http.StatusOK, output.Green)); err != nil {
+	if err := tryBoth(http.StatusOK, output.Green); err != nil {
 		return err
 	}
-	args := []string{"client", "secret", "rotate", "batch", "-t", "acme", "--overlap", "0s", "--wait"}
-	out, err := d.cluster.run(ctx, args...) // a client's only secret is revoked by replacing it
+	// A client's only secret is revoked by replacing it.
+	out, err := d.echoAndRun(ctx, "client", "secret", "rotate", "batch", "-t", "acme", "--overlap", "0s", "--wait")
 	if err != nil {
 		return err
 	}
-	confirmation := out[max(0, strings.Index(out, "in effect on")):]
-	confirmation, _, _ = strings.Cut(confirmation, "\n")
-	return errors.Join(d.commands(d.typed+" "+strings.Join(args, " ")), d.printLines("  "+confirmation), tryBoth(http.StatusUnauthorized, output.Red))
+	if err := d.quote(out, "in effect on"); err != nil {
+		return err
+	}
+	return tryBoth(http.StatusUnauthorized, output.Red)
 }
 
 // send sends a request, which asks for a token if it is a POST. It fails unless the response has the status want.

@@ -22,13 +22,14 @@ import (
 // pipeWidth is the width at which the help wraps its prose when it is not written to a terminal.
 const pipeWidth = 80
 
-// helpText returns the output of --help, which has the same sections as cobra's. It wraps lines at
-// width. In a pipe, width is 0: each example and flag then stays on one line, where grep finds it.
-// Global flags are omitted unless a flag group names them; "cpctl help flags" lists them.
+// helpText returns the output of --help: what the command does, its usage, examples and flags, and then the
+// details. It wraps lines at width. In a pipe, width is 0: each example and flag then stays on one line, where
+// grep finds it. Global flags are omitted unless a flag group names them; "cpctl help flags" lists them.
 func helpText(cmd *cobra.Command, width int) string {
 	proseWidth := cmp.Or(width, pipeWidth)
+	summary, details := splitDescription(cmd)
 	var b strings.Builder
-	b.WriteString(output.Paragraphs(cmp.Or(cmd.Long, cmd.Short), proseWidth) + "\n\nUsage:\n")
+	b.WriteString(output.Paragraphs(summary, proseWidth) + "\n\nUsage:\n")
 	if cmd.Runnable() {
 		b.WriteString("  " + cmd.UseLine() + "\n")
 	}
@@ -50,11 +51,25 @@ func helpText(cmd *cobra.Command, width int) string {
 	writeExamples(&b, cmd, width)
 	writeCommands(&b, cmd, proseWidth)
 	writeFlagGroups(&b, cmd, width)
+	if details != "" {
+		b.WriteString("\nDetails:\n\n" + output.Paragraphs(details, proseWidth) + "\n")
+	}
 	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "For command help: %s [command] --help\n", cmd.CommandPath())
 	}
 	return b.String()
+}
+
+// splitDescription divides a command's description after its first paragraph, which includes the tables and
+// commands that directly follow it. The description of cpctl itself is all summary.
+func splitDescription(cmd *cobra.Command) (summary, details string) {
+	paragraphs := strings.Split(strings.Trim(cmp.Or(cmd.Long, cmd.Short), "\n"), "\n\n")
+	end := 1
+	for end < len(paragraphs) && (strings.HasPrefix(paragraphs[end], " ") || !cmd.HasParent()) {
+		end++
+	}
+	return strings.Join(paragraphs[:end], "\n\n"), strings.Join(paragraphs[end:], "\n\n")
 }
 
 func writeExamples(b *strings.Builder, cmd *cobra.Command, width int) {
@@ -67,16 +82,16 @@ func writeExamples(b *strings.Builder, cmd *cobra.Command, width int) {
 	}
 }
 
-// writeLearnMore ends the top-level help with the help topics and the location of the guide.
+// writeLearnMore ends the top-level help with the help topics and the location of the tutorial.
 func writeLearnMore(b *strings.Builder, width int) {
 	lines := []output.Pair{{"  cpctl COMMAND --help", "Flags and examples of a command"}}
 	for _, name := range topicNames() {
 		lines = append(lines, output.Pair{"  cpctl help " + store.ShellWord(name), topics[name].short})
 	}
 	b.WriteString("\nLearn more:\n" + output.Columns(lines, len("  cpctl help exit-codes"), width, nil) + `
-  New to cpctl? Start with the guide:
-    /usr/share/doc/cpctl/docs/guide/ (in the package)
-    docs/guide/ (in a clone of the repository)
+  New to cpctl? Start with the tutorial:
+    /usr/share/doc/cpctl/docs/tutorial.md (in the package)
+    docs/tutorial.md (in a clone of the repository)
 `)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 )
 
 // manPages returns the manual pages of cmd and its subcommands. It rewrites their help texts as
@@ -71,9 +72,12 @@ func commandsSection(cmd *cobra.Command) string {
 func convertHelpToMarkdown(cmd *cobra.Command) {
 	paragraphs := strings.Split(strings.Trim(cmp.Or(cmd.Long, cmd.Short), "\n"), "\n\n")
 	for i, p := range paragraphs {
-		if strings.HasPrefix(p, "  ") {
+		switch {
+		case tableRow().MatchString(p):
+			paragraphs[i] = definitionList(p)
+		case strings.HasPrefix(p, "  "):
 			paragraphs[i] = "```\n" + p + "\n```" // keep the line breaks
-		} else {
+		default:
 			paragraphs[i] = manpage.Escape(p)
 		}
 	}
@@ -89,6 +93,22 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 			f.DefValue = placeholder // unescaped, because cobra/doc would double the backslashes
 		}
 	})
+}
+
+// tableRow matches the first line of a row in an indented table of two columns, and captures both cells.
+var tableRow = lazy.Regexp(`^ +(\S.*?)  +(\S.*)`)
+
+// definitionList converts a table to a Markdown list of terms, which man wraps to the terminal's width.
+func definitionList(table string) string {
+	var b strings.Builder
+	for line := range strings.SplitSeq(table, "\n") {
+		if cells := tableRow().FindStringSubmatch(line); cells != nil {
+			b.WriteString("\n\n" + manpage.Escape(cells[1]) + "\n: " + manpage.Escape(cells[2]))
+		} else { // the row continues
+			b.WriteString(" " + manpage.Escape(strings.TrimSpace(line)))
+		}
+	}
+	return strings.TrimSpace(b.String())
 }
 
 // shownDefault returns the " (default X)" suffix for a flag's help, or "" for a zero default.

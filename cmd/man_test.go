@@ -101,6 +101,13 @@ func TestManPageRolesFit80Columns(t *testing.T) {
 	}
 }
 
+func TestManPagesRenderTablesAsTaggedParagraphs(t *testing.T) {
+	pages := manPageTexts(t)
+	assert.Contains(t, pages["man/cpctl-restore.1"], ".TP\nstill_revoked\nthe credentials that stay revoked\n")
+	assert.Contains(t, pages["man/cpctl-lint.1"], ".TP\nno-pkce\na public client without PKCE\n")
+	assert.Contains(t, pages["man/cpctl-cluster-rotate-ca.1"], "once all members trust it, it issues certificates")
+}
+
 // groff 1.23 changes five ASCII characters unless a page defines them. Many distributions turn that off, so
 // rendering a page with the installed groff would prove nothing.
 func TestManPagesKeepASCIICharactersAndWholeFlags(t *testing.T) {

@@ -115,7 +115,7 @@ else to the node on this machine.`,
 // These are the headings under which the help lists the top-level commands.
 const (
 	groupMain   = "Main commands"
-	groupTokens = "Issue and check tokens (with cpctl-provider)"
+	groupTokens = "Issue and check tokens"
 	groupGit    = "Keep tenants in Git"
 	groupAccess = "Log in and grant access"
 	groupRepair = "Review and repair"
@@ -141,7 +141,6 @@ func commandsFor(args []string) []topCommand {
 		{"snapshot", groupMain, archive.NewSnapshot},
 		{"restore", groupMain, archive.NewRestore},
 		{"dev", groupTokens, newDev},
-		{"demo", groupTokens, newDemo},
 		{"mirror", groupTokens, newMirror},
 		{"gate", groupTokens, newGate},
 		{"session", groupTokens, session.NewSession},
@@ -164,6 +163,7 @@ func commandsFor(args []string) []topCommand {
 		{"watch", groupRepair, changes.NewWatch},
 		{"request", groupRepair, changes.NewRequest},
 		{"recover", groupRepair, newRecover},
+		{"demo", groupOther, newDemo},
 		{"explain", groupOther, documents.NewExplain},
 		{"version", groupOther, newVersion},
 		{"bench", groupOther, demo.NewBench},

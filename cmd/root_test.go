@@ -44,14 +44,14 @@ func TestLazilyBuiltCommandMatchesTheFullTree(t *testing.T) {
 	}
 }
 
-func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
+func TestHelpStartsWithCommonCommandsAndEndsWithTheTutorial(t *testing.T) {
 	help := clitest.NewWorld().Run("--help").Out
 	rest := help
 	for _, want := range []string{
 		"Replicate ", "\nMain commands:\n  node ", "\n  tenant ", "\n  snapshot ", "\n  restore ",
-		"\n  dev ", "\n  demo ", "\n  audit ", "\n  bench ", "\n  help ", "\nExamples:\n",
+		"\n  dev ", "\n  audit ", "\n  demo ", "\n  bench ", "\n  help ", "\nExamples:\n",
 		"\nLearn more:\n", "cpctl help exit-codes", "cpctl help flags", "cpctl help roles",
-		"/usr/share/doc/cpctl/docs/guide/",
+		"/usr/share/doc/cpctl/docs/tutorial.md",
 	} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
@@ -62,6 +62,17 @@ func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
 	before, _, _ := strings.Cut(help, "\n  restore ")
 	if line := strings.Count(before, "\n") + 2; line > 24 {
 		t.Errorf("restore is on line %d, want it on the first screen of 24 lines", line)
+	}
+}
+
+func TestHelpGivesUsageAndExamplesBeforeTheDetails(t *testing.T) {
+	help := clitest.NewWorld().Run("restore", "--help").Out
+	rest := help
+	for _, want := range []string{"Replace all tenants", "\nUsage:\n", "\nExamples:\n", "--dry-run", "\nDetails:\n", "In JSON output"} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order:\n%s", want, help)
+		}
 	}
 }
 

@@ -44,8 +44,9 @@ func HelpRoles(e *cli.Env) error {
 	return err
 }
 
-const rolesBefore = `Over the network, your certificate identifies you and contains your role. Each role below
-includes the ones above it. Everything else is denied (exit code 7).
+const rolesBefore = `Over the network, your certificate identifies you and contains your role. The roles reader,
+verifier, operator and admin each include the previous one. The other roles are separate. Whatever
+a role does not allow is denied (exit code 7).
 `
 
 const rolesAfter = `

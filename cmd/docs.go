@@ -45,7 +45,7 @@ func newDocs(env *cli.Env) *cobra.Command {
 			}
 
 			env.Note("generated %d files in %s: completions, manual pages and reference docs", len(files), args[0])
-			env.Note("to find the guide, see: cpctl --help")
+			env.Note("to find the tutorial, see: cpctl --help")
 			return nil
 		},
 	}

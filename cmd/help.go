@@ -200,7 +200,7 @@ func commandsWith(effect misuse.TenantEffect) string {
 
 const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
-variable, and every variable except CPCTL_DATA_DIR takes precedence over the context.`
+variable.`
 
 const globalFlagsDetails = `A duration without a unit is in seconds, so write 24h or 30d for hours or days.
 
@@ -214,8 +214,16 @@ the column in --sort, --columns and --field-selector. Empty values sort last.
 
 Each address of a host name counts as a server, in --server, --join and "login".
 
---data-dir selects the local node even if CPCTL_SERVER or CPCTL_CONTEXT is set, but
-CPCTL_DATA_DIR selects it only if there is no context.
+The first of these that is set selects the cluster:
+
+  1. --server
+  2. --context
+  3. --data-dir
+  4. CPCTL_SERVER
+  5. CPCTL_CONTEXT, or else the current context
+  6. CPCTL_DATA_DIR, or else the default data directory
+
+For other settings, a variable takes precedence over the context.
 
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
 limits these commands, which otherwise cover all tenants: %s.

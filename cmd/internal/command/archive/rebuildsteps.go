@@ -45,8 +45,8 @@ func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun
 			tense("are no longer", "would no longer be"), store.ShellWord(dir), store.ShellWord(autoremove.After.String()), autoremove.MinVoters)
 	}
 
-	e.Note("%s the servers that read the files of the old members: they %s no more revocations, and --wait-all %s them",
-		tense("stop", "you would have to stop"), tense("get", "would get"), tense("no longer covers", "would no longer cover"))
+	e.Note("%s the servers that read the files of the old members: they %s no more revocations, and %s",
+		tense("stop", "you would have to stop"), tense("get", "would get"), tense("--wait-all no longer covers them", "--wait-all would no longer cover them"))
 	// The archive cannot tell whether there are any, because a mirror may be newer.
 	e.Note("if you have mirrors or gates, they %s no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir",
 		tense("get", "would get"))

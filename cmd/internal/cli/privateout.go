@@ -15,6 +15,9 @@ type PrivateOut struct {
 	Path, FD string
 	Group    int // ID of a group that may also read the file; 0 for none
 
+	// KeepsOld is set by a command that keeps a copy of the replaced file by a rule of its own.
+	KeepsOld bool
+
 	File *PendingFile
 }
 
@@ -26,8 +29,12 @@ func (o *PrivateOut) BeginFile(e *Env) (err error) {
 	case o.FD != "":
 		o.File, err = useDescriptor(o.FD)
 	default:
-		o.File, err = beginPrivateFile(e, o.Path)
-		if err == nil && o.Group != 0 {
+		if o.File, err = beginPrivateFile(e, o.Path); err != nil {
+			return err
+		}
+		o.File.keepsOld = o.KeepsOld
+		if o.Group != 0 {
+			o.File.perm = sharedMode
 			err = ShareFile(o.File.Name(), o.Group)
 		}
 		if err != nil {
@@ -53,6 +60,9 @@ func CheckPrivateStdout(e *Env) error {
 	return e.CheckStdout()
 }
 
+// sharedMode is the mode of a private file that a group may read.
+const sharedMode = 0o640
+
 // ShareFile makes a file readable only by its owner and the given group. Group 0 means owner only.
 func ShareFile(path string, group int) error {
 	if group == 0 {
@@ -61,7 +71,7 @@ func ShareFile(path string, group int) error {
 	if err := os.Chown(path, -1, group); err != nil {
 		return Usagef("--group %d: %s", group, FileReason(path, err)).WithHint("you must be root or a member of the group")
 	}
-	return os.Chmod(path, 0o640)
+	return os.Chmod(path, sharedMode)
 }
 
 // GroupID resolves a group name or number to a group ID. flag is used in error messages.

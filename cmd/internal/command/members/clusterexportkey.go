@@ -16,7 +16,7 @@ import (
 )
 
 func newClusterExportKey(env *cli.Env) *cobra.Command {
-	var to cli.PrivateOut
+	to := cli.PrivateOut{KeepsOld: true} // see keepReplacedKey
 	cmd := &cobra.Command{
 		Use: "export-key", Short: "Export the cluster key for safekeeping",
 		Long: "Write the cluster key in plaintext to a file that only you can read (--out), to a pipe (--out -)\n" +

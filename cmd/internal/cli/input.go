@@ -45,22 +45,36 @@ func (e *Env) commandContext() context.Context {
 }
 
 // OpenInput opens a file, or stdin for "-". A signal ends any wait for the input with an error. size is -1
-// unless path names a regular file.
+// unless path names a regular file that can be opened again.
 func OpenInput(e *Env, path string) (r io.ReadCloser, size int64, err error) {
 	ctx := e.commandContext()
 	if path == "-" {
 		return &stream{ReadCloser: io.NopCloser(e.In), ctx: ctx}, -1, nil
 	}
 	if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() {
-		f, err := os.Open(path)
-		return f, st.Size(), err
+		if f, err := os.Open(path); err == nil {
+			return f, st.Size(), nil
+		}
 	}
 
-	f, err := await(ctx, func() (*os.File, error) { return os.Open(path) }) // a named pipe waits for a writer
+	f, err := await(ctx, func() (*os.File, error) { return openOrInherit(path) }) // a named pipe waits for a writer
 	if err != nil {
 		return nil, -1, err
 	}
 	return &stream{ReadCloser: f, ctx: ctx}, -1, nil
+}
+
+// openOrInherit opens a path for reading. If that fails and the path leads to an inherited descriptor, it uses the
+// descriptor. A socket cannot be opened again, and after su, a pipe still belongs to the previous user.
+func openOrInherit(path string) (*os.File, error) {
+	f, err := os.Open(path)
+	if err == nil {
+		return f, nil
+	}
+	if d, ok := descriptorAt(path); ok && d.own && isInheritedInput(d.number) {
+		return duplicate(d.number, path)
+	}
+	return nil, err
 }
 
 // stream is input whose reads fail once ctx is done.

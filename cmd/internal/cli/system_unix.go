@@ -124,11 +124,26 @@ func checkInheritedOutput(n int) *store.Error {
 	return nil
 }
 
-// duplicateOutput returns a copy of an inherited descriptor, so that closing the file leaves the original open.
+// isInheritedInput reports whether the parent process has passed descriptor n for reading.
+func isInheritedInput(n int) bool {
+	flags, err := unix.FcntlInt(uintptr(n), unix.F_GETFD, 0)
+	if err != nil || flags&unix.FD_CLOEXEC != 0 {
+		return false
+	}
+	mode, err := unix.FcntlInt(uintptr(n), unix.F_GETFL, 0)
+	return err == nil && mode&unix.O_ACCMODE != unix.O_WRONLY
+}
+
+// duplicateOutput is like [duplicate], but first checks that the descriptor was passed for writing.
 func duplicateOutput(n int, name string) (*os.File, error) {
 	if err := checkInheritedOutput(n); err != nil {
 		return nil, err
 	}
+	return duplicate(n, name)
+}
+
+// duplicate returns a copy of an inherited descriptor, so that closing the file leaves the original open.
+func duplicate(n int, name string) (*os.File, error) {
 	fd, err := unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,10 @@ func useDescriptor(string) (*PendingFile, error) {
 	return nil, store.Errorf(store.CodeRefused, "--fd is not supported on Windows").WithHint("pass --out FILE")
 }
 
-// duplicateOutput is never called, because no path names a descriptor on Windows.
+// These are never called, because no path names a descriptor on Windows.
+
+func isInheritedInput(int) bool                     { return false }
+func duplicate(int, string) (*os.File, error)       { return nil, errors.ErrUnsupported }
 func duplicateOutput(int, string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 func ownedByRoot(os.FileInfo) bool { return false }

@@ -10,12 +10,8 @@ import (
 
 // IsMountPoint reports whether name in the open directory dir is a mount point, which cannot be renamed.
 func IsMountPoint(dir int, name string) (bool, error) {
-	for _, mountID := range mountIDSources {
-		parent, parentKnown := mountID(dir, ".")
-		child, childKnown := mountID(dir, name)
-		if parentKnown && childKnown {
-			return parent != child, nil
-		}
+	if mounted, known := HasOwnMountID(dir, name); known {
+		return mounted, nil
 	}
 
 	// Device numbers are the last resort, because they miss a bind mount within one file system.
@@ -27,6 +23,19 @@ func IsMountPoint(dir int, name string) (bool, error) {
 		return false, fmt.Errorf("stat %s: %w", name, err)
 	}
 	return parent.Dev != child.Dev, nil
+}
+
+// HasOwnMountID is like [IsMountPoint], but never relies on device numbers. known is false if the system reports no
+// mount IDs.
+func HasOwnMountID(dir int, name string) (mounted, known bool) {
+	for _, mountID := range mountIDSources {
+		parent, parentKnown := mountID(dir, ".")
+		child, childKnown := mountID(dir, name)
+		if parentKnown && childKnown {
+			return parent != child, true
+		}
+	}
+	return false, false
 }
 
 // A mountIDSource identifies the mount that contains name in the open directory dir.

@@ -4,6 +4,7 @@ package cmd
 
 import (
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/support/issuer"
 	"github.com/cpctl/cpctl/test/support/privilege"
 )
 
@@ -52,6 +54,12 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	must(create + "acme/batch --secret-out DIR/secret")
 	must(rotation)
 	must("token create --role reader --name ana --out DIR/token")
+	ci := issuer.New(t)
+	require.NoError(t, os.WriteFile(dir+"/jwks", ci.JWKS(), 0o600))
+	require.NoError(t, os.WriteFile(dir+"/jwt", []byte(ci.Sign(map[string]any{"sub": "job", "aud": "cpctl"})), 0o600))
+	trust := run("trust create ci --issuer " + ci.URL + " --audience cpctl --jwks-file DIR/jwks --claim sub=job --role reader")
+	fingerprint := regexp.MustCompile(`--ca-fingerprint \S+`).FindString(trust.Out + trust.Err)
+	require.NotEmpty(t, fingerprint, trust.Err)
 	deployed, err := os.ReadFile(dir + "/secret")
 	require.NoError(t, err)
 
@@ -64,12 +72,14 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	mountFile(t, os.DevNull, dir+"/null")
 
 	login := "login " + member.Address() + " --token-file DIR/token --config "
+	trustLogin := "login " + member.Address() + " --trust ci " + fingerprint + " --token-file DIR/jwt --config "
 	for _, line := range []string{
 		"client secret rotate acme/batch --overlap 0s --secret-out DIR/secret",
 		"client secret rotate acme/batch --overlap 0s --secret-out DIR/secret --request-id job-2",
 		create + "acme/other --secret-out DIR/secret",
 		login + "DIR/config",
 		login + "DIR/link",
+		trustLogin + "DIR/config",
 	} {
 		r := run(line)
 		assert.Equal(t, 2, r.Code, line)
@@ -89,4 +99,16 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	must("client secret rotate acme/batch --secret-out DIR/null")
 	clitest.WantFile(t, dir+"/secret", string(deployed))
 	must(login + "DIR/other-config")
+	must(trustLogin + "DIR/trust-config")
+
+	// A script may take exit 4 to mean that it is logged in already.
+	mountFile(t, dir+"/other-config", dir+"/other-config")
+	for line, want := range map[string]int{
+		login + "DIR/other-config":           4,
+		trustLogin + "DIR/other-config":      4,
+		login + "DIR/other-config --replace": 2,
+	} {
+		r := run(line)
+		assert.Equal(t, want, r.Code, "%s: %s", line, r.Err)
+	}
 }

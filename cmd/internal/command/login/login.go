@@ -142,8 +142,8 @@ func (l *login) withToken(ctx context.Context) error {
 		return err
 	}
 
-	if target, err := filepath.EvalSymlinks(l.path); err == nil && cli.IsMountedFile(target) { // config.Update follows links
-		return cli.MountedFileError(target)
+	if err := l.checkNotMounted(); err != nil {
+		return err
 	}
 
 	ctx, cancel := l.env.WithTimeout(ctx)
@@ -250,6 +250,21 @@ func (l *login) checkNameFree(f *config.File) error {
 	}
 	return store.Errorf(store.CodeExists, "context %q already exists", l.name).
 		WithHint("choose another --name, or pass --replace to overwrite the context")
+}
+
+// checkNotMounted returns an error if the config file is mounted, so that a certificate could not be saved. A name
+// that is taken is reported first, because a script may treat that error as "already logged in".
+func (l *login) checkNotMounted() error {
+	target, err := filepath.EvalSymlinks(l.path) // config.Update follows links
+	if err != nil || !cli.IsMountedFile(target) {
+		return nil
+	}
+	if f, err := l.contexts(); err == nil {
+		if err := l.checkNameFree(f); err != nil {
+			return err
+		}
+	}
+	return cli.MountedFileError(target)
 }
 
 // prepareKey generates and saves the private key and the certificate request, or loads them from an

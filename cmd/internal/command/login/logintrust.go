@@ -39,9 +39,12 @@ func (l *login) withTrust(ctx context.Context) error {
 		return err
 	}
 
-	// Check the name first, so that nobody completes a device flow in vain.
+	// Check the name and the file first, so that nobody completes a device flow in vain.
 	l.clusterID = info.ClusterID
 	if err := l.checkNameFree(f); err != nil {
+		return err
+	}
+	if err := l.checkNotMounted(); err != nil {
 		return err
 	}
 	if jwt == "" {

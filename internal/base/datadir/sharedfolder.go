@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// A folder that a Mac or Windows host shares with a container or virtual machine may lack sockets, locks or
-// permissions. Each driver reports that with a different error.
+// A folder that a Mac or Windows host shares with a container or virtual machine may lack sockets, locks, memory
+// maps or permissions. Each driver reports that with a different error.
 
 // Advice is the remedy for a file system that lacks one of these features.
 const Advice = "use a Linux file system or a named volume, not a shared folder"

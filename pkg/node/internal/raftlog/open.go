@@ -13,6 +13,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -138,6 +139,8 @@ func openBolt(path string, wait time.Duration, readOnly bool) (db *raftboltdb.Bo
 		return nil, inUseError(path)
 	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch):
 		return nil, damageError(path, "%v", err)
+	case errors.Is(err, unix.ENODEV): // from mmap, or from a device that has vanished
+		return nil, fmt.Errorf("open raft log %s: %w; this file system may not support memory maps: %s", path, err, datadir.Advice)
 	case err != nil:
 		return nil, fmt.Errorf("open raft log %s: %w", path, err)
 	}

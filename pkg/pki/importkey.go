@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
@@ -22,25 +23,41 @@ import (
 )
 
 // ReadSigningKeys parses a file of signing keys exported from another server. It accepts a JWK, a
-// JWKS, or PEM (PKCS #1, PKCS #8, SEC 1 or public keys, optionally with certificates). alg applies
-// to keys that specify no algorithm; if it is empty, the default for the key type is used.
+// JWKS, or PEM (PKCS #1, PKCS #8, SEC 1 or public keys, optionally with certificates). A file with
+// nothing but one certificate yields its public key. alg applies to keys that specify no algorithm;
+// if it is empty, the default for the key type is used.
 func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 	if text := bytes.TrimSpace(b); len(text) > 0 && text[0] == '{' {
 		return readJWKs(text, alg)
 	}
+	return readPEM(b, alg)
+}
+
+// readPEM reads the keys of a PEM file.
+func readPEM(b []byte, alg string) ([]mutation.ImportedKey, error) {
+	var blocks, certificates []*pem.Block
+	var chain []string
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			certificates = append(certificates, block)
+			chain = append(chain, base64.StdEncoding.EncodeToString(block.Bytes))
+		} else if block.Type != "EC PARAMETERS" { // openssl writes them before a key, which names its curve too
+			blocks = append(blocks, block)
+		}
+	}
+	if len(blocks) == 0 {
+		if len(certificates) == 0 {
+			return nil, store.Errorf(store.CodeInvalid, "no key found in the file").WithHint("supported formats are PEM, JWK and JWKS")
+		}
+		if len(certificates) > 1 {
+			return nil, store.Errorf(store.CodeInvalid, "the file has only certificates, and more than one").
+				WithHint("add the key to the file, or keep only the key's own certificate")
+		}
+		blocks = certificates
+	}
 
 	var keys []mutation.ImportedKey
-	var chain []string
-	for {
-		var block *pem.Block
-		block, b = pem.Decode(b)
-		if block == nil {
-			break
-		}
-		if block.Type == "CERTIFICATE" {
-			chain = append(chain, base64.StdEncoding.EncodeToString(block.Bytes))
-			continue
-		}
+	for _, block := range blocks {
 		key, err := parsePEM(block)
 		if err != nil {
 			return nil, err
@@ -52,11 +69,11 @@ func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 		keys = append(keys, *imported)
 	}
 
-	if len(keys) == 0 {
-		return nil, store.Errorf(store.CodeInvalid, "no key found in the file").WithHint("supported formats are PEM, JWK and JWKS")
-	}
-	if len(keys) == 1 {
-		keys[0].X5C = chain
+	isOtherKey := func(k mutation.ImportedKey) bool { return k.KID != keys[0].KID }
+	if !slices.ContainsFunc(keys, isOtherKey) {
+		for i := range keys {
+			keys[i].X5C = chain
+		}
 	}
 	return keys, nil
 }
@@ -80,6 +97,11 @@ func parsePEM(block *pem.Block) (any, error) {
 		key, err = x509.ParsePKIXPublicKey(block.Bytes)
 	case "RSA PUBLIC KEY":
 		key, err = x509.ParsePKCS1PublicKey(block.Bytes)
+	case "CERTIFICATE":
+		var certificate *x509.Certificate
+		if certificate, err = x509.ParseCertificate(block.Bytes); err == nil {
+			key = certificate.PublicKey
+		}
 	default:
 		return nil, store.Errorf(store.CodeInvalid, "unsupported PEM block %q: expected a signing key", strings.ToLower(block.Type))
 	}

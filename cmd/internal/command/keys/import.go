@@ -32,7 +32,7 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"set one with --kid. Unusable keys in a JWKS, such as encryption keys, are skipped.\n\n" +
 			"By default the key gets the state \"next\", and the next rotation activates it. With --active it\n" +
 			"starts signing immediately. With --verify-until it is only used to verify existing tokens for\n" +
-			"the given time, and the public key is enough.\n\n" +
+			"the given time, and the public key or its certificate is enough.\n\n" +
 			"The keys that replace it at later rotations have the algorithm of the tenant's key_policy.alg,\n" +
 			"and 2048 bits if they are RSA keys.",
 		Example: "  cpctl key import old.pem -t acme --kid 2024-key --verify-until 30d\n  cpctl key import realm.jwks -t acme --active",
@@ -109,7 +109,8 @@ func (f *keyImportFlags) run(ctx context.Context, file string) error {
 func (f *keyImportFlags) readKeys(b []byte) ([]mutation.ImportedKey, error) {
 	var set struct{ Keys []json.RawMessage }
 	if json.Unmarshal(b, &set) != nil || len(set.Keys) == 0 {
-		return pki.ReadSigningKeys(b, f.alg)
+		keys, err := pki.ReadSigningKeys(b, f.alg)
+		return withoutDuplicates(keys), err
 	}
 
 	var usable []mutation.ImportedKey
@@ -138,6 +139,20 @@ func (f *keyImportFlags) readKeys(b []byte) ([]mutation.ImportedKey, error) {
 		f.env.Note("skipped %s", reason)
 	}
 	return usable, nil
+}
+
+// withoutDuplicates merges the copies of a key in a PEM file, where each key's ID is its thumbprint. A private key
+// takes precedence over its public part.
+func withoutDuplicates(keys []mutation.ImportedKey) (distinct []mutation.ImportedKey) {
+	for _, key := range keys {
+		i := slices.IndexFunc(distinct, func(k mutation.ImportedKey) bool { return k.KID == key.KID })
+		if i < 0 {
+			distinct = append(distinct, key)
+		} else if key.Private != nil {
+			distinct[i] = key
+		}
+	}
+	return distinct
 }
 
 // jwkHeader has the fields of a JWK that say what it is for (RFC 7517 section 4).

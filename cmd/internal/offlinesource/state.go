@@ -3,8 +3,10 @@
 package offlinesource
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/parallel"
@@ -81,6 +83,15 @@ func (s *State) State(_ context.Context, a cluster.StateRequest) (*cluster.State
 		}
 	}
 	return r, nil
+}
+
+// NameBrokenFile replaces an error from decoding a document with one that names the file. [State.Get] and
+// [State.List] do not check the syntax in advance, because a command that prints only names works without it.
+func (s *State) NameBrokenFile(err error) error {
+	if _, ok := errors.AsType[*json.SyntaxError](err); !ok {
+		return err
+	}
+	return cmp.Or(restorable.Check(s.Image, nil), err)
 }
 
 // SecretHashes returns the hashes of a client's valid secrets, starting with the active secret.

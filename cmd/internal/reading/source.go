@@ -85,5 +85,6 @@ func WithState(e *cli.Env, path string, work func(*offlinesource.State) error) e
 	if err != nil {
 		return err
 	}
-	return work(&offlinesource.State{Image: c.Image, Now: now, ClusterID: c.Manifest.ClusterID, Proof: &c.Proof})
+	s := &offlinesource.State{Image: c.Image, Now: now, ClusterID: c.Manifest.ClusterID, Proof: &c.Proof}
+	return s.NameBrokenFile(work(s))
 }

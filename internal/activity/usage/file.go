@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 
@@ -19,7 +20,8 @@ const (
 	batchSize = 1000    // uses per call of the table, which bounds the time that it is locked
 )
 
-// Load merges a saved table into t. It skips damaged lines.
+// Load merges a saved table into t. It skips damaged lines. It then returns an error and omits the
+// coverage, because the clients of those lines would otherwise look unused.
 func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -28,8 +30,16 @@ func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 	defer f.Close()
 
 	transfer := Transfer{To: t}
-	if _, err := readLines(f, func(uses []cluster.Use) { transfer.add(img, uses, now) }); err != nil {
+	decoded := 0
+	lines, err := readLines(f, func(uses []cluster.Use) {
+		decoded += len(uses)
+		transfer.add(img, uses, now)
+	})
+	if err != nil {
 		return err
+	}
+	if decoded < lines {
+		return fmt.Errorf("%s: skipped %d of %d lines as damaged", path, lines-decoded, lines)
 	}
 	transfer.finish(img, now)
 	return nil

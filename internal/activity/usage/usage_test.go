@@ -161,11 +161,32 @@ func TestLoadSkipsDamagedLines(t *testing.T) {
 		}
 		check(t, os.WriteFile(path, damaged, 0o600))
 		var loaded Table
-		check(t, loaded.Load(path, img, start))
-		if n := len(loaded.entries); n > len(saved.entries) || n < len(saved.entries)-2*(damages%5) {
+		if err := loaded.Load(path, img, start); damages%5 == 0 {
+			check(t, err)
+		}
+		if n := len(loaded.entries); n > len(saved.entries) || n < len(saved.entries)-3*(damages%5) { // two lines and the coverage
 			t.Fatalf("loaded %d of %d entries from:\n%s", n, len(saved.entries), damaged)
 		}
 	}
+}
+
+// The client of a damaged line would otherwise look unused.
+func TestLoadDropsTheCoverageAfterADamagedLine(t *testing.T) {
+	img, path := imageWith(t, 3), filepath.Join(t.TempDir(), FileName)
+	var saved Table
+	for i := range 3 {
+		saved.Report(img, []cluster.Use{use(i, "s2", start)}, start)
+	}
+	_, err := saved.Save(path)
+	check(t, err)
+	content, err := os.ReadFile(path)
+	check(t, err)
+	check(t, os.WriteFile(path, []byte(strings.Replace(string(content), `"client_id"`, `client_id"`, 1)), 0o600))
+
+	var loaded Table
+	assert.ErrorContains(t, loaded.Load(path, img, start), "1 of 4 lines")
+	assert.Len(t, loaded.uses(), 2)
+	assert.False(t, slices.ContainsFunc(loaded.uses(), isCoverage), "the table has coverage")
 }
 
 func isCoverage(u cluster.Use) bool { return u.ClientID == "" }

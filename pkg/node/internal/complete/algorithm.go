@@ -61,6 +61,13 @@ func describeAlgChange(owner string, policy store.KeyPolicy, before, after mainA
 	return fmt.Sprintf("%s, because key_policy.alg is %s; %s", text, policy.Alg, keepAlgAdvice(owner, before.active, after))
 }
 
+// DescribeReplacedKeyset describes how the algorithm of the active key changes if a new keyset, which follows the
+// policy, takes the place of ks. It returns "" if the algorithm stays the same.
+func DescribeReplacedKeyset(ks *store.Keyset, policy store.KeyPolicy) string {
+	before := mainAlgs{active: mainAlgsOf(ks).active}
+	return describeAlgChange(ks.Tenant, policy, before, mainAlgs{policy.Alg, policy.Alg})
+}
+
 // keepAlgAdvice explains how to keep an algorithm. If a key has to be replaced too, the advice leaves it to the
 // update to name that key, because another key may be the next one by the time that somebody reads a log.
 func keepAlgAdvice(slug, alg string, keys mainAlgs) string {

@@ -138,6 +138,21 @@ func (k *keptKeys) image() *store.Image {
 	return img
 }
 
+// algorithmWarnings names the owners whose new keys get another algorithm than their active key in the archive has.
+func (k *keptKeys) algorithmWarnings(archive *store.Image) (warnings []string) {
+	for _, owner := range k.missing {
+		archived, err := store.Stored[store.Keyset](archive.Get(store.KeysetPath(owner)))
+		if err != nil {
+			continue // the restore does not need this keyset
+		}
+		policy := complete.KeyPolicy(k.target.Get(store.TenantPath(owner)))
+		if change := complete.DescribeReplacedKeyset(archived, policy); change != "" {
+			warnings = append(warnings, store.Ref{Kind: kinds.Keyset, Tenant: owner}.String()+": "+change)
+		}
+	}
+	return warnings
+}
+
 // generate creates the missing keysets. An RSA key takes about 100 ms, so generate uses half of the
 // processors and leaves the rest for serving requests.
 func (k *keptKeys) generate(ctx context.Context, live *store.Image, revision uint64) error {

@@ -147,6 +147,27 @@ func TestRestoreFromAnotherClusterMustOmitKeys(t *testing.T) {
 	}
 }
 
+func TestRestoreWithoutKeysWarnsIfNewKeysHaveAnotherAlgorithm(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "acme") // its keys have EdDSA, but its policy has RS256
+	w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "globex"})
+	w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex"})
+	archive := w.archive(t)
+	warnings := func() []string {
+		result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true, DryRun: true}, admin)
+		require.NoError(t, err)
+		return result.Warnings
+	}
+
+	w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "globex"})
+	assert.Empty(t, warnings(), "acme keeps its keys, and those of globex follow its policy")
+
+	w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+	got := warnings()
+	require.Len(t, got, 1)
+	assert.Contains(t, got[0], "acme: the algorithm of the active key changes from EdDSA to RS256")
+}
+
 func TestOnlyAnIdleUploadIsDroppedAsAbandoned(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "acme")

@@ -64,7 +64,8 @@ func TestSecondClusterIsReported(t *testing.T) {
 
 	// The other cluster becomes reachable.
 	first.Start()
-	awaitOtherCluster(t, c, second, "only member of cluster "+secondID, "--join "+firstAddress+" belongs to cluster "+firstID, "cpctl cluster remove n2")
+	awaitOtherCluster(t, c, second, "only member of cluster "+secondID, "--join "+firstAddress+" belongs to cluster "+firstID,
+		"keep only one of the two clusters", "cpctl cluster remove n2")
 	if code, body := getMonitor(t, second, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, firstID) {
 		t.Errorf("/readyz: %d %s", code, body)
 	}

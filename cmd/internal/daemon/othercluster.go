@@ -121,8 +121,9 @@ func (o *otherCluster) check(ctx context.Context, n *node.Node) {
 	}
 
 	problem := fmt.Sprintf("this node is the only member of cluster %s, but %s; "+
-		"if this node has your tenants, restart it without --join and --token-file; "+
-		"otherwise stop it, move the contents of its data directory aside, and start it with an unused join token "+
+		"keep only one of the two clusters: the one with your tenants, or either one if both were just restored from the same archive; "+
+		"to keep this one, restart this node without --join and --token-file; "+
+		"to join the other, stop this node, move the contents of its data directory aside, and start it with an unused join token "+
 		"(if the other cluster still lists it, first run on one of its nodes: cpctl cluster remove %s --data-dir DIR)", n.ClusterID(), finding, store.ShellWord(n.Name()))
 	if problem != o.describe() {
 		o.log.Warn("this node may have become a second cluster", "problem", problem)

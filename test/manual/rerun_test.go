@@ -244,3 +244,30 @@ func TestKubernetesRestartsNeedASpareNode(t *testing.T) {
 		s.script(before+", with enough nodes", "rm restarted")
 	}
 }
+
+// On Ubuntu, needrestart restarts a service as soon as apt has replaced its program.
+func TestGuideUpgradeRestartsEachServiceOnceAndNeedsASpareNode(t *testing.T) {
+	t.Parallel()
+	const (
+		guide    = "docs/guide/6-back-up-and-upgrade.md"
+		standIns = `: >calls
+			scp() { :; }
+			systemctl() { echo "$1" >>calls; }
+			apt() { echo "$1" >>calls; [ -n "$NEEDRESTART_SUSPEND" ] || systemctl restart; }
+			cpctl() { command cpctl "$@"; }
+			`
+	)
+	s := newSandbox(t, "")
+	node := shellBlock(t, guide, "--can-lose")
+	s.paste(standIns + node)
+	s.script("without a spare node", "test ! -s calls")
+
+	for name, script := range map[string]string{
+		"node":     strings.ReplaceAll(node, "--can-lose 1", "--can-lose 0"),
+		"provider": shellBlock(t, guide, "restart cpctl-mirror"),
+		"one host": shellBlock(t, "docs/guide/4-production.md", "before-upgrade"),
+	} {
+		s.paste(standIns + script)
+		s.script(name, `test "$(xargs <calls)" = "install restart"`)
+	}
+}

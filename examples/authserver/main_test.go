@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd"
+	"github.com/cpctl/cpctl/test/support/isolate"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "cpctl" {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
-	os.Exit(m.Run())
+	os.Exit(isolate.Run(m))
 }
 
 // testEnv is a directory in which a node, cpctl and the example server run.

@@ -22,7 +22,10 @@ import (
 
 	provider "github.com/cpctl/cpctl/examples/fosite"
 	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/support/isolate"
 )
+
+func TestMain(m *testing.M) { os.Exit(isolate.Run(m)) }
 
 // server is the part of an authorization server that is not in provider.go.
 type server struct{ provider.Source }

@@ -24,6 +24,7 @@ import (
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/node"
+	"github.com/cpctl/cpctl/test/support/isolate"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -80,7 +81,7 @@ func run(m *testing.M) int {
 	}
 	web = httptest.NewServer(shared)
 	defer web.Close()
-	return m.Run()
+	return isolate.Run(m)
 }
 
 var dialNode = cmd.System().Dial

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/test/mistakes"
+	"github.com/cpctl/cpctl/test/support/isolate"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -16,8 +17,8 @@ import (
 // cpctl.
 const runAsCpctl = "CPCTL_TEST_PROCESS"
 
-// Main runs the tests. In a process that was started as cpctl, it runs cpctl
-// and exits.
+// Main runs the tests without the developer's settings; see [isolate.Run]. In a
+// process that was started as cpctl, it runs cpctl and exits.
 func Main(m *testing.M) {
 	if AsCpctl() {
 		os.Exit(cmd.Main(system(), os.Args[1:]))
@@ -27,7 +28,7 @@ func Main(m *testing.M) {
 	// ignore it when the tests run under nohup.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 
-	m.Run() // the testing package exits with its result when TestMain returns
+	isolate.Run(m) // the testing package exits with its result when TestMain returns
 }
 
 // LongMain is [Main] for slow suites. A short run includes only the tests that

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
+	"github.com/cpctl/cpctl/test/support/isolate"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -41,7 +42,7 @@ func TestMain(m *testing.M) {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
 	long.Waiting(4)
-	code := m.Run()
+	code := isolate.Run(m)
 	if code == 0 && ranAllTests() {
 		if err := checkConsoleBlocksRan(); err != nil {
 			fmt.Println(err)

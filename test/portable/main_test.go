@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/isolate"
 )
 
 const patience = 2 * time.Minute
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 		child.Run()
 		os.Exit(child.ProcessState.ExitCode())
 	}
-	m.Run()
+	isolate.Run(m)
 }
 
 // machine is a user's environment.

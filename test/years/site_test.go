@@ -15,9 +15,12 @@ import (
 	"unsafe"
 
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/isolate"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/loopback"
 )
+
+func TestMain(m *testing.M) { os.Exit(isolate.Run(m)) }
 
 const (
 	day      = 24 * time.Hour

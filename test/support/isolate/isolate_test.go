@@ -1,0 +1,49 @@
+package isolate
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cpctl/cpctl/internal/files/contexts"
+)
+
+type testsFunc func() int
+
+func (f testsFunc) Run() int { return f() }
+
+func TestRunHidesTheDevelopersSettings(t *testing.T) {
+	home := t.TempDir()
+	for name, value := range map[string]string{
+		"HOME":            home,
+		"XDG_CONFIG_HOME": filepath.Join(home, "config"),
+		"XDG_STATE_HOME":  filepath.Join(home, "state"),
+		"GOENV":           "",
+		"CPCTL_SERVER":    "unix:" + filepath.Join(home, "cpctl.sock"),
+		"CPCTL_CONFIG":    filepath.Join(home, "prod.yaml"),
+		"CPCTL_TEST_LONG": "1",
+	} {
+		t.Setenv(name, value)
+	}
+	userConfig, err := os.UserConfigDir()
+	require.NoError(t, err)
+
+	var config string
+	code := Run(testsFunc(func() int {
+		config = contexts.DefaultPath(os.Getenv)
+		require.NoError(t, os.MkdirAll(filepath.Dir(config), 0o700))
+		return 7
+	}))
+
+	assert.Equal(t, 7, code)
+	assert.NotContains(t, config, home)
+	assert.NoDirExists(t, filepath.Dir(config), "after the tests")
+	assert.NotContains(t, os.Getenv("XDG_STATE_HOME"), home)
+	assert.Empty(t, os.Getenv("CPCTL_SERVER"))
+	assert.Empty(t, os.Getenv("CPCTL_CONFIG"))
+	assert.Equal(t, "1", os.Getenv("CPCTL_TEST_LONG"))
+	assert.Equal(t, filepath.Join(userConfig, "go", "env"), os.Getenv("GOENV"))
+}

@@ -3,6 +3,8 @@ package limit
 import (
 	"cmp"
 	"crypto/sha256"
+	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
@@ -56,6 +58,21 @@ func (o *Once) First(key, kind string) (first bool, skipped int) {
 	}
 	o.seen[id] = &event{kind: kind, at: now}
 	return true, skipped
+}
+
+// Warn logs a warning, unless it has logged the same message for key in the last minute. It then logs
+// at debug level, and the next warning has the number of such repeats in the attribute "left_out".
+func (o *Once) Warn(log *slog.Logger, key, message string, args ...any) {
+	first, skipped := o.First(message+"\x00"+key, "")
+	if !first {
+		log.Debug(message, args...)
+		return
+	}
+	if skipped > 0 {
+		log.Warn(message, slices.Concat(args, []any{"left_out", skipped})...)
+		return
+	}
+	log.Warn(message, args...)
 }
 
 // Changed reports whether err differs from the previous error or was last reported over a minute

@@ -3,9 +3,13 @@ package limit
 import (
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestOnceSuppressesRepeatedEvents(t *testing.T) {
@@ -66,4 +70,25 @@ func TestOnceRemembersABoundedNumberOfEvents(t *testing.T) {
 	if len(o.seen) > o.Most {
 		t.Errorf("%d events are remembered, want at most %d", len(o.seen), o.Most)
 	}
+}
+
+func TestOnceWarnsOncePerMinuteForEachKeyAndMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var o Once
+		var out strings.Builder
+		log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		warn := func(key, message string) string {
+			out.Reset()
+			o.Warn(log, key, message, "n", 1)
+			_, line, _ := strings.Cut(strings.TrimSpace(out.String()), " ") // without the time
+			return line
+		}
+
+		assert.Equal(t, "level=WARN msg=refused n=1", warn("a", "refused"))
+		assert.Equal(t, "level=WARN msg=refused n=1", warn("b", "refused"))
+		assert.Equal(t, "level=WARN msg=closed n=1", warn("a", "closed"))
+		assert.Equal(t, "level=DEBUG msg=refused n=1", warn("a", "refused"))
+		time.Sleep(time.Minute)
+		assert.Equal(t, "level=WARN msg=refused n=1 left_out=1", warn("a", "refused"))
+	})
 }

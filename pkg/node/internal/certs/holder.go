@@ -23,6 +23,7 @@ type Holder struct {
 
 	unknown unknownAuthority
 	faults  limit.Once // suppresses repeated log lines about an invalid CA
+	closed  limit.Once // suppresses repeated log lines about the connections of one certificate
 }
 
 // NewHolder returns a Holder without a certificate. Call [Holder.Use] to load one.

@@ -52,6 +52,6 @@ func (h *Holder) CloseRevoked(ctx context.Context) {
 // closeConns closes and logs the connections for which bad returns true.
 func (h *Holder) closeConns(bad func(*port.Conn) bool) {
 	for _, peer := range h.Conns.CloseIf(bad) {
-		h.Log.Warn("closed a connection: its certificate is no longer valid", "peer", peer.String(), "serial", peer.Serial)
+		h.closed.Warn(h.Log, peer.Serial, "closed a connection: its certificate is no longer valid", "peer", peer.String(), "serial", peer.Serial)
 	}
 }

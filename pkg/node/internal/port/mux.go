@@ -46,6 +46,7 @@ type Mux struct {
 
 	handshakes limit.Conns // handshakes in progress; the oldest is closed at the limit
 	pacer      *pacer
+	repeats    limit.Once // suppresses repeated warnings
 
 	mu        sync.Mutex // guards all below
 	listeners map[string]*protoListener
@@ -143,7 +144,7 @@ func (m *Mux) accept() {
 		}
 
 		// The process has most likely run out of file descriptors, which is temporary.
-		m.config.Log.Warn("cannot accept connections", "address", m.ln.Addr().String(), "error", err)
+		m.repeats.Warn(m.config.Log, "", "cannot accept connections", "address", m.ln.Addr().String(), "error", err)
 		loop.Sleep(m.ctx, pause)
 		pause = min(2*pause, longest)
 	}
@@ -208,12 +209,17 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 		return
 	}
 
-	level := slog.LevelWarn
+	const message = "refused a connection"
+	peer := raw.RemoteAddr().String()
+	attrs := []any{"peer", peer, "protocol", protocol, "error", err}
 	starting := err == errNotAccepted && (l == nil || l.isClosed()) // this node is starting or stopping, and the peer will retry
 	if starting || IsNoise(err) {
-		level = slog.LevelDebug
+		m.config.Log.Debug(message, attrs...)
+	} else {
+		// The key has the protocol, so that health checks do not hide a member or a mirror on the same host.
+		host, _, _ := net.SplitHostPort(peer)
+		m.repeats.Warn(m.config.Log, host+" "+protocol, message, attrs...)
 	}
-	m.config.Log.Log(m.ctx, level, "refused a connection", "peer", raw.RemoteAddr().String(), "protocol", protocol, "error", err)
 	if m.config.Refused != nil && err != errNotAccepted {
 		m.config.Refused(conn, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -243,11 +244,15 @@ func TestMuxSurvivesAcceptErrors(t *testing.T) {
 	ca := peers.NewCA(t)
 	ln := &shortOfFiles{Listener: peers.Listen(t)}
 	ln.left.Store(3)
-	m := NewMux(ln, Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1"))})
-	defer m.Close()
+	var log strings.Builder
+	m := NewMux(ln, Config{TLS: peers.ServerTLS(t, ca.Member(t, access.Node, "n1")), Log: slog.New(slog.NewTextHandler(&log, nil))})
 	go peers.Echo(m.Listener(ProtocolRPC), 'a')
 	if got, err := peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")); got != 'a' || err != nil {
 		t.Errorf("after it was short of files: %q, %v", got, err)
+	}
+	m.Close()
+	if got := strings.Count(log.String(), "cannot accept connections"); got != 1 {
+		t.Errorf("three errors caused %d warnings, want 1", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -71,14 +72,24 @@ func (c *slowCluster) start(name string, cfg node.Config) (*Member, *rpc.Client)
 	c.net.SetName(name+".example", ip)
 	cfg.Name, cfg.Dir = name, filepath.Join(c.TempDir(), name)
 	cfg.Listen, cfg.Advertise = ip+":7700", name+".example:7700"
-	cfg.Lookup, cfg.Log = c.net.LookupHost, slog.New(slog.NewTextHandler(c.Output(), nil))
+	cfg.Lookup, cfg.Log = c.net.LookupHost, cmp.Or(cfg.Log, slog.New(slog.NewTextHandler(c.Output(), nil)))
+	return c.open(cfg)
+}
+
+// open starts a member with a complete configuration. The test may close it.
+func (c *slowCluster) open(cfg node.Config) (*Member, *rpc.Client) {
 	m, err := Open(c.soon(), Options{Node: cfg})
 	c.must(err)
 
 	socket := filepath.Join(cfg.Dir, "cpctl.sock")
 	c.must(m.Serve(socket))
 	client := rpc.NewClient(rpc.Options{Servers: []string{"unix:" + socket}})
-	c.Cleanup(func() { client.Close(); m.Close() })
+	c.Cleanup(func() {
+		client.Close()
+		if !m.Node.Stopping() {
+			m.Close()
+		}
+	})
 	return m, client
 }
 

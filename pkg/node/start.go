@@ -82,6 +82,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 
 		snapshotWanted: make(chan struct{}, 1),
 	}
+	n.losses = members.Losses{Peers: n.peers, Log: cfg.Log}
 	cfg.Record = n.withTenantUID(cfg.Record)
 	n.cfg.Record = cfg.Record
 	n.alive, n.stop = context.WithCancel(network.NewContext(context.Background(), n.network()))
@@ -208,6 +209,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		NameOf: n.NameOf,
 		Term:   host{n}.Term,
 		Log:    cfg.Log,
+
+		Unreachable: n.unreachableVoters,
 	}
 	host{n}.Go(reporter.Run)
 	n.done.Go(func() { n.ownCertificate.CloseRevoked(n.alive) })
@@ -398,7 +401,6 @@ func (n *Node) raftConfig() *raft.Config {
 	cfg.NoLegacyTelemetry = true
 	cfg.ShutdownOnRemove = true
 	cfg.NotifyCh = n.leadershipChanges
-	cfg.Logger = transport.NewLogger(n.cfg.Log)
 	return cfg
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -19,7 +20,7 @@ const (
 	watchEvery = 500 * time.Millisecond
 
 	// followerTurns is the number of ticks between a follower's polls of the members. Followers need
-	// the results only for status output.
+	// the results only for status output and for the log.
 	followerTurns = 6
 
 	// relayLevel is the lowest KnownLevel of the versions that relay the members' reports to non-voters.
@@ -203,12 +204,16 @@ func (n *Node) probeRoutinely() {
 		n.peers.Prune(all)
 	}
 	self, isMember := members.Find(all, n.self.NodeID)
+	began := time.Now()
 	if !isMember || self.Voter {
-		n.probeAll()
+		led := n.Leads()
+		answered := n.probeAll()
+		if isMember && !n.Stopping() {
+			n.losses.Note(members.Poll{Began: began, Members: all, Answered: answered, Leads: led && n.Leads()})
+		}
 		return
 	}
 
-	began := time.Now()
 	n.probeMembers(slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool { return !m.Voter }))
 	leader, _ := n.Leader()
 	report, _ := n.LastHeard(leader.ID)
@@ -217,13 +222,25 @@ func (n *Node) probeRoutinely() {
 	}
 }
 
-// probeAll polls all other members. A leader also records their health.
-func (n *Node) probeAll() {
+// unreachableVoters returns the names of the voters that have not responded to this node recently.
+func (n *Node) unreachableVoters() (names []string) {
+	for _, m := range n.Members() {
+		if _, recent := n.latestProgress(m.ID); m.Voter && !recent && m.ID != n.self.NodeID {
+			names = append(names, cmp.Or(m.Name, m.ID))
+		}
+	}
+	return names
+}
+
+// probeAll polls all other members, and returns the IDs of those that responded, including this node.
+// A leader also records their health.
+func (n *Node) probeAll() map[string]bool {
 	l, all := n.currentTerm.Load(), n.Members()
 	answered, well := n.probeMembers(all)
 	if l != nil && l == n.currentTerm.Load() {
 		n.members.NoteHealth(l.over, time.Now(), all, answered, well)
 	}
+	return answered
 }
 
 // probeMembers polls members concurrently. It returns the IDs of those that responded and of those that are

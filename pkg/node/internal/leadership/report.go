@@ -3,8 +3,10 @@ package leadership
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
@@ -14,12 +16,18 @@ const (
 	leaderlessWarning = 10 * time.Second // an election takes about a second
 )
 
+// OutageRate limits how often the same kind of outage is logged. An outage that exceeds it is logged
+// later, if it still lasts.
+var OutageRate = limit.Rate{PerSecond: 1.0 / 60, AtOnce: 3}
+
 // leaderTracker selects the leadership events to log: a new leader, and a long time without a leader.
 // Raft's own log lines cover every step of every election.
 type leaderTracker struct {
 	leader string    // ID of the last leader
 	since  time.Time // when the leader was lost; zero while there is one
 	warned bool
+
+	outages *limit.Bucket // limits the warnings if the leader keeps coming and going
 }
 
 // look records the current leader, or "" for none. changed reports a new leader. leaderless is true
@@ -27,7 +35,7 @@ type leaderTracker struct {
 func (l *leaderTracker) look(leader string, now time.Time) (changed, leaderless bool) {
 	if leader != "" {
 		changed = leader != l.leader || l.warned
-		*l = leaderTracker{leader: leader}
+		*l = leaderTracker{leader: leader, outages: l.outages}
 		return changed, false
 	}
 
@@ -38,8 +46,8 @@ func (l *leaderTracker) look(leader string, now time.Time) (changed, leaderless 
 		return false, false
 	}
 
-	l.warned = true
-	return false, true
+	l.warned, _ = l.outages.Take(1, now)
+	return false, l.warned
 }
 
 // Reporter logs leadership changes.
@@ -49,11 +57,14 @@ type Reporter struct {
 	NameOf func(nodeID string) string
 	Term   func() uint64
 	Log    *slog.Logger
+
+	// Unreachable returns the names of the voters that do not respond to this node.
+	Unreachable func() []string
 }
 
 // Run logs leadership changes until ctx is done.
 func (r Reporter) Run(ctx context.Context) {
-	var news leaderTracker
+	news := leaderTracker{outages: &limit.Bucket{Rate: OutageRate}}
 	ledTerm := r.Term() // latest term with a known leader, or the term at startup
 	for range loop.Every(ctx, leaderPoll) {
 		leader, known := r.Leader()
@@ -62,18 +73,32 @@ func (r Reporter) Run(ctx context.Context) {
 			continue // a new node has not received the member list yet
 		}
 
-		changed, leaderless := news.look(leader.ID, time.Now())
+		before, now := news, time.Now()
+		changed, leaderless := news.look(leader.ID, now)
 		switch term := r.Term(); {
 		case known:
 			ledTerm = term
 		case leaderless && term > ledTerm+1: // a new term needs the pre-votes of a majority
-			r.Log.Warn("there is no leader: several elections had no winner", "for", leaderlessWarning,
-				"hint", "check each voter's log for a slow disk or a long round trip")
-		case leaderless:
-			r.Log.Warn("there is no leader: writes are unavailable until a majority of the voters can reach each other", "for", leaderlessWarning)
+			r.Log.Warn("there is no leader: several elections had no winner", append(r.outage(news.since),
+				"hint", "check each voter's log for a slow disk or a long round trip")...)
+		case leaderless: // this node cannot tell whether the others are down, or it is cut off from them
+			r.Log.Warn("there is no leader that this node can reach: it serves no writes until it reaches a majority of the voters",
+				r.outage(news.since)...)
+		}
+		if known && before.warned { // a warning, so that a log without info lines has the end of the outage too
+			r.Log.Warn("this node has a leader again", "leader", name, "after", now.Sub(before.since).Round(time.Second))
 		}
 		if changed && leader.ID != r.Self {
 			r.Log.Info("another node is the leader", "leader", name, "term", r.Term())
 		}
 	}
+}
+
+// outage returns the log attributes that describe a period without a leader.
+func (r Reporter) outage(since time.Time) []any {
+	attrs := []any{"for", time.Since(since).Truncate(time.Second), "since", since}
+	if names := r.Unreachable(); len(names) > 0 {
+		attrs = append(attrs, "unreachable", strings.Join(names, ","))
+	}
+	return attrs
 }

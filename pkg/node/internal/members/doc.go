@@ -12,7 +12,7 @@
 //
 // A removal starts in [Members.Remove]. Its three steps are described at the top of remove.go.
 //
-// [Table] holds the latest status of each member.
+// [Table] holds the latest status of each member, and [Losses] logs those that stop responding.
 //
 // Package certs signs certificates, and package leadership chooses leaders. This package changes
 // the Raft configuration only through the [Raft] interface.

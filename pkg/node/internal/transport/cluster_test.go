@@ -162,7 +162,7 @@ func (p *wirePeer) config() *raft.Config {
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = patient, patient, patient/2
 	cfg.CommitTimeout = cmp.Or(p.commits, 5*time.Millisecond)
 	cfg.NoLegacyTelemetry = true
-	cfg.Logger = NewLogger(slog.New(slog.DiscardHandler))
+	cfg.Logger = NewLogger(slog.New(slog.DiscardHandler), testName)
 	return cfg
 }
 

@@ -12,11 +12,12 @@ import (
 // several times a second.
 const repeatAfter = time.Minute
 
-// A peer is logged only after it has been unreachable for awayAfter, so that restarts stay quiet.
-// It counts as reachable again after backAfter without failures, which is longer than a failed
-// attempt takes.
+// A peer is logged only after it has been unreachable for awayAfter, so that a restart of up to ten
+// seconds stays quiet although failures are reported with a delay. By then, a leader has logged the
+// member as lost, and so will log its return. A peer counts as reachable again after backAfter without
+// failures, which is longer than a failed attempt takes.
 const (
-	awayAfter = 10 * time.Second
+	awayAfter = 12 * time.Second
 	backAfter = 15 * time.Second
 )
 

@@ -1,10 +1,12 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -13,11 +15,14 @@ import (
 // NewLogger returns a logger for Raft that writes to log. The Raft logger's name becomes the
 // "component" attribute, and log's handler decides which levels are logged. The hclog trace level
 // maps to slog.LevelDebug-4.
-func NewLogger(log *slog.Logger) hclog.Logger {
+//
+// Raft knows its peers only by ID, so a line about a peer gains the attribute "name". The function
+// nameOf returns "" for an unknown node. Raft's goroutines call it, so it must not wait for Raft.
+func NewLogger(log *slog.Logger, nameOf func(nodeID string) string) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	quiet := newRateLimiter()
 	quiet.tolerance = awayAfter
-	l.RegisterSink(slogSink{log.Handler(), quiet})
+	l.RegisterSink(&slogSink{log.Handler(), quiet, nameOf})
 	return l
 }
 
@@ -25,6 +30,7 @@ func NewLogger(log *slog.Logger) hclog.Logger {
 type slogSink struct {
 	h       slog.Handler
 	limiter *rateLimiter
+	nameOf  func(nodeID string) string
 }
 
 // Accept implements hclog.SinkAdapter.
@@ -41,6 +47,9 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 
 	r := slog.NewRecord(time.Now(), lv, msg, 0)
 	r.AddAttrs(slog.String("component", name))
+	if peer := s.peerName(args); peer != "" {
+		r.AddAttrs(slog.String("name", peer))
+	}
 	for ; len(args) > 1; args = args[2:] {
 		r.AddAttrs(slog.Any(fmt.Sprint(args[0]), logValue(args[1])))
 	}
@@ -51,6 +60,16 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 		r.AddAttrs(slog.Int("left_out", left))
 	}
 	_ = s.h.Handle(ctx, r) // a failure to log cannot itself be logged
+}
+
+// peerName returns the name of the peer in the arguments of a line, or "" if there is none.
+func (s slogSink) peerName(args []any) string {
+	peer := cmp.Or(peerIn(args, "peer"), peerIn(args, "target"))
+	if peer == "" {
+		return ""
+	}
+	nodeID, _, _ := strings.Cut(peer, "@") // some lines have the ID without the address
+	return s.nameOf(nodeID)
 }
 
 // slogLevel converts an hclog level to a slog level.

@@ -21,7 +21,7 @@ func TestLoggerReportsAnUnreachablePeerOncePerMinute(t *testing.T) {
 	q := newRateLimiter()
 	q.now = func() time.Time { return now }
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(slogSink{slog.NewTextHandler(&b, nil), q})
+	l.RegisterSink(&slogSink{slog.NewTextHandler(&b, nil), q, testName})
 	said := func() []string {
 		defer b.Reset()
 		return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
@@ -53,7 +53,7 @@ func TestLoggerReportsAnUnreachablePeerOncePerMinute(t *testing.T) {
 
 func TestLoggerDemotesTransportShutdownToDebug(t *testing.T) {
 	var b bytes.Buffer
-	l := NewLogger(slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	l := NewLogger(slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{Level: slog.LevelDebug})), testName)
 	l.Error("failed to decode incoming command", "error", raft.ErrTransportShutdown)
 	l.Error("failed to decode incoming command", "error", errors.New("bad frame"))
 	s := strings.Split(b.String(), "\n")

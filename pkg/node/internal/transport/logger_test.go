@@ -13,6 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
+// testName knows the name of one node.
+func testName(nodeID string) string { return map[string]string{"id2": "n2"}[nodeID] }
+
 func TestRaftLogsThroughSlog(t *testing.T) {
 	noTime := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
@@ -34,6 +37,15 @@ func TestRaftLogsThroughSlog(t *testing.T) {
 		{"a type with a name", func(l hclog.Logger) { l.Info("m", "type", raft.LogNoop) }, "level=INFO msg=m component=raft type=LogNoop\n"},
 		{"raft's own structs", func(l hclog.Logger) { l.Info("m", "peer", raft.Server{ID: "n1", Address: "n1@h:1"}) },
 			"level=INFO msg=m component=raft peer=\"{Suffrage:Voter ID:n1 Address:n1@h:1}\"\n"},
+		{"a peer's address", func(l hclog.Logger) { l.Info("m", "peer", raft.ServerAddress("id2@h:2")) },
+			"level=INFO msg=m component=raft name=n2 peer=id2@h:2\n"},
+		{"a peer's ID", func(l hclog.Logger) { l.Info("m", "peer", raft.ServerID("id2")) }, "level=INFO msg=m component=raft name=n2 peer=id2\n"},
+		{"a target", func(l hclog.Logger) { l.Info("m", "target", raft.Server{ID: "id2", Address: "id2@h:2"}) },
+			"level=INFO msg=m component=raft name=n2 target=\"{Suffrage:Voter ID:id2 Address:id2@h:2}\"\n"},
+		{"a compacted entry", func(l hclog.Logger) { l.Error("failed to get log", "error", raft.ErrLogNotFound) },
+			"level=DEBUG msg=\"failed to get log\" component=raft error=\"log not found\"\n"},
+		{"an unreadable entry", func(l hclog.Logger) { l.Error("failed to get log", "error", errors.New("damaged")) },
+			"level=ERROR msg=\"failed to get log\" component=raft error=damaged\n"},
 		{"numbers in other bases", func(l hclog.Logger) {
 			l.Info("m", "x", hclog.Hex(255), "o", hclog.Octal(8), "b", hclog.Binary(5), "q", hclog.Quote("s"))
 		},
@@ -43,14 +55,14 @@ func TestRaftLogsThroughSlog(t *testing.T) {
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			var b bytes.Buffer
-			c.log(NewLogger(slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: noTime}))))
+			c.log(NewLogger(slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: noTime})), testName))
 			if b.String() != c.want {
 				t.Errorf("got  %swant %s", b.String(), c.want)
 			}
 		})
 	}
 	var b bytes.Buffer
-	l := NewLogger(slog.New(slog.NewJSONHandler(&b, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	l := NewLogger(slog.New(slog.NewJSONHandler(&b, &slog.HandlerOptions{Level: slog.LevelWarn})), testName)
 	l.Info("not this")
 	l.Warn("this", "entry", hclog.Fmt("%v", 1))
 	logged := b.String()

@@ -46,7 +46,7 @@ func (f *refuser) serve() {
 // that follower permanently.
 func TestLeaderKeepsReplicatingAfterARejection(t *testing.T) {
 	t.Parallel()
-	logger := NewLogger(slog.New(slog.DiscardHandler))
+	logger := NewLogger(slog.New(slog.DiscardHandler), testName)
 	transport := func() *raft.NetworkTransport {
 		trans, err := raft.NewTCPTransportWithConfig("127.0.0.1:0", nil, &raft.NetworkTransportConfig{
 			MaxPool: maxPool, Timeout: CallTimeout, MaxRPCsInFlight: callsInFlight, Logger: logger})

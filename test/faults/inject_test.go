@@ -121,6 +121,9 @@ func TestLogWriteErrorStopsNode(t *testing.T) {
 			n.Ends(13)
 			n.Wrap = nil
 			wantLastError(t, n, file, tt.words, "restart the node")
+			if _, err := os.Lstat(filepath.Join(n.Dir, "node.running")); err == nil {
+				t.Error("node.running is left, so the next start would report a crash")
+			}
 			b.More(t, 10)
 			n.Start()
 			c.Await(n)

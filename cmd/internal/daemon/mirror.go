@@ -142,6 +142,7 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 		return errStopped
 	}
 	err = hintIfInUse(err, "to run another "+f.role()+", give it its own --data-dir")
+	logFailure(env, f.logFormat, "the "+f.role()+" cannot run", err)
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }

@@ -14,4 +14,8 @@ const (
 	AuditDir   = "audit"
 	HistoryDir = "history"
 	BackupDir  = "backup" // optional; holds the operator's archives, which are not part of the node's state
+
+	// RunningFile is an empty file that "cpctl node" creates once it has started. A node removes it when it
+	// closes, so a file that exists at startup shows that the previous run was interrupted.
+	RunningFile = "node.running"
 )

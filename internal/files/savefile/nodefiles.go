@@ -14,7 +14,7 @@ import (
 // nodeEntries are the files and directories that a node creates in its data directory. Other names
 // are allowed there, because in a container it may be the only writable volume.
 var nodeEntries = []string{
-	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json", "usage.jsonl", "mirrors.json",
+	"node.json", "cluster.key", "lock", "node.running", "cpctl.sock", "files-dir", "tenant-uids.json", "usage.jsonl", "mirrors.json",
 	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json", "ahead.json", "copy.json",
 	"tls", "tls.new", "tls.next", "raft", "raft.new", "audit", "history", "before", "deleted",
 }

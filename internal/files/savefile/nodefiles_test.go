@@ -35,7 +35,7 @@ func TestOutputPathCannotOverwriteANodesFiles(t *testing.T) {
 	}
 
 	rejected := `n1/cluster.key ./n1//node.json n1/tls n1/tls/new/file n1/raft/raft.db n1/raft.before-2/raft.db n1/deleted/x.tgz
-		n1/tls.new n1/tls.next/node.key n1/raft.new node/cluster.key key chain certs/node.key certs/../cluster.key dangling run/data/tenants/x.json run/data.fresh`
+		n1/node.running n1/tls.new n1/tls.next/node.key n1/raft.new node/cluster.key key chain certs/node.key certs/../cluster.key dangling run/data/tenants/x.json run/data.fresh`
 	for _, path := range strings.Fields(rejected) {
 		if err := CheckOutput(path); err == nil {
 			t.Errorf("%s is accepted", path)

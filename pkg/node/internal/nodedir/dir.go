@@ -96,6 +96,14 @@ func (d *Dir) File(parts ...string) string {
 	return filepath.Join(append([]string{d.Path}, parts...)...)
 }
 
+// MarkStopped removes [datadir.RunningFile]. Call it before [Dir.Close], because afterward the file may
+// belong to the next process. It ignores errors, which cost only a needless warning at the next start.
+func (d *Dir) MarkStopped() {
+	if os.Remove(d.File(datadir.RunningFile)) == nil {
+		_ = disk.SyncDir(d.Disk, d.Path)
+	}
+}
+
 // Close unlocks the directory. Closing the file is not enough, because a child process
 // that has just been started also has it open until it executes another program.
 func (d *Dir) Close() error {

@@ -2,6 +2,7 @@
 // and certificate, the lock, and the modes and owners that keep other users out.
 //
 //	lock              locked by the running node
+//	node.running      exists while "cpctl node" runs, and after a crash
 //	node.json         the Identity
 //	cluster.key       the cluster keys, which encrypt stored secrets
 //	tls/              the credentials: node.key, node.crt, ca.crt

@@ -7,6 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/internal/files/savefile"
@@ -21,8 +23,8 @@ var (
 	tokenFile      = lazy.Regexp(`^\s*cpctl-token-\d+:`)
 	secretFile     = lazy.Regexp(`^\s*cps_`)
 	loginFile      = lazy.Regexp(`(?m)^contexts:`)
-	planFile       = lazy.Regexp(`"kind":\s*"plan"`)
-	manifestFile   = lazy.Regexp(`(?m)(?:^|[{,])\s*["']?kind["']?\s*:\s*["']?(?:tenant|client|scope)["']?\s*(?:[,}#]|$)`)
+	planFile       = lazy.Regexp(`^\s*\{\s*(?:"format_version":\s*"[^"]*",\s*)?"kind":\s*"plan"`)
+	manifestFile   = lazy.Regexp(`(?m)(?:^|[{,])[\s-]*["']?kind["']?\s*:\s*["']?(?:tenant|client|scope)["']?\s*(?:[,}#]|$)`)
 	privateKeyFile = lazy.Regexp(`(?s)PRIVATE KEY-----|"kty"\s*:.*"d"\s*:|"d"\s*:.*"kty"\s*:`)
 )
 
@@ -77,6 +79,9 @@ type keptFile struct {
 	moved      bool   // there are no hard links, so the file was renamed
 }
 
+// maxKeptStem leaves room for the suffix of a kept file, because most file systems limit a name to 255 bytes.
+const maxKeptStem = 240
+
 // keepOtherKind keeps the file at path as path.old, or path.old.2 and so on, if it is recognizably of another kind
 // than the file replacement. Otherwise, it returns nil.
 func keepOtherKind(path, replacement string) (*keptFile, error) {
@@ -85,7 +90,11 @@ func keepOtherKind(path, replacement string) (*keptFile, error) {
 		return nil, nil
 	}
 
-	k := &keptFile{kind: kind, path: path, name: path + ".old"}
+	stem := path
+	if excess := len(filepath.Base(path)) - maxKeptStem; excess > 0 {
+		stem = strings.ToValidUTF8(path[:len(path)-excess], "")
+	}
+	k := &keptFile{kind: kind, path: path, name: stem + ".old"}
 	for n := 2; ; n++ {
 		if os.Link(path, k.name) == nil { // unlike after a rename, readers still find a file at path
 			return k, nil
@@ -93,7 +102,7 @@ func keepOtherKind(path, replacement string) (*keptFile, error) {
 		if _, err := os.Lstat(k.name); err != nil {
 			break
 		}
-		k.name = fmt.Sprintf("%s.old.%d", path, n)
+		k.name = fmt.Sprintf("%s.old.%d", stem, n)
 	}
 	if err := savefile.Rename(path, k.name); err != nil {
 		reason := fmt.Errorf("it has %s, and cannot be kept as %s: %w", kind, k.name, errors.Unwrap(err))

@@ -28,6 +28,8 @@ func TestOutputRecognizesFilesOfOtherPrograms(t *testing.T) {
 		"uncompressed archive":       {"manifest.json\x00\x00", true},
 		"JSON manifest":              {`{"client_id": "web", "kind": "client"}`, true},
 		"flow manifest":              {`{kind: tenant, slug: acme}`, true},
+		"list of manifests":          {"- kind: scope\n  name: orders\n", true},
+		"manifest with a plan":       {`{"kind": "tenant", "settings": {"billing": {"kind": "plan"}}}`, true},
 		"manifest with CRLF":         {"\ufeffkind: 'scope'\r\n", true},
 
 		"empty":             {"", false},
@@ -68,6 +70,17 @@ func TestKeptFileHasItsModeAndReplacesNoOther(t *testing.T) {
 	st, err := os.Stat(path + ".old.3")
 	require.NoError(t, err)
 	assert.Equal(t, fs.FileMode(0o440), st.Mode())
+}
+
+func TestKeptFileGetsAShorterNameIfItsSuffixWouldNotFit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), strings.Repeat("k", 255))
+	if err := os.WriteFile(path, []byte("cps_first"), 0o600); err != nil {
+		t.Skip("the file system has a lower limit:", err)
+	}
+	require.NoError(t, SaveOutput(&Env{Err: t.Output()}, path, []byte("new")))
+	kept, err := os.ReadFile(path[:len(path)-15] + ".old")
+	require.NoError(t, err)
+	assert.Equal(t, "cps_first", string(kept))
 }
 
 func TestFailedOutputLeavesAFileOfAnotherKindAsItWas(t *testing.T) {

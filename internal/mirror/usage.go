@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -59,7 +61,17 @@ func (m *Mirror) saveUses() {
 // loadUses takes over the reports that saveUses has stored.
 func (m *Mirror) loadUses() {
 	path, img := filepath.Join(m.cfg.DataDir, usage.FileName), m.Status().Image
-	if img != nil && m.uses.Load(path, img, store.TimeOf(time.Now())) == nil {
+	if img == nil {
+		return
+	}
+	err := m.uses.Load(path, img, store.TimeOf(time.Now()))
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err != nil {
+		m.log.Warn("cannot load all pending reports of client use", "error", err)
+	}
+	if err == nil || errors.Is(err, usage.ErrDamaged) { // another attempt would read no more
 		os.Remove(path) // if this fails, the reports are sent twice, which is harmless
 	}
 }

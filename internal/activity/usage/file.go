@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -20,7 +21,10 @@ const (
 	batchSize = 1000    // uses per call of the table, which bounds the time that it is locked
 )
 
-// Load merges a saved table into t. It skips damaged lines. It then returns an error and omits the
+// ErrDamaged means that [Table.Load] has read the whole file, but could not decode some of its lines.
+var ErrDamaged = errors.New("damaged")
+
+// Load merges a saved table into t. It skips damaged lines. It then returns [ErrDamaged] and omits the
 // coverage, because the clients of those lines would otherwise look unused.
 func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 	f, err := os.Open(path)
@@ -39,7 +43,7 @@ func (t *Table) Load(path string, img *store.Image, now store.Time) error {
 		return err
 	}
 	if decoded < lines {
-		return fmt.Errorf("%s: skipped %d of %d lines as damaged", path, lines-decoded, lines)
+		return fmt.Errorf("%s: skipped %d of %d lines as %w", path, lines-decoded, lines, ErrDamaged)
 	}
 	transfer.finish(img, now)
 	return nil

@@ -24,9 +24,6 @@ func Run(m interface{ Run() int }) int {
 
 // Environment removes cpctl's variables, except for those of the tests. It also moves the default config file and
 // data directory into dir. HOME stays, because Go and npm have their caches there.
-//
-// No variable is set for root's default data directory, /var/lib/cpctl, because the tests of the package need it.
-// A test that may run as root must therefore name its node.
 func Environment(dir string) {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
@@ -45,4 +42,7 @@ func Environment(dir string) {
 	}
 	os.Setenv("XDG_CONFIG_HOME", filepath.Join(dir, "config"))
 	os.Setenv("XDG_STATE_HOME", filepath.Join(dir, "state"))
+	if os.Geteuid() == 0 { // root's default is /var/lib/cpctl
+		os.Setenv("CPCTL_DATA_DIR", filepath.Join(dir, "state", "cpctl"))
+	}
 }

@@ -21,6 +21,7 @@ func TestRunHidesTheDevelopersSettings(t *testing.T) {
 		"HOME":            home,
 		"XDG_CONFIG_HOME": filepath.Join(home, "config"),
 		"XDG_STATE_HOME":  filepath.Join(home, "state"),
+		"CPCTL_DATA_DIR":  home,
 		"GOENV":           "",
 		"CPCTL_SERVER":    "unix:" + filepath.Join(home, "cpctl.sock"),
 		"CPCTL_CONFIG":    filepath.Join(home, "prod.yaml"),
@@ -42,6 +43,8 @@ func TestRunHidesTheDevelopersSettings(t *testing.T) {
 	assert.NotContains(t, config, home)
 	assert.NoDirExists(t, filepath.Dir(config), "after the tests")
 	assert.NotContains(t, os.Getenv("XDG_STATE_HOME"), home)
+	assert.Equal(t, os.Geteuid() == 0, os.Getenv("CPCTL_DATA_DIR") != "", "only root needs CPCTL_DATA_DIR")
+	assert.NotEqual(t, home, os.Getenv("CPCTL_DATA_DIR"))
 	assert.Empty(t, os.Getenv("CPCTL_SERVER"))
 	assert.Empty(t, os.Getenv("CPCTL_CONFIG"))
 	assert.Equal(t, "1", os.Getenv("CPCTL_TEST_LONG"))

@@ -46,9 +46,12 @@ func linkTarget(path string) fs.FileInfo {
 	return target
 }
 
-// readRegular returns the content of a regular file of at most limit bytes, or nil. It never opens a pipe, which
-// can be read only once.
+// readRegular returns the content of a regular file of at most limit bytes, or nil. It never opens a pipe or an
+// inherited descriptor, which may be readable only once.
 func readRegular(path string, limit int64) []byte {
+	if cli.IsStream(path) {
+		return nil
+	}
 	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || st.Size() > limit {
 		return nil
 	}

@@ -250,7 +250,7 @@ func Blank(e *cli.Env, paths []string) (blank []string) {
 		}
 		for _, path := range f.others {
 			if target := linkTarget(path); target != nil && target.IsDir() && !isHidden(path) {
-				blank = append(blank, path+" (a link that was checked out as text)")
+				blank = append(blank, path+" (a link that Git checked out as text; clone with core.symlinks=true)")
 			}
 		}
 	}

@@ -20,6 +20,7 @@ var guesses = map[string]map[string]string{
 		"url":       "issuer",
 		"active":    "state",
 		"suspended": "state",
+		"alg":       "key_policy.alg",
 	},
 	kinds.Client: {
 		"client_secret": "client_secret",
@@ -31,6 +32,7 @@ var guesses = map[string]map[string]string{
 		"url":           "client_uri",
 		"status":        "enabled",
 		"suspended":     "enabled",
+		"owner":         "", // a common custom field
 	},
 	kinds.Scope: {
 		"scope": "name",
@@ -55,7 +57,7 @@ func Clarify(kind string, f store.Field) store.Field {
 
 // synonymOf returns the path of the settable field for which word is a name, or "".
 func synonymOf(kind, word string) string {
-	if path := guesses[kind][word]; path != "" {
+	if path, found := guesses[kind][word]; found {
 		return path
 	}
 	if f, found := Lookup(kind, word); found && !f.ServerSet {

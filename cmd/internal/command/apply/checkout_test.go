@@ -37,6 +37,7 @@ func TestPruneNamesWhatTheCheckoutMayLack(t *testing.T) {
 		{"removed directory", webClient, remove, ""},
 		{"other files", webClient, otherFiles, ""},
 		{"blank file of a built-in scope", emailScope, blank, `resets 1 built-in scope;.* nothing in config/team/a.yaml`},
+		{"blank file of a narrowed scope", "{kind: scope, tenant: acme, name: email, claims: [email]}", blank, `resets 1 built-in scope;.* nothing in`},
 		{"empty directory of a built-in scope", emailScope, emptyDirectory, `resets 1 built-in scope;.* nothing in config/team/`},
 		{"renamed file of a built-in scope", emailScope, rename, `resets scope/acme/email, .* config/team/a.off`},
 		{"removed file of a built-in scope", emailScope, remove, ""},

@@ -193,7 +193,7 @@ func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) erro
 		err = m.showDrift(result.Drift)
 	}
 	if result != nil && result.Adopted > 0 && result.Created+result.Updated+result.Deleted == 0 {
-		m.env.Note("no values would change; apply would only record that these manifests own the fields")
+		m.env.Note("no values would change; apply would only record which fields these manifests own")
 	}
 	return cli.DeferClosedPipe(m.env, err)
 }

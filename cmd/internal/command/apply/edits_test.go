@@ -70,6 +70,11 @@ func TestExportComparesAHandwrittenBuiltInScopeWithItsDefinition(t *testing.T) {
 	j.must("export --out config")
 	assert.Equal(t, handwritten, j.read(path))
 
+	j.write(path, "{kind: scope, tenant: acme, name: email, consent: implicit}\n")
+	j.must("apply -f config")
+	j.must("scope update email -t acme --set display_name=null")
+	j.must("export --out config")
+
 	j.must("scope update email -t acme --set claims=[]")
 	assert.Equal(t, 8, j.run("export --out config", nil).Code, "the file would release the claims")
 	j.must("export --out config --force")

@@ -55,6 +55,8 @@ func TestUnknownFieldHintNamesTheRightField(t *testing.T) {
 		{"client", "label", `"labels"?`},
 		{"client", "cost_center", "put custom fields under settings"},
 		{"client", "team", "put custom fields under settings"},
+		{"client", "owner", "put custom fields under settings"},
+		{"tenant", "alg", `"key_policy.alg"?`},
 		{"tenant", "enabled", `"state"?`},
 		{"tenant", "id", `"slug"?`},
 		{"tenant", "name", `"display_name"?`},

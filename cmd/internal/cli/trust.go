@@ -26,7 +26,7 @@ type TrustFlags struct {
 // Add defines the flags.
 func (f *TrustFlags) Add(fs *pflag.FlagSet) {
 	fs.StringVar(&f.Name, "trust", "", "log in with a JWT that the trust `NAME` accepts")
-	fs.StringSliceVar(&f.given, "ca-fingerprint", nil, "`FINGERPRINT` of the cluster's CA (sha256:HEX); required with --trust; repeat it during a CA rotation")
+	fs.StringSliceVar(&f.given, "ca-fingerprint", nil, "require the cluster's CA to have `FINGERPRINT` (sha256:HEX); required with --trust; repeat it during a CA rotation")
 }
 
 // Parse validates the flags. If only one of the two is set, it adds the other to missing.

@@ -110,11 +110,11 @@ func (f *mirrorOptions) variableFlags() []string {
 func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread when it changes")
 	f.trust.Add(fs)
-	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this "+f.role()+" (default: the host name)")
+	fs.StringVar(&f.config.Host, "name", "", "list this "+f.role()+" in the cluster as `NAME` (default: the host name)")
 	fs.BoolVar(&f.config.Permanent, "permanent", false, "after a stop, make --wait-all wait for this "+f.role()+" until it returns or is dismissed")
 	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
-	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
-	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
+	fs.StringVar(&f.logLevel, "log-level", "info", "log messages at `LEVEL` and above: debug, info, warn or error")
+	fs.StringVar(&f.logFormat, "log-format", "text", "write the log to stderr in `FORMAT`: text or json")
 }
 
 // execute fills in the flags from the environment, and calls run with buffered streams.

@@ -52,7 +52,7 @@ type Origin struct {
 // NewOrigin adds --cluster-key-file and --require-authentic to a command.
 func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
 	o := &Origin{env: env}
-	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key that the archive was saved with; if it is encrypted, add --unlock-file")
+	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "read the cluster key that the archive was saved with from `FILE`; if it is encrypted, add --unlock-file")
 	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive that cannot be authenticated with the cluster key")
 	cmd.PostRun = func(*cobra.Command, []string) { o.PrintLabels() }
 	return o

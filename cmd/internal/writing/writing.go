@@ -31,7 +31,7 @@ func NewFlags(cmd *cobra.Command, destructive bool) *Flags {
 	fs := cmd.Flags()
 	fs.BoolVar(&w.DryRun, "dry-run", false, "validate the change on the leader without applying it")
 	fs.Var((*cli.Count)(&w.IfRevision), "if-revision", "apply the change only if the object is at revision `N`")
-	fs.StringVar(&w.requestID, "request-id", "", "unique `ID` for the change; retries with the same ID take effect only once")
+	fs.StringVar(&w.requestID, "request-id", "", "identify the request as `ID`; retries with the same ID take effect only once")
 	if destructive {
 		fs.BoolVarP(&w.Yes, "yes", "y", false, "skip the confirmation prompt")
 	}

@@ -29,7 +29,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lint", Short: "Find weak settings in tenants, clients, scopes and keys",
 		Long: "Find settings that are valid but should be changed, in the cluster or, with -f, in manifests.\n" +
-			"Each finding suggests a fix. The command changes nothing. The rules are:\n\n" +
+			"Each finding suggests a fix. The command changes nothing.\n\nThe rules are:\n\n" +
 			"  http-redirect-uri   a redirect URI over http that is not on the loopback interface\n" +
 			"  no-pkce             a public client without PKCE\n" +
 			"  no-cors-origin      a browser app without allowed_cors_origins\n" +

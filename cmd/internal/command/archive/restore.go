@@ -66,7 +66,7 @@ The manual's page "Backups and restores" describes the limits.`,
 	fs := cmd.Flags()
 	fs.BoolVar(&args.DryRun, "dry-run", false, "show the diff and the current revision without changing anything")
 	fs.Var((*cli.Count)(&expect), "expect-revision", "restore only if the state is at revision `N`")
-	fs.StringVar(&args.RequestID, "request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
+	fs.StringVar(&args.RequestID, "request-id", "", "identify the request as `ID`; retries with the same ID take effect only once")
 	fs.BoolVar(&args.WithoutKeys, "without-keys", false, "restore only tenants, clients and scopes; keep this cluster's signing keys")
 	fs.BoolVar(&args.ReinstateRevoked, "reinstate-revoked", false, "restore the whole archive exactly, including keys and secrets that were revoked since it was saved")
 	fs.BoolVarP(&yes, "yes", "y", false, "do not prompt for confirmation")

@@ -25,7 +25,7 @@ func addOffline(cmd *cobra.Command) *offlineFlags {
 	f := new(offlineFlags)
 	fs := cmd.Flags()
 	fs.BoolVar(&f.on, "offline", false, "create a new cluster from the archive in an empty --data-dir")
-	fs.StringVar(&f.name, "name", "", "with --offline: node `NAME` (default: the host name)")
+	fs.StringVar(&f.name, "name", "", "with --offline: name the node `NAME` (default: the host name)")
 	return f
 }
 

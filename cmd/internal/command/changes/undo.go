@@ -44,7 +44,7 @@ the restore command for the archive that was saved before the deletion.`,
 	}
 	fs := cmd.Flags()
 	dryRun := fs.Bool("dry-run", false, "show the diff without changing anything")
-	requestID := fs.String("request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
+	requestID := fs.String("request-id", "", "identify the request as `ID`; retries with the same ID take effect only once")
 	yes := fs.BoolP("yes", "y", false, "do not prompt for confirmation")
 	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -68,7 +68,7 @@ issuers and clients. It ignores contexts and CPCTL_* variables.`,
 	fs.StringArrayVar(&o.values, "values", nil, "fill in placeholders such as ${HOST} from `FILE`, as apply does (repeatable)")
 	fs.StringVar(&o.users, "users", "", "read test users from `FILE`, a YAML list of their claims (default: ana and ben)")
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:8080", "serve the issuers on `HOST:PORT`; port 0 picks a free port")
-	fs.StringVar(&o.url, "url", "", "base `URL` of the issuers, such as http://id.localhost:8080 (default: from --listen)")
+	fs.StringVar(&o.url, "url", "", "put the issuers under the base `URL`, such as http://id.localhost:8080 (default: from --listen)")
 	fs.StringArrayVar(&o.gates, "gate", nil, "put a gate in front of the local MCP server or API at `URL`, on the port after that of --listen")
 	return cmd
 }

@@ -41,7 +41,7 @@ var clients = &noun{
 		in.Command.MarkFlagsMutuallyExclusive("public", "confidential", "token-endpoint-auth-method")
 		in.List("redirect-uri", "redirect_uris", "allowed redirect `URI` (repeatable)")
 		in.List("grant-type", "grant_types", "allowed grant `TYPE` (repeatable)")
-		in.List("scope", "scopes", "`SCOPE` that the client may request (repeatable)")
+		in.List("scope", "scopes", "let the client request `SCOPE` (repeatable)")
 		in.Switch("enabled", "enabled", "whether the client is enabled")
 		in.CompleteList("scope", kinds.Scope)
 		cli.CompleteFlag(in.Command, "grant-type", cli.CompleteWords("authorization_code", "refresh_token", "client_credentials"))

@@ -40,7 +40,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 	}
 	overlap := cli.Duration(store.DefaultOverlap)
 	cmd.Flags().Var(&overlap, "overlap", "keep the old secret valid for `DURATION`")
-	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for revoking the old secret (requires --overlap 0s)")
+	reason := cmd.Flags().String("reason", "", "store `TEXT` as the reason for revoking the old secret (requires --overlap 0s)")
 	w, secret := writing.NewFlags(cmd, false), newSecretFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref, err := clients.resolve(env, args[0])
@@ -343,7 +343,7 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		Example: "  cpctl client secret revoke web s1 -t acme --reason leaked",
 		Args:    cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: completeSecret(env),
 	}
-	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
+	reason := cmd.Flags().String("reason", "", "store `TEXT` as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref, err := clients.resolve(env, args[0])

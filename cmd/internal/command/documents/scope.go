@@ -33,8 +33,8 @@ var scopes = &noun{
 	fields: func(in *input.Fields) {
 		in.Text("display-name", "display_name", "display name")
 		in.Text("description", "description", "human-readable description of what the scope allows")
-		in.List("claim", "claims", "`CLAIM` that the scope adds to tokens (repeatable)")
-		in.List("depends-on", "depends_on", "`SCOPE` that this scope requires (repeatable)")
+		in.List("claim", "claims", "let the scope add `CLAIM` to tokens (repeatable)")
+		in.List("depends-on", "depends_on", "make this scope require `SCOPE` (repeatable)")
 		in.Switch("default", "default", "grant this scope when a client requests none, instead of all of the client's scopes")
 		in.Choice("consent", "consent", "whether users must consent", consentValues...)
 		in.CompleteList("depends-on", kinds.Scope)
@@ -54,7 +54,7 @@ const modeDetach = "detach"
 // between refusing the deletion and removing the scope from the objects that use it.
 func addDetachMode(cmd *cobra.Command) *cli.Choice {
 	mode := &cli.Choice{Value: "restrict", Words: []string{"restrict", modeDetach}}
-	cmd.Flags().Var(mode, "mode", "`MODE` for deleting a scope that is in use: restrict rejects the deletion, and detach removes the scope from the objects that use it")
+	cmd.Flags().Var(mode, "mode", "delete a scope that is in use according to `MODE`: restrict rejects the deletion, and detach removes the scope from the objects that use it")
 	cli.CompleteFlag(cmd, "mode", cli.CompleteWords(mode.Words...))
 	return mode
 }

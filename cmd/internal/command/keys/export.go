@@ -42,7 +42,7 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyExportFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.kid, "kid", "", "`KID` of the key to export (default: the active key)")
+	fs.StringVar(&f.kid, "kid", "", "export the key with the ID `KID` (default: the active key)")
 	fs.StringVar(&f.to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed")
 	fs.StringVar(&f.to.FD, "fd", "", "write the key to the open file descriptor `N` (3 or higher)")
 	fs.BoolVar(&f.all, "all", false, "export the active keys of all tenants to --out-dir")

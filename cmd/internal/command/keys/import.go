@@ -40,8 +40,8 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyImportFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.kid, "kid", "", "`KID` to assign to the key, or to select from a file with several keys")
-	fs.StringVar(&f.alg, "alg", "", "signing algorithm `ALG`, if the file does not specify one")
+	fs.StringVar(&f.kid, "kid", "", "give the key the ID `KID`, or select that key from a file with several")
+	fs.StringVar(&f.alg, "alg", "", "use the signing algorithm `ALG`, if the file does not specify one")
 	fs.BoolVar(&f.active, "active", false, "start signing with the key immediately")
 	fs.Var(&f.until, "verify-until", "use the key only for verification, for `DURATION` from now, such as 30d")
 	fs.Lookup("verify-until").DefValue = "" // zero means off

@@ -61,7 +61,7 @@ func newKeyRevoke(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Example: "  cpctl key revoke vTVHq0bT -t acme --reason leaked",
 		Args:    cli.SeveralArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
 	}
-	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
+	reason := cmd.Flags().String("reason", "", "store `TEXT` as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return runKeyRevoke(cmd.Context(), env, owner, w, args, *reason)

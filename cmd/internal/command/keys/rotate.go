@@ -42,10 +42,10 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyRotateFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.alg, "alg", "", "`ALG` of only the keys that this rotation generates; later ones follow key_policy.alg again")
+	fs.StringVar(&f.alg, "alg", "", "generate keys for the algorithm `ALG`, in this rotation only; later ones follow key_policy.alg")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
 	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
-	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")
+	fs.StringVar(&f.reason, "reason", "", "record `TEXT` in the audit log (requires --emergency)")
 	f.write = writing.NewFlags(cmd, false)
 	f.write.Wait.Terse, f.write.Wait.Optional = true, true
 	fs.Lookup("wait").Usage = "wait until the rotation has taken effect on all reachable nodes and connected mirrors and gates"

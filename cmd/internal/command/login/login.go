@@ -64,7 +64,7 @@ func NewLogin(env *cli.Env) *cobra.Command {
 	fs.StringVar(&l.tokenFile, "token-file", "", "read the login token, or the JWT for --trust, from `FILE` (- for stdin)")
 	l.trust.Add(fs)
 	fs.StringVar(&l.clientSecretFile, "client-secret-file", "", "read the secret of the SSO's client from `FILE`, if it needs one (default: $"+clientSecretVariable+")")
-	fs.StringVar(&l.name, "name", "", "`NAME` for the new context, such as prod (default: the first server's host name)")
+	fs.StringVar(&l.name, "name", "", "save the login as the context `NAME`, such as prod (default: the first server's host name)")
 	fs.BoolVar(&l.replace, "replace", false, "replace an existing context with the same name")
 	cli.CompleteFlag(cmd, "name", CompleteContexts(env, 0))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -21,7 +21,7 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	keyImport := fs.String("key-import", "", "`WHO` may import signing keys: admins or operators (a new cluster allows operators)")
+	keyImport := fs.String("key-import", "", "choose `WHO` may import signing keys: admins or operators (a new cluster allows operators)")
 	dryRun := fs.Bool("dry-run", false, "validate the change without applying it")
 	wait := writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -33,7 +33,7 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 	}
 	var yes bool
 	args := cluster.RemoveRequest{}
-	cmd.Flags().StringVar(&args.RequestID, "request-id", "", "request `ID`; retries with the same ID take effect only once")
+	cmd.Flags().StringVar(&args.RequestID, "request-id", "", "identify the request as `ID`; retries with the same ID take effect only once")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		args.Name = names[0]

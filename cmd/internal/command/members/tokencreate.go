@@ -58,11 +58,11 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	}
 	var args cluster.TokenRequest
 	fs := cmd.Flags()
-	fs.StringVar(&args.Role, "role", "", "`ROLE` of the holder: "+strings.Join(roles, ", "))
+	fs.StringVar(&args.Role, "role", "", "give the holder the role `ROLE`: "+strings.Join(roles, ", "))
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(roles...))
-	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique within the role")
+	fs.StringVar(&args.Name, "name", "", "issue the token to the node or person `NAME`, which is unique within the role")
 	ttl := cli.Duration(defaultTokenTTL)
-	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror or gate token has no maximum, and never expires without --ttl)")
+	fs.Var(&ttl, "ttl", "let the token expire after `DURATION` (at most 7d, or 366d for a registrar; a mirror or gate token has no maximum, and never expires without --ttl)")
 	var scope cluster.MirrorScope
 	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror or gate: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&scope.SigningKeys, "signing-keys", false, "for a mirror: also send the active private signing keys")

@@ -64,20 +64,20 @@ func newTrustCreate(env *cli.Env) *cobra.Command {
 	}
 	var f trustFlags
 	t, fs := &f.trust, cmd.Flags()
-	fs.StringVar(&t.Issuer, "issuer", "", "https `URL` in the JWT's iss claim, or github for GitHub Actions")
+	fs.StringVar(&t.Issuer, "issuer", "", "accept JWTs whose iss claim is the https `URL`, or github for GitHub Actions")
 	fs.StringArrayVar(&f.claims, "claim", nil, "require the claim `NAME=VALUE` (repeatable; all must match)")
 	fs.StringVar(&t.Audience, "audience", "", "require this `AUDIENCE` (default: cpctl://CLUSTER-ID)")
-	fs.StringVar(&t.ClientID, "client-id", "", "for people: `ID` of the SSO's client for the device flow, which is also the audience")
+	fs.StringVar(&t.ClientID, "client-id", "", "for people: use the SSO's client `ID` for the device flow, and as the audience")
 	fs.StringArrayVar(&t.Scopes, "scope", nil, "for people: request `SCOPE` in addition to openid and email (repeatable)")
-	fs.StringVar(&t.Role, "role", "", "`ROLE` of the callers: "+strings.Join(trustRoles, ", "))
+	fs.StringVar(&t.Role, "role", "", "give the callers the role `ROLE`: "+strings.Join(trustRoles, ", "))
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(trustRoles...))
-	fs.Var(&f.ttl, "ttl", "`DURATION` until a certificate expires, at most 24h (default: 15m; 8h for people; 1h, the maximum, for mirrors and gates)")
+	fs.Var(&f.ttl, "ttl", "let a certificate expire after `DURATION`, at most 24h (default: 15m; 8h for people; 1h, the maximum, for mirrors and gates)")
 	fs.Lookup("ttl").DefValue = "0" // keeps the help from adding another default
 	fs.BoolVarP(&f.mirrors.AllTenants, "all-tenants", "A", false, "for mirrors and gates: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&f.mirrors.SigningKeys, "signing-keys", false, "for mirrors: also send the active private signing keys")
 	fs.StringVar(&f.jwksFile, "jwks-file", "", "store the issuer's public keys from `FILE`, and never contact the issuer")
 	fs.StringVar(&f.caFile, "issuer-ca-file", "", "verify the issuer's TLS certificate with the CAs in `FILE` instead of the system's")
-	fs.StringVar(&t.IssuerTokenFile, "issuer-token-file", "", "absolute `PATH` on every node of a bearer token for fetching the keys (only through a node's socket)")
+	fs.StringVar(&t.IssuerTokenFile, "issuer-token-file", "", "fetch the keys with the bearer token that every node has at the absolute `PATH` (only through a node's socket)")
 	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if fs.Changed("ttl") && f.ttl <= 0 {

@@ -69,7 +69,7 @@ written by a newer version.`,
 			return showPlan(env, o)
 		},
 	}
-	cmd.Flags().StringArrayVar(&dirs, "dir", nil, "data directory `DIR` of a stopped node (repeatable)")
+	cmd.Flags().StringArrayVar(&dirs, "dir", nil, "read a stopped node's data directory `DIR` (repeatable)")
 	cmd.Flags().StringVar(&name, "node", "", "plan a recovery from the node `NAME` (default: the best directory's node)")
 	cmd.MarkFlagDirname("dir")
 	return cmd

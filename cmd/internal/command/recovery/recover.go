@@ -89,8 +89,8 @@ have unfinished recoveries.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&dirs, "dir", nil, "data directory `DIR` of a stopped node (repeatable)")
-	fs.StringVar(&name, "node", "", "`NAME` of the node to recover from (default: the best directory's node)")
+	fs.StringArrayVar(&dirs, "dir", nil, "read a stopped node's data directory `DIR` (repeatable)")
+	fs.StringVar(&name, "node", "", "recover from the node `NAME` (default: the best directory's node)")
 	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.MarkFlagDirname("dir")
 	return cmd

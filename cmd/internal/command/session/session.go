@@ -47,7 +47,7 @@ A revocation cannot be reverted, not even by undo or restore.`,
 	fs := cmd.Flags()
 	claimFlags := fs.StringArray("claim", nil, "end the sessions that have the claim `NAME=VALUE` (repeatable; all must match)")
 	all := fs.Bool("all", false, "end all of the tenant's sessions")
-	reason := fs.String("reason", "", "`TEXT` to write to the audit log")
+	reason := fs.String("reason", "", "record `TEXT` in the audit log")
 	w := writing.NewFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := w.Check(1); err != nil {

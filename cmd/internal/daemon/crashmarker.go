@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
@@ -26,21 +26,32 @@ type crashMarker struct {
 	dir string
 	log *slog.Logger
 
-	checked atomic.Bool // any marker of the previous run has been logged
+	// A fatal error can end the process at any moment of the start.
+	mu      sync.Mutex // guards the file and the fields below
+	checked bool       // any marker of the previous run has been logged
+	exiting bool
 }
 
 func (m *crashMarker) path() string { return filepath.Join(m.dir, datadir.RunningFile) }
 
 // check logs a warning if the previous run has left its marker. name is the node's name.
 func (m *crashMarker) check(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if _, err := os.Lstat(m.path()); err == nil {
 		m.log.Warn("this node has started again after an unclean stop: it crashed, was killed or lost power", "name", name)
 	}
-	m.checked.Store(true)
+	m.checked = true
 }
 
 // create creates the marker, or keeps that of the previous run. The node also runs without one.
 func (m *crashMarker) create() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.exiting {
+		return
+	}
+
 	f, err := os.OpenFile(m.path(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err == nil {
 		err = errors.Join(f.Close(), disk.SyncDir(disk.Real{}, m.dir))
@@ -53,14 +64,19 @@ func (m *crashMarker) create() {
 // removeBeforeExit removes the marker of a process that has logged a fatal error, and exits without
 // closing its node. That is no crash.
 func (m *crashMarker) removeBeforeExit() {
-	if !m.checked.Load() {
-		return
-	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.exiting = true
+		if m.checked {
+			_ = os.Remove(m.path()) // an error costs only a needless warning
+		}
+	}()
 
-	removed := make(chan error, 1)
-	go func() { removed <- os.Remove(m.path()) }()
 	select {
-	case <-removed: // an error costs only a needless warning
+	case <-done:
 	case <-time.After(removalTimeout):
 	}
 }

@@ -3,8 +3,8 @@
 package manual_test
 
 import (
-	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,32 +12,7 @@ import (
 // The README's cluster commands work as printed, and leave the shell as they found it.
 func TestReadmeRunsACluster(t *testing.T) {
 	t.Parallel()
-	cluster := blocks(t, "README.md", "console")
-	if _, err := exec.LookPath("script"); err != nil {
-		markAsRun(cluster)
-		t.Skip(err)
-	}
-	w := open(t)
-	w.likeATerminal, w.outputOptional = true, true
-	w.must("export CPCTL_HEARTBEAT_TIMEOUT=2s")
-
-	before := w.shellState()
-	for _, b := range cluster {
-		w.block(b)
-	}
-	if after := w.shellState(); after != before {
-		t.Errorf("before the commands:\n%s\nafter them:\n%s", before, after)
-	}
-}
-
-// shellState describes what a page's commands could leave behind: the directory, files, jobs and variables.
-func (w *terminal) shellState() string {
-	w.t.Helper()
-	out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return strings.Join(out, "\n")
+	pasteSteps(t, slices.DeleteFunc(allBlocks(t, "README.md"), func(b block) bool { return b.heading != "Run a cluster" }))
 }
 
 func TestHelpExamplesRunAsPrinted(t *testing.T) {

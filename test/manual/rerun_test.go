@@ -75,7 +75,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 // paste runs script like a terminal, which goes on after a failure. It returns an error if any command list fails.
 func (s *sandbox) paste(script string, env ...string) error {
 	script = systemPath.ReplaceAllString(script, "${1}$$ROOT${2}")
-	script = strings.NewReplacer("10.0.0.1:7700", s.node, "$n1:7700", s.node).Replace(script)
+	script = strings.NewReplacer("10.0.0.1:7700", s.node, "$n1:7700", s.node, "~/prod.key", "prod.key").Replace(script)
 	script = strings.ReplaceAll(script, "cpctl --data-dir a ", "cpctl ") // the sandbox's node stands in for an embedded member
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()

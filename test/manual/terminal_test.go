@@ -65,9 +65,6 @@ type terminal struct {
 	// likeATerminal makes check run cpctl in a wide pseudo-terminal instead of a pipe.
 	likeATerminal bool
 
-	// outputOptional makes check accept any output of a successful command for which the page shows none.
-	outputOptional bool
-
 	// replacements has pairs of a value that a page shows, such as an address or a token ID, and the
 	// real value. Commands are typed with the real one.
 	replacements []string
@@ -192,10 +189,6 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 				keyboard = waitUntil("grep -qsF y/N '"+screen+"'") + " && echo y"
 			}
 			typed = fmt.Sprintf("{ %s; } | NO_COLOR=1 script --quiet --flush --return --command 'stty cols 300; %s' '%s'", keyboard, quoted, screen)
-		}
-		if w.outputOptional && len(want) == 0 {
-			w.must(typed)
-			return
 		}
 		got, err := w.run(typed)
 		if err != nil {

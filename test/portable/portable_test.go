@@ -71,15 +71,11 @@ func TestReadmeTour(t *testing.T) {
 	m := newMachine(t)
 	readme, err := os.ReadFile("../../README.md")
 	m.must(err)
-	_, tour, _ := strings.Cut(string(readme), "\n## Run a cluster\n")
-	tour, _, _ = strings.Cut(tour, "\n## ")
-	var script strings.Builder
-	for line := range strings.Lines(tour) {
-		if command, ok := strings.CutPrefix(line, "$ "); ok {
-			script.WriteString(command)
-		}
+	tour := regexp.MustCompile("(?s)```sh\n(tour=.*?)```").FindSubmatch(readme)
+	if tour == nil {
+		t.Fatal("the README has no tour")
 	}
-	m.run(script.String(), 0, "web.json")
+	m.run(string(tour[1]), 0, "client/acme/web created")
 	m.awaitEmptyTemp()
 }
 

@@ -41,7 +41,7 @@ func newSnapshotSave(env *cli.Env) *cobra.Command {
 		Use: "save [FILE]", SuggestFor: []string{"backup", "backups"}, Short: "Save an archive of the state",
 		Long: "Save an archive of the whole state to FILE (mode 0600), replacing any existing file. FILE\n" +
 			"defaults to cpctl-<index>.tgz; use - for stdout. The file appears only after the archive has\n" +
-			"been verified. If FILE holds a key, a secret or a manifest, that is kept as FILE.old.\n\n" +
+			"been verified. If FILE holds a key, a secret or a manifest, the old file is kept as FILE.old.\n\n" +
 			"The signing keys in the archive are encrypted with cluster.key. That file is in every node's\n" +
 			"data directory but never in an archive, so keep a copy of it in a separate place.\n\n" +
 			"With --stale, a node saves its own state, even without a leader, and reports how old it may be\n" +

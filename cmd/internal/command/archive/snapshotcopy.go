@@ -16,7 +16,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
-			"If DEST holds a key, a secret or a manifest, that is kept as DEST.old.\n\n" +
+			"If DEST holds a key, a secret or a manifest, the old file is kept as DEST.old.\n\n" +
 			"Use - for stdin or stdout. Unless DEST is stdout, -o json describes the copy and its \"source\".\n\n" +
 			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. An archive of\n" +
 			"an empty cluster (revision 0) is chosen only if there is no other.\n\n" +

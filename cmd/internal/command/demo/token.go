@@ -22,7 +22,7 @@ import (
 // revokeSecret starts a mirror, the provider on the mirror's files, and a gate in front of a small API. It
 // requests a token and calls the API, before and after a revocation.
 func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
-	if err := d.step("5. With the optional provider and gate, revoking a secret stops its tokens."); err != nil {
+	if err := d.step("5. An optional gate accepts a token at an API, until its secret is replaced."); err != nil {
 		return err
 	}
 	if err := d.cluster.startMirror(ctx); err != nil {

@@ -35,7 +35,7 @@ func (d *demo) tour(ctx context.Context, provider net.Listener) error {
 
 // changeClient changes a client, and shows the change in the files of all nodes.
 func (d *demo) changeClient(ctx context.Context) error {
-	if err := d.step("1. A change reaches the files of all three nodes."); err != nil {
+	if err := d.step("1. A change reaches the files of all three nodes, with these delays."); err != nil {
 		return err
 	}
 	d.cluster.poll() // record the files before the change
@@ -185,7 +185,7 @@ func (d *demo) restartNode(ctx context.Context, n *demoNode) error {
 	for {
 		count, err := compareFiles(d.cluster.nodes)
 		if err == nil {
-			return d.conclude("All three nodes have the same %d files, apart from .applied.", count)
+			return d.conclude("All three nodes have the same %d files, apart from the marker .applied.", count)
 		}
 		select {
 		case <-time.After(pollInterval):

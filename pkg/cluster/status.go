@@ -102,7 +102,7 @@ type HealthAnswer struct {
 	// PromotionPending reports that the node will become a voter once it has caught up.
 	PromotionPending bool `json:"promotion_pending,omitempty"`
 
-	// Lost names the members that do not respond to the node, separated by commas. It is set only if the
-	// node is ready and the caller may view the members. A non-voter checks only the voters.
+	// Lost names the members that have missed the node's latest poll, separated by commas. It is set only
+	// if the node is ready and the caller may view the members. A non-voter polls only the voters.
 	Lost string `json:"lost,omitempty"`
 }

@@ -39,6 +39,10 @@ func (n *Node) LastHeard(nodeID string) (cluster.Progress, bool) {
 	return p.Progress, ok
 }
 
+// MissedPoll reports whether a member has failed to respond to this node's latest poll. A voter polls every
+// member twice a second, and a non-voter polls the voters.
+func (n *Node) MissedPoll(nodeID string) bool { return n.peers.MissedPoll(nodeID) }
+
 // Progress returns this node's status.
 func (n *Node) Progress() cluster.Progress {
 	img := n.Image()
@@ -263,6 +267,7 @@ func (n *Node) probeMembers(targets []cluster.Member) (answered, well map[string
 			p, err := n.cfg.Probe(ctx, m)
 			if err != nil {
 				n.cfg.Log.Debug("a member is not responding", "name", m.Name, "error", err)
+				n.peers.NoteMissedPoll(m.ID)
 				n.membership.HandleRefusal(m, err)
 				return
 			}

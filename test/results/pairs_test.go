@@ -96,12 +96,15 @@ func TestPairsDifferInEveryForm(t *testing.T) {
 			json:   `"unknown": \{\s+"n3": `,
 		},
 		{
-			name:   "complete and partial cluster",
-			setup:  (*lab).grow,
-			change: stopN3,
-			first:  "cluster health",
-			pipe:   `node n3 is lost`,
-			json:   `"lost": "n3"`,
+			name:  "complete and partial cluster",
+			setup: (*lab).grow,
+			change: func(l *lab) {
+				stopN3(l)
+				time.Sleep(2 * time.Second) // simulated time for the next poll
+			},
+			first: "cluster health",
+			pipe:  `node n3 is lost`,
+			json:  `"lost": "n3"`,
 		},
 		{
 			name:  "deleted and absent",

@@ -32,7 +32,7 @@ func TestHealthTellsASlowMemberFromALostOne(t *testing.T) {
 		lost := func() string {
 			began := time.Now()
 			h := decode[cluster.HealthAnswer](l.t, l.must("cluster health -o json"))
-			assert.Less(l.t, time.Since(began), time.Second/2, "simulated duration of the check")
+			assert.Less(l.t, time.Since(began), 100*time.Millisecond, "simulated duration of the check, which must not wait for n3")
 			return h.Lost
 		}
 		network := simnet.Of(l.t)
@@ -48,6 +48,7 @@ func TestHealthTellsASlowMemberFromALostOne(t *testing.T) {
 
 		network.Heal()
 		l.must("cluster health --wait --can-lose 1")
+		time.Sleep(2 * time.Second) // for the next poll
 		assert.Empty(l.t, lost(), "after the member's return")
 	})
 }

@@ -33,6 +33,7 @@ type Node interface {
 	KeyPublisher
 	Manifests
 	OtherCluster
+	Polls
 	Policy
 	RequestKeys
 	Trusts
@@ -85,6 +86,11 @@ type Manifests interface {
 type OtherCluster interface {
 	// OtherCluster returns the problem and its remedy, or "" if there is none.
 	OtherCluster() string
+}
+
+// Polls reports the results of the node's periodic polls of the other members.
+type Polls interface {
+	MissedPoll(nodeID string) bool
 }
 
 // Policy reads or changes the cluster's policy on the leader.

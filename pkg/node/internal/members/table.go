@@ -1,6 +1,7 @@
 package members
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -11,8 +12,9 @@ import (
 type Table struct {
 	lags lagWatch
 
-	mu     sync.Mutex // guards byNode
+	mu     sync.Mutex // guards byNode and missed
 	byNode map[string]State
+	missed map[string]time.Time // when a member last failed to respond to a poll
 }
 
 // State is the status that a member reported.
@@ -23,7 +25,7 @@ type State struct {
 
 // NewTable returns an empty table. A member that stays behind for longer than patience is lagging.
 func NewTable(patience time.Duration) *Table {
-	return &Table{lags: lagWatch{patience: patience}, byNode: map[string]State{}}
+	return &Table{lags: lagWatch{patience: patience}, byNode: map[string]State{}, missed: map[string]time.Time{}}
 }
 
 // Note stores a newly received status and determines whether the member is lagging. applied is the
@@ -49,10 +51,26 @@ func (t *Table) Of(nodeID string) (State, bool) {
 	return s, known
 }
 
+// NoteMissedPoll records that a member has failed to respond to a poll.
+func (t *Table) NoteMissedPoll(nodeID string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.missed[nodeID] = time.Now()
+}
+
+// MissedPoll reports whether a member has recently missed a poll, and has not responded since.
+func (t *Table) MissedPoll(nodeID string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	missed := t.missed[nodeID]
+	return time.Since(missed) < LostAfter && missed.After(t.byNode[nodeID].Seen)
+}
+
 // Prune forgets the nodes that are not among the members and have stopped responding.
 func (t *Table) Prune(members []cluster.Member) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	maps.DeleteFunc(t.missed, func(id string, _ time.Time) bool { return !isMember(members, id) })
 	for id, s := range t.byNode {
 		if !IsFresh(s.Progress) && !isMember(members, id) {
 			delete(t.byNode, id)

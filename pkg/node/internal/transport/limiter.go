@@ -13,9 +13,9 @@ import (
 const repeatAfter = time.Minute
 
 // A peer is logged only after it has been unreachable for awayAfter, so that a restart of up to ten
-// seconds stays quiet although failures are reported with a delay. By then, a leader has logged the
-// member as lost, and so will log its return. A peer counts as reachable again after backAfter without
-// failures, which is longer than a failed attempt takes.
+// seconds stays quiet although failures are reported with a delay. After one continuous absence, a leader
+// has logged the member as lost by then. A peer counts as reachable again after backAfter without failures,
+// which is longer than a failed attempt takes, so absences with shorter gaps add up.
 const (
 	awayAfter = 12 * time.Second
 	backAfter = 15 * time.Second

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -62,60 +61,20 @@ func (s *Service) Health(ctx context.Context, by local.Caller, _ struct{}) (*clu
 		}
 	}
 	if mayViewMembers {
-		h.Lost = strings.Join(s.lostMembers(ctx), ",")
+		h.Lost = strings.Join(s.lostMembers(), ",")
 	}
 	return h, nil
 }
 
-const (
-	// probePatience is how long a health check waits for the other members. It is short, because
-	// readiness probes often have a timeout of one second.
-	probePatience = local.ProbeTimeout / 4
-
-	// maxSilence is how long a member may miss the periodic polls before it counts as lost rather than slow.
-	maxSilence = 5 * time.Second
-)
-
-// lostMembers returns the sorted names of the members that cannot be reached. For a member that is slow to
-// respond, the periodic polls decide. Like those, a non-voter skips the other non-voters, which may be many.
-func (s *Service) lostMembers(ctx context.Context) []string {
-	members, self := s.Node.Members(), s.Node.ID()
-	votes := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == self && m.Voter })
-
-	type result struct {
-		member cluster.Member
-		failed bool
+// lostMembers returns the sorted names of the members that have missed this node's latest poll. It sends no
+// request, because readiness probes use the same check, and a distant or hung member must not delay them.
+func (s *Service) lostMembers() (names []string) {
+	polls, ok := s.Node.(fullnode.Polls)
+	if !ok {
+		return nil
 	}
-	results := make(chan result, len(members))
-	lost := map[cluster.Member]bool{}
-	for _, m := range members {
-		if m.ID == self || (!votes && !m.Voter) {
-			continue
-		}
-		last, heard := s.Node.LastHeard(m.ID)
-		lost[m] = !heard || time.Since(last.Seen) >= maxSilence
-		go func() {
-			// The probe gets its full time, because a timeout closes the connection that the polls use too.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), local.ProbeTimeout)
-			defer cancel()
-			_, err := s.Probe(ctx, m)
-			results <- result{m, err != nil}
-		}()
-	}
-
-	brief, cancel := context.WithTimeout(ctx, probePatience)
-	defer cancel()
-	for pending := len(lost); pending > 0 && brief.Err() == nil; pending-- {
-		select {
-		case r := <-results:
-			lost[r.member] = r.failed
-		case <-brief.Done():
-		}
-	}
-
-	var names []string
-	for m, isLost := range lost {
-		if isLost {
+	for _, m := range s.Node.Members() {
+		if polls.MissedPoll(m.ID) {
 			names = append(names, cmp.Or(m.Name, m.ID))
 		}
 	}

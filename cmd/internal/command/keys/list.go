@@ -23,9 +23,9 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Long: "List signing keys, without their private parts.\n\n" +
 			"The active key signs tokens, and the next key replaces it at the next rotation. A retiring key\n" +
 			"only verifies the tokens that it has signed, until it expires.\n\n" +
-			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, EXPIRES shows when a\n" +
-			"retiring key stops verifying, and SIGNS shows only when a scheduled key starts signing. --sort\n" +
-			"uses these times.\n\n" +
+			"On a terminal, SIGNS and VERIFIES show what each key does now. In a pipe, the default table has\n" +
+			"only times: EXPIRES shows when a retiring key stops verifying, and SIGNS when a scheduled key\n" +
+			"starts signing. --sort uses these times.\n\n" +
 			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
 			"can no longer be verified; an active key does not expire.",
 		Example: "  cpctl key list -t acme",
@@ -104,7 +104,7 @@ var (
 	expiresColumn = listing.Column{Title: "EXPIRES", Field: "verify_until", Shown: listing.Plain, Moment: true, Minor: 3}
 
 	// signsColumn shows when the next key starts signing. It is added to a script's default table while a
-	// rotation is scheduled. A person gets the cells of [usageColumns] instead.
+	// rotation is scheduled. On a terminal, and with --columns, the cells are those of [usageColumns] instead.
 	signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: true}
 
 	// verifiesColumn stands for a column of [usageColumns] on a terminal, and for expiresColumn in a script.
@@ -116,9 +116,9 @@ func (l *keyListFlags) show(slug string, keys []Item, info cluster.ReadInfo) err
 	reading.NoteAge(l.env, l.read, info)
 	scheduled := slices.ContainsFunc(keys, func(k Item) bool { return k.SignsFrom != 0 })
 	isDefaultTable := l.arrange.Columns == "" && l.env.Flags.Output == cli.FormatTable
-	signs, verifies := signsColumn, expiresColumn
-	if cli.ForReading(l.env) {
-		signs, verifies = usageColumns(keys, l.env.CurrentTime())
+	signs, verifies := usageColumns(keys, l.env.CurrentTime())
+	if !cli.ForReading(l.env) {
+		verifies = expiresColumn
 	}
 	for i, c := range l.arrange.Shown {
 		switch c.Title {
@@ -139,7 +139,7 @@ func (l *keyListFlags) show(slug string, keys []Item, info cluster.ReadInfo) err
 		}
 		l.arrange.Shown = append(others, signs, verifies)
 	case isDefaultTable && scheduled:
-		l.arrange.Shown = append(l.arrange.Shown, signs)
+		l.arrange.Shown = append(l.arrange.Shown, signsColumn)
 	}
 
 	var all []reading.Listed

@@ -40,9 +40,6 @@ type Patch struct {
 
 	// isManifest is set by [ManifestPatch]. A manifest replaces a workload instead of merging with it.
 	isManifest bool
-
-	// dropped lists the fields that the patch resets because the manifest no longer sets them.
-	dropped []string
 }
 
 // ReadPatch parses a merge patch. Parse errors are returned by the method that applies the patch.
@@ -305,6 +302,7 @@ type patchDecoder struct {
 	root       *jsontree.Node // an object; empty if the patch cannot be parsed
 	unreadable bool           // the patch is not a JSON object, so only parse errors are reported
 	warnings   []string       // see [Patch.Warnings]
+	dropped    []string       // the fields that the patch resets because a manifest no longer sets them
 }
 
 // parsePatch parses a merge patch. An empty patch changes nothing.

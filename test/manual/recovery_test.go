@@ -207,6 +207,9 @@ func TestProceduresKeepTheHistoryOfANodeThatTheyStart(t *testing.T) {
 	t.Parallel()
 	checked := 0
 	for _, page := range manualPages() {
+		if page == "README.md" || page == "docs/tutorial.md" {
+			continue // their practice clusters always run with the defaults
+		}
 		for _, b := range allBlocks(t, page) {
 			hasNoHistory := strings.Contains(b.text(), "--offline")
 			if b.language != "sh" || hasNoHistory {

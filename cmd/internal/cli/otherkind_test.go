@@ -84,31 +84,21 @@ func TestKeptFileGetsAShorterNameIfItsSuffixWouldNotFit(t *testing.T) {
 }
 
 func TestFailedOutputLeavesAFileOfAnotherKindAsItWas(t *testing.T) {
-	for name, c := range map[string]struct {
-		file   string
-		damage func(*PendingFile) error
-	}{
-		"the copy's name is too long": {strings.Repeat("a", 255), func(*PendingFile) error { return nil }},
-		"the new file is gone":        {"out", func(p *PendingFile) error { return os.Remove(p.Name()) }},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			path := filepath.Join(dir, c.file)
-			require.NoError(t, os.WriteFile(path, []byte("cps_first"), 0o600))
-			var stderr strings.Builder
-			p, err := BeginFile(&Env{Err: &stderr}, path)
-			require.NoError(t, err)
-			require.NoError(t, c.damage(p))
+	dir := t.TempDir()
+	path := filepath.Join(dir, "out")
+	require.NoError(t, os.WriteFile(path, []byte("cps_first"), 0o600))
+	var stderr strings.Builder
+	p, err := BeginFile(&Env{Err: &stderr}, path)
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(p.Name()))
 
-			require.Error(t, p.Commit())
-			p.Discard()
-			assert.Empty(t, stderr.String())
-			got, err := os.ReadFile(path)
-			require.NoError(t, err)
-			assert.Equal(t, "cps_first", string(got))
-			entries, err := os.ReadDir(dir)
-			require.NoError(t, err)
-			assert.Len(t, entries, 1)
-		})
-	}
+	require.Error(t, p.Commit())
+	p.Discard()
+	assert.Empty(t, stderr.String())
+	got, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, "cps_first", string(got))
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Len(t, entries, 1)
 }

@@ -70,7 +70,7 @@ func (c *slowCluster) start(name string, cfg node.Config) (*Member, *rpc.Client)
 	c.started++
 	ip := fmt.Sprint("192.0.2.", c.started)
 	c.net.SetName(name+".example", ip)
-	cfg.Name, cfg.Dir = name, filepath.Join(c.TempDir(), name)
+	cfg.Name, cfg.Dir = name, filepath.Join(simnet.ShortDir(c.T), name)
 	cfg.Listen, cfg.Advertise = ip+":7700", name+".example:7700"
 	cfg.Lookup, cfg.Log = c.net.LookupHost, cmp.Or(cfg.Log, slog.New(slog.NewTextHandler(c.Output(), nil)))
 	return c.open(cfg)

@@ -89,8 +89,8 @@ func PrintsDocuments(e *Env) bool {
 	return e.Flags.Output == FormatJSON || e.Flags.Output == FormatYAML
 }
 
-// NoteDryRun is for a result that looks the same with and without --dry-run. If the flag is set, it prints
-// a note, but only once for each command.
+// NoteDryRun prints a note if --dry-run is set, at most once for each command. Call it if the result looks
+// the same with and without that flag.
 func NoteDryRun(e *Env) {
 	if IsSet(e.command, "dry-run") && !e.dryRunNoted {
 		e.dryRunNoted = true

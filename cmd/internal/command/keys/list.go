@@ -111,7 +111,7 @@ var (
 	verifiesColumn = listing.Column{Title: "VERIFIES", Field: "verify_until", Moment: true}
 )
 
-// show prints the keys of the owner slug, or of all tenants if slug is empty.
+// show prints the keys. slug names their tenant or the platform, and is empty for a list of all tenants.
 func (l *keyListFlags) show(slug string, keys []Item, info cluster.ReadInfo) error {
 	reading.NoteAge(l.env, l.read, info)
 	scheduled := slices.ContainsFunc(keys, func(k Item) bool { return k.SignsFrom != 0 })
@@ -162,7 +162,7 @@ func (l *keyListFlags) show(slug string, keys []Item, info cluster.ReadInfo) err
 	return err
 }
 
-// suggestFirstKeys names the command that generates keys for the owner slug, which is empty for all tenants.
+// suggestFirstKeys names the command that generates keys. slug is as in [keyListFlags.show].
 func suggestFirstKeys(e *cli.Env, slug string) {
 	if slug == store.GlobalOwner {
 		e.Note("to generate the first keys, run: cpctl key rotate --global")

@@ -6,6 +6,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -97,10 +98,15 @@ func TestSimulatedFaults(t *testing.T) {
 // While joins and removals overlap, the history is linearizable, and every remaining node becomes a voter.
 func TestSimulatedMembershipChanges(t *testing.T) {
 	fiveNodes := func(s *settings) { s.nodes = 5 }
+	run := func(m *mixture.Mixture, _ *simulator) { m.RunWithMembershipChanges() }
 	start, total := time.Now(), &totals{rarePaths: map[string]int{}}
 	for !t.Failed() && (total.rounds < 5 || time.Since(start) < *duration) {
-		runRound(t, total, func(m *mixture.Mixture, _ *simulator) { m.RunWithMembershipChanges() }, fiveNodes)
+		runRound(t, total, run, fiveNodes)
 	}
+
+	// This round removes a node, and then picks each of the other four for a removal through that node.
+	const everyMemberIsPicked = 14422251527193019078
+	runSeed(t, everyMemberIsPicked, total, run, fiveNodes)
 	t.Logf("%d rounds, %d joins and removals", total.rounds, total.faults)
 }
 
@@ -210,10 +216,11 @@ func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(c
 
 // runRound calls run with the mixture of a new cluster, and adds the results to total.
 func runRound(t *testing.T, total *totals, run func(*mixture.Mixture, *simulator), overrides ...func(*settings)) {
-	seed := *fixedSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	runSeed(t, cmp.Or(*fixedSeed, rand.Uint64()), total, run, overrides...)
+}
+
+// runSeed is like runRound, with the given seed.
+func runSeed(t *testing.T, seed uint64, total *totals, run func(*mixture.Mixture, *simulator), overrides ...func(*settings)) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := drawSettings(rng)
 	for _, override := range overrides {

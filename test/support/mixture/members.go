@@ -26,7 +26,8 @@ func join(m *Mixture, p plan) (string, func()) {
 }
 
 // leave requests the removal of a random member. It skips one that a new node joins through,
-// because that node knows no other address.
+// because that node knows no other address. It also skips the last member that was not asked to
+// leave, because [Mixture.resolveRemovals] needs a node that cannot exit.
 func leave(m *Mixture, p plan) (string, func()) {
 	members, up := m.members(), m.up()
 	if len(members) < 4 || len(up) < 2 {
@@ -34,6 +35,9 @@ func leave(m *Mixture, p plan) (string, func()) {
 	}
 	n := members[p.pick.IntN(len(members))]
 	if m.contacts[n] {
+		return "", nil
+	}
+	if slices.Equal(m.certainMembers(), []*live.Node{n}) {
 		return "", nil
 	}
 	up = slices.DeleteFunc(up, func(o *live.Node) bool { return o == n })
@@ -66,6 +70,11 @@ func (m *Mixture) remove(n, through *live.Node) string {
 	return "exit 0"
 }
 
+// certainMembers returns the members that were not asked to leave, whether or not they are running.
+func (m *Mixture) certainMembers() []*live.Node {
+	return slices.DeleteFunc(m.members(), func(n *live.Node) bool { return m.leaving[n] })
+}
+
 // resolveRemovals determines which removals have taken effect. The other nodes
 // remain members.
 func (m *Mixture) resolveRemovals() {
@@ -73,7 +82,7 @@ func (m *Mixture) resolveRemovals() {
 		return
 	}
 	view := m.As(m.t)
-	view.Nodes = slices.DeleteFunc(m.members(), func(n *live.Node) bool { return m.leaving[n] })
+	view.Nodes = m.certainMembers()
 	for _, n := range view.Nodes {
 		m.start(n)
 	}

@@ -31,6 +31,20 @@ func TestNumericNameGetsTheAdviceToQuoteIt(t *testing.T) {
 	j.must("apply -f m.yaml -t 4711")
 }
 
+func TestNumericNameCanBeReplacedByFlags(t *testing.T) {
+	j := newJobs(t)
+	j.must("tenant create 42")
+	j.write("scope.yaml", "{kind: scope, tenant: 42, name: orders}")
+
+	r := j.run("scope create -f scope.yaml -t 42", nil)
+	assert.Equal(t, 2, r.Code)
+	assert.Contains(t, r.Err, "must be a string; put it in quotes")
+
+	j.must("scope create -f scope.yaml -t 42 --set tenant=42")
+	j.must("scope create -f scope.yaml -t 42 --if-not-exists")
+	j.must("scope update -f scope.yaml -t 42 --set tenant=42 --set description=Orders")
+}
+
 func TestUnknownFieldHintNamesTheRightField(t *testing.T) {
 	j := newJobs(t)
 	j.write("all.yaml", webClient+"---\n"+ordersScope)

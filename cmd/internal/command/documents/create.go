@@ -159,9 +159,6 @@ func (n *noun) objectRef(e *cli.Env, arg string, src *manifest.Document, creates
 
 	var doc store.Ref
 	if src != nil {
-		if err := src.CheckName(n.kind); err != nil {
-			return doc, src.Locate(err)
-		}
 		doc = output.RefOf(withKind(src.JSON, n.kind))
 	}
 	if doc.Tenant == "" || (n.inTenant() && e.Flags.TenantGiven) {
@@ -172,14 +169,24 @@ func (n *noun) objectRef(e *cli.Env, arg string, src *manifest.Document, creates
 		doc.Tenant = obj.Value // the server checks that it matches the manifest
 	}
 
+	// A name that is not a string counts as missing. If the request can be sent without it, the leader checks
+	// its type instead, because --set may replace it.
+	lacksName := doc.Name == "" && !(creates && n.optional)
+	lacksTenant := doc.Tenant == "" && n.inTenant()
+	if src != nil && (lacksName || lacksTenant) {
+		if err := src.CheckName(n.kind); err != nil {
+			return doc, src.Locate(err)
+		}
+	}
+
 	switch {
 	case doc.Name == "" && src == nil && !n.optional:
 		return doc, cli.Usagef("missing %s", n.arg).WithHint("see: cpctl %s create --help", store.ShellWord(n.kind))
-	case doc.Name == "" && !(creates && n.optional):
+	case lacksName:
 		return doc, cli.Usagef("missing %s", n.arg).WithHint("pass it as an argument, or set %s in the manifest", n.member)
 	case !n.inTenant():
 		doc.Tenant = doc.Name
-	case doc.Tenant == "":
+	case lacksTenant:
 		_, err := e.Tenant()
 		return doc, err
 	}

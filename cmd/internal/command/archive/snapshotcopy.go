@@ -17,7 +17,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
 			"If DEST holds a key, a secret or a manifest, the old file is kept as DEST.old.\n\n" +
-			"Use - for stdin or stdout. Unless DEST is stdout, -o json describes the copy and its \"source\".\n\n" +
+			"Use - for stdin or stdout. If DEST is a regular file, -o json describes the copy and its \"source\".\n\n" +
 			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. An archive of\n" +
 			"an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
 			"If the directory has archives of several clusters, a warning names the newest file of each. With\n" +
@@ -46,7 +46,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 					return err
 				}
 				env.Note("%s copied: revision %d of cluster %s, from %s", cli.InputName(source), info.Revision, info.ClusterID, info.CreatedAt)
-				if cli.IsStdout(dest) {
+				if cli.IsStdout(dest) || cli.IsStream(dest) { // a stream may lead to stdout, where a result would damage the archive
 					return nil
 				}
 				info.File = dest

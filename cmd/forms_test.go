@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -123,6 +124,38 @@ func TestScopeDeleteDetachesEvenIfItCannotListTheUsers(t *testing.T) {
 		Want(t, 0, "scope/acme/a deleted\n", "scope/acme/a was removed from all objects that use it, which could not be listed\n")
 }
 
+// stateCounter counts the reads of whole tenants.
+type stateCounter struct {
+	Cluster
+	reads map[string]int // by slug
+}
+
+func (c stateCounter) State(ctx context.Context, req cluster.StateRequest) (*cluster.StateAnswer, error) {
+	for _, slug := range req.Tenants {
+		c.reads[slug]++
+	}
+	return c.Cluster.State(ctx, req)
+}
+
+func TestScopeDeleteReadsEachTenantOnce(t *testing.T) {
+	for name, failure := range map[string]error{"readable": nil, "unreadable": store.Errorf(store.CodeUnavailable, "too slow")} {
+		w := clitest.NewWorld()
+		w.Fail = failure
+		w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+			return &mutation.Answer{Outcome: mutation.Deleted, Published: true}, nil
+		}
+		reads := map[string]int{}
+		count := func(e *Env) {
+			dial := e.Dial
+			e.Dial = func(o rpc.Options) Cluster { return stateCounter{dial(o), reads} }
+		}
+
+		r := w.With(count, strings.Fields("scope delete scope/acme/a scope/globex/a scope/acme/b --mode detach --yes")...)
+		require.Zero(t, r.Code, r.Err)
+		assert.Equal(t, map[string]int{"acme": 1, "globex": 1}, reads, name)
+	}
+}
+
 func TestSnapshotCopyPrintsAResultOnlyOnRequest(t *testing.T) {
 	t.Chdir(t.TempDir())
 	archive := clitest.EmptyArchive(t)
@@ -137,6 +170,7 @@ func TestSnapshotCopyPrintsAResultOnlyOnRequest(t *testing.T) {
 	assert.Empty(t, run("b.tgz"))
 	assert.Equal(t, "c.tgz\n", run("c.tgz -o name"))
 	assert.Equal(t, string(archive), run("- -o json"))
+	assert.Empty(t, run(os.DevNull+" -o json"), "a stream may lead to stdout")
 	type result struct{ Kind, File, Source string }
 	var got result
 	require.NoError(t, json.Unmarshal([]byte(run("d.tgz -o json")), &got))

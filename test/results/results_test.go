@@ -116,6 +116,13 @@ func TestScopeDeleteNamesTheObjectsThatLoseTheScope(t *testing.T) {
 	})
 }
 
+func TestScopeDeleteOmitsAUserThatItHasAlreadyDeleted(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.must("scope create orders -t acme", "scope create refunds -t acme --depends-on orders", createClient+" --scope orders")
+		assert.Equal(l.t, "scope/acme/orders was removed from client job\n", l.must("scope delete refunds orders -t acme --mode detach --yes").stderr)
+	})
+}
+
 func TestSnapshotDiffIgnoresExpiredSessionRevocations(t *testing.T) {
 	withLab(t, func(l *lab) {
 		diff := func(files string) int { return l.run("snapshot diff --exit-code " + files).code }

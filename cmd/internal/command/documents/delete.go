@@ -64,14 +64,13 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 			expected = []string{errtext.DefinedInManifest}
 		}
 		then := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			var users *scopeUsers
+			if detach {
+				users = readScopeUsers(ctx, c, agreed...)
+			}
 			return cli.Each(ctx, env, agreed, func(ref store.Ref) error {
 				req := w.Request(n.delete, ref)
 				req.IgnoreNotFound, req.Detach = *ignore, detach
-				var users string
-				if detach {
-					users = scopeUsers(ctx, c, ref)
-				}
-
 				ans, err := writing.Send(ctx, env, c, req, expected...)
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
@@ -83,7 +82,9 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 					}
 				}
 				err = writing.ShowDeleted(env, ans)
-				noteDetached(env, ans, users)
+				if detach {
+					users.noteDetached(env, ref, ans)
+				}
 				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
 				if (ref.Kind == kinds.Tenant && deletedNow) || ans.Saved != nil {
 					writing.NoteTenantArchive(env, ref.Name, (*cluster.Saved)(ans.Saved), ans.NotSaved)
@@ -146,7 +147,7 @@ func confirmDetach(ctx context.Context, e *cli.Env, scope store.Ref) error {
 
 	var warning string
 	err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-		if users := scopeUsers(ctx, c, scope); users != "" {
+		if users := readScopeUsers(ctx, c, scope).describe(scope); users != "" {
 			warning = "this also removes the scope from " + users
 		}
 		return nil

@@ -1,20 +1,12 @@
 package documents
 
 import (
-	"context"
-	"encoding/json"
-	"slices"
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/listing"
-	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/base/phrase"
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -57,53 +49,6 @@ func addDetachMode(cmd *cobra.Command) *cli.Choice {
 	cmd.Flags().Var(mode, "mode", "delete a scope that is in use according to `MODE`: restrict rejects the deletion, and detach removes the scope from the objects that use it")
 	cli.CompleteFlag(cmd, "mode", cli.CompleteWords(mode.Words...))
 	return mode
-}
-
-// maxScopeUsers is the number of objects that a message names when a scope is detached.
-const maxScopeUsers = 20
-
-// scopeUsers describes the objects that use a scope, as in "client web, scope orders:write". It returns "" if
-// there are none. The response to a deletion does not name them, so they must be read before it. A failure
-// must not prevent the deletion, and is part of the description.
-func scopeUsers(ctx context.Context, c cli.Cluster, scope store.Ref) string {
-	limit := cli.Patience
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/4)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	objects, _, err := reading.ReadState(ctx, c, []string{scope.Tenant}, cluster.ReadOptions{}, kinds.Client, kinds.Scope)
-	if err != nil {
-		return "all objects that use it, which could not be listed"
-	}
-
-	var names []string
-	for _, o := range objects {
-		var uses struct {
-			Scopes    []string `json:"scopes"`
-			DependsOn []string `json:"depends_on"`
-		}
-		_ = json.Unmarshal(o.Document, &uses) // the node has validated the document
-		if slices.Contains(uses.Scopes, scope.Name) || slices.Contains(uses.DependsOn, scope.Name) {
-			names = append(names, o.Ref.Kind+" "+o.Ref.Name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return phrase.Some(names, maxScopeUsers)
-}
-
-// noteDetached reports that a deletion has removed a scope from users, which [scopeUsers] has returned.
-func noteDetached(e *cli.Env, ans *mutation.Answer, users string) {
-	if users == "" || ans.Outcome != mutation.Deleted || ans.Replayed {
-		return
-	}
-	verb := "was"
-	if ans.DryRun {
-		verb = "would be"
-	}
-	e.Note("%s %s removed from %s", ans.Name, verb, users)
 }
 
 // scopeLayout defines the columns of "scope list".

@@ -37,7 +37,9 @@ func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 func readPEM(b []byte, alg string) ([]mutation.ImportedKey, error) {
 	var blocks, certificates []*pem.Block
 	var chain []string
+	decoded := 0
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		decoded++
 		if block.Type == "CERTIFICATE" {
 			certificates = append(certificates, block)
 			chain = append(chain, base64.StdEncoding.EncodeToString(block.Bytes))
@@ -52,6 +54,11 @@ func readPEM(b []byte, alg string) ([]mutation.ImportedKey, error) {
 		if len(certificates) > 1 {
 			return nil, store.Errorf(store.CodeInvalid, "the file has only certificates, and more than one").
 				WithHint("add the key to the file, or keep only the key's own certificate")
+		}
+		// pem.Decode skips a malformed block, so the remaining certificate could be that of the key's CA.
+		if bytes.Count(b, []byte("-----BEGIN")) > decoded || bytes.Count(b, []byte("-----END")) > decoded {
+			return nil, store.Errorf(store.CodeInvalid, "the file has a damaged PEM block beside its certificate").
+				WithHint("export or copy the key again, with its complete BEGIN and END lines")
 		}
 		blocks = certificates
 	}

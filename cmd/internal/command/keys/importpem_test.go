@@ -56,6 +56,10 @@ func TestImportReadsCommonPEMFiles(t *testing.T) {
 		"two certificates":    {file: certificate + otherCertificate, refusal: "only certificates"},
 		"damaged certificate": {file: pemBlock("CERTIFICATE", []byte("x")), refusal: "cannot parse the certificate"},
 		"only parameters":     {file: parameters, refusal: "no key found"},
+
+		"key without its end, and a CA":   {file: private[:80] + "\n" + otherCertificate, refusal: "damaged PEM block"},
+		"key without its start, and a CA": {file: private[80:] + otherCertificate, refusal: "damaged PEM block"},
+		"cut certificate, and a CA":       {file: certificate[:80] + "\n" + otherCertificate, refusal: "damaged PEM block"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := clitest.NewWorld()

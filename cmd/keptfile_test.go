@@ -40,6 +40,7 @@ func TestOutputKeepsAFileOfAnotherKind(t *testing.T) {
 		"snapshot save archive",
 		"diff -f manifest --out plan",
 		"token create --role reader --name ana --out token",
+		"token create --role registrar --name portal -t acme --out registrar",
 		"login " + member.Address() + " --token-file token --config login",
 		"context export --config login --out pem",
 	} {
@@ -52,6 +53,7 @@ func TestOutputKeepsAFileOfAnotherKind(t *testing.T) {
 		"pem":         "a private key",
 		"secret":      "a client secret",
 		"token":       "a token",
+		"registrar":   "a token",
 		"login":       "saved logins",
 		"archive":     "an archive",
 		"manifest":    "a manifest",

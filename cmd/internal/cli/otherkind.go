@@ -21,6 +21,7 @@ import (
 var (
 	clusterKeyFile = lazy.Regexp(`(?m)^\s*cpctl-(?:cluster-key|encrypted)-\d+:`)
 	tokenFile      = lazy.Regexp(`^\s*cpctl-token-\d+:`)
+	registrarFile  = lazy.Regexp(`^\s*[0-9a-f]{16}\.[\w-]{43}\s*$`)
 	secretFile     = lazy.Regexp(`^\s*cps_`)
 	loginFile      = lazy.Regexp(`(?m)^contexts:`)
 	planFile       = lazy.Regexp(`^\s*\{\s*(?:"format_version":\s*"[^"]*",\s*)?"kind":\s*"plan"`)
@@ -56,7 +57,7 @@ func kindOfFile(path string) string {
 	switch {
 	case clusterKeyFile().Match(text):
 		return "a cluster key"
-	case tokenFile().Match(text):
+	case tokenFile().Match(text), registrarFile().Match(text):
 		return "a token"
 	case secretFile().Match(text):
 		return "a client secret"

@@ -83,6 +83,22 @@ func TestKeptFileGetsAShorterNameIfItsSuffixWouldNotFit(t *testing.T) {
 	assert.Equal(t, "cps_first", string(kept))
 }
 
+func TestOutputFailsIfAFileOfAnotherKindCannotBeKept(t *testing.T) {
+	if os.Geteuid() == 0 {
+		t.Skip("root can write to a read-only directory")
+	}
+	dir := t.TempDir()
+	path := filepath.Join(dir, "out")
+	require.NoError(t, os.WriteFile(path, []byte("cps_first"), 0o600))
+	p, err := BeginFile(&Env{Err: t.Output()}, path)
+	require.NoError(t, err)
+	defer p.Discard()
+	require.NoError(t, os.Chmod(dir, 0o500))
+	defer os.Chmod(dir, 0o700)
+
+	assert.ErrorContains(t, p.Commit(), "it has a client secret, and cannot be kept as "+path+".old")
+}
+
 func TestFailedOutputLeavesAFileOfAnotherKindAsItWas(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "out")

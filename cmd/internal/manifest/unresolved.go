@@ -75,6 +75,7 @@ var (
 	suspectPointer     = &Suspicion{"a Git LFS pointer", "fetch the file's content with: git lfs pull", likelyWrong}
 	suspectConflict    = &Suspicion{"a file with a merge conflict", "resolve the conflict", likelyWrong}
 	suspectLink        = &Suspicion{"a symbolic link that was checked out as text", "refer to the link's target, or clone with core.symlinks=true", likelyWrong}
+	suspectFileName    = &Suspicion{suspectLink.what, suspectLink.advice, mayBeIntended}
 	suspectEncrypted   = &Suspicion{"an encrypted file", "decrypt it first, unless your server does that", mayBeIntended}
 )
 
@@ -97,6 +98,9 @@ func Suspect(secret, file string) *Suspicion {
 	case encryptedForm().MatchString(trimmed):
 		return suspectEncrypted
 	case isLinkToFile(file):
+		if !strings.ContainsAny(secret, "./") { // a password can be a word that also names a file
+			return suspectFileName
+		}
 		return suspectLink
 	}
 	return nil

@@ -79,6 +79,16 @@ func TestLinkTextStopsOnlyAsANewClientSecret(t *testing.T) {
 	assert.Contains(t, r.Err, "core.symlinks")
 }
 
+func TestSecretThatAlsoNamesAFileOnlyWarns(t *testing.T) {
+	const word = "a-password-and-also-the-name-of-a-file"
+	j := newSecretJobs(t)
+	j.write("config/"+word, "x")
+	j.write("config/batch.secret", word)
+	r := j.run("apply -f config/batch.yaml --stop-on-warning --quiet", nil)
+	assert.Zero(t, r.Code, r.Err)
+	assert.Contains(t, r.Err, "core.symlinks")
+}
+
 func TestOrdinarySecretFilesGetNoWarning(t *testing.T) {
 	var wide []byte
 	for _, unit := range utf16.Encode([]rune("a-long-pässword-in-utf-16")) {

@@ -98,7 +98,7 @@ func Suspect(secret, file string) *Suspicion {
 	case encryptedForm().MatchString(trimmed):
 		return suspectEncrypted
 	case isLinkToFile(file):
-		if !strings.ContainsAny(secret, "./") { // a password can be a word that also names a file
+		if !strings.ContainsAny(string(readRegular(file, maxLinkText)), "./") { // a password can be a word that also names a file
 			return suspectFileName
 		}
 		return suspectLink

@@ -150,7 +150,12 @@ func TestScopeDeleteReadsEachTenantOnce(t *testing.T) {
 			e.Dial = func(o rpc.Options) Cluster { return stateCounter{dial(o), reads} }
 		}
 
-		r := w.With(count, strings.Fields("scope delete scope/acme/a scope/globex/a scope/acme/b --mode detach --yes")...)
+		const line = "scope delete scope/acme/a scope/globex/a scope/acme/b --mode detach --yes"
+		r := w.With(count, strings.Fields(line+" -q")...)
+		require.Zero(t, r.Code, r.Err)
+		assert.Empty(t, reads, "%s, with -q", name)
+
+		r = w.With(count, strings.Fields(line)...)
 		require.Zero(t, r.Code, r.Err)
 		assert.Equal(t, map[string]int{"acme": 1, "globex": 1}, reads, name)
 	}

@@ -65,7 +65,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 		}
 		then := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			var users *scopeUsers
-			if detach {
+			if detach && !cli.IsSet(cmd, "quiet") { // only a note needs this read, which is slow in a large tenant
 				users = readScopeUsers(ctx, c, agreed...)
 			}
 			return cli.Each(ctx, env, agreed, func(ref store.Ref) error {
@@ -82,7 +82,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 					}
 				}
 				err = writing.ShowDeleted(env, ans)
-				if detach {
+				if users != nil {
 					users.noteDetached(env, ref, ans)
 				}
 				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed

@@ -39,8 +39,8 @@ func (n *Node) LastHeard(nodeID string) (cluster.Progress, bool) {
 	return p.Progress, ok
 }
 
-// MissedPoll reports whether a member has failed to respond to this node's latest poll. A voter polls every
-// member twice a second, and a non-voter polls the voters.
+// MissedPoll reports whether a member has failed to respond to this node's latest poll. The leader polls twice a
+// second, and the others every three seconds. A non-voter usually polls only the voters.
 func (n *Node) MissedPoll(nodeID string) bool { return n.peers.MissedPoll(nodeID) }
 
 // Progress returns this node's status.

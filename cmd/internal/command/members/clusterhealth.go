@@ -28,7 +28,8 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 			"(\"files\" in JSON output). A sole member whose --join or join token belongs to another cluster\n" +
 			"exits with 10 if it has no tenants, and otherwise prints a note (\"warning\").\n\n" +
 			"A cluster with a bare quorum counts as healthy. If you may view the members, a note names those\n" +
-			"that are lost (\"lost\", separated by commas). For monitoring, add --can-lose 1: the command\n" +
+			"that are lost (\"lost\", separated by commas). That list can be a few seconds old.\n" +
+			"For monitoring, add --can-lose 1: the command\n" +
 			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
 			"degraded or lost. The error names the member. With --wait, it also waits until the contacted\n" +
 			"node is a voter, unless that node is meant to stay a non-voter.\n\n" +

@@ -58,7 +58,10 @@ func restoreUnderLoad(m *Mixture, p plan) (string, func()) {
 			_ = c.save(ctx) // on failure, an older archive is restored
 			cancel()
 		}
-		<-done
+		select {
+		case <-done:
+		case <-c.p.stop: // a test that has failed never ends the fault, but waits for this goroutine
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), restoreTimeout)
 		defer cancel()
 		c.restore(ctx)

@@ -363,7 +363,11 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 	var changing sync.WaitGroup
 	defer changing.Wait()
 	step := 0
-	incomplete := func() bool { return len(tr.lacking(1, checks...)) > 0 && step < 3*len(changes) } // a fault can preempt a check
+	// A fault can preempt a check in several cycles in a row. For example, a token whose key was revoked too
+	// does not count as refused for its secret.
+	const maxCycles = 8
+	lacking := func() []string { return tr.lacking(1+step/len(changes)/2, checks...) }
+	incomplete := func() bool { return len(lacking()) > 0 && step < maxCycles*len(changes) }
 	for ; step < len(names) || time.Now().Before(deadline) || incomplete(); step++ {
 		if step%len(names) == 0 {
 			random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -378,7 +382,7 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 			save()
 		}
 	}
-	if lacking := tr.lacking(1+step/len(changes)/2, checks...); len(lacking) > 0 {
-		t.Errorf("too few checks of these kinds: %q", lacking)
+	if kinds := lacking(); len(kinds) > 0 {
+		t.Errorf("too few checks of these kinds: %q", kinds)
 	}
 }

@@ -243,6 +243,10 @@ Warnings about a change's effect never stop it. Dry runs and "diff" stop only fo
 their flags, and servers ignore --stop-on-warning.
 The flag also makes "audit" exit with 10 if a member did not respond, after it has printed the other records.
 
+A value that may be intended causes only a warning, even with --stop-on-warning, whether it comes from
+a flag or a variable. Examples are a duration without a unit, a path that still has its ~ or quotes,
+and a repeated --server.
+
 With -o json, the stderr of a failed command has only JSON errors, one for each failure. Notes and
 warnings are part of a hint, or are printed at the end if there is no error. This does not apply to a
 terminal, to --verbose, to prompts, or to commands that run until they are interrupted.`

@@ -37,6 +37,7 @@ var levels = map[string]uint32{
 	"da8d01a9": 8,
 	"7373cfd1": 8,
 	"b49f10c7": 8,
+	"22070033": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

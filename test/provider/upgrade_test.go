@@ -283,6 +283,12 @@ func TestUpgradeFrom180InKeycloakModeUnderLoad(t *testing.T) {
 	testUpgradeWithGates(t, "b49f10c7", 8, true)
 }
 
+func TestUpgradeFrom190UnderLoad(t *testing.T) { testUpgradeWithGates(t, "22070033", 8, false) }
+
+func TestUpgradeFrom190InKeycloakModeUnderLoad(t *testing.T) {
+	testUpgradeWithGates(t, "22070033", 8, true)
+}
+
 // useKeycloakModeWithRoles turns the mode on, and puts roles into the tokens of the service batch. From 1.0.0 on,
 // those tokens also have the derived audience app.
 func (w *world) useKeycloakModeWithRoles() {

@@ -17,7 +17,7 @@ import (
 // These are the commits of the releases that every change is tested against.
 const (
 	Oldest   = "d98ca37"
-	Previous = "b49f10c7"
+	Previous = "22070033"
 )
 
 // allVariable is the environment variable that selects every release if it is not empty.

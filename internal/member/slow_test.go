@@ -31,6 +31,7 @@ type slowCluster struct {
 	net     *simnet.Network
 	client  *rpc.Client // of n1's socket
 	started int
+	sockets []string // of all members, in the order of their starts
 }
 
 func runSlowCluster(t *testing.T, founder node.Config, test func(c *slowCluster)) {
@@ -83,6 +84,7 @@ func (c *slowCluster) open(cfg node.Config) (*Member, *rpc.Client) {
 
 	socket := filepath.Join(cfg.Dir, "cpctl.sock")
 	c.must(m.Serve(socket))
+	c.sockets = append(c.sockets, "unix:"+socket)
 	client := rpc.NewClient(rpc.Options{Servers: []string{"unix:" + socket}})
 	c.Cleanup(func() {
 		client.Close()

@@ -113,6 +113,7 @@ func (s *Service) HandOver(ctx context.Context, by local.Caller, nameOrID string
 	})
 
 	if slices.Contains(errs, nil) {
+		s.lastCopy.Store(&finishedCopy{id: source.ID, at: time.Now()})
 		return ""
 	}
 	for i, m := range receivers {
@@ -121,6 +122,20 @@ func (s *Service) HandOver(ctx context.Context, by local.Caller, nameOrID string
 		}
 	}
 	return failure
+}
+
+// finishedCopy records when a member's audit log was copied up to its end.
+type finishedCopy struct {
+	id string
+	at time.Time
+}
+
+// JustCopied reports whether this node knows of a copy of a member's audit log that is recent enough to count
+// as complete. The failure of a repeated [Service.HandOver] then means nothing. The removal of a leader is always
+// retried, and its successor may finish it during the retry, which closes the connections to the member.
+func (s *Service) JustCopied(id string) bool {
+	last := s.lastCopy.Load()
+	return last != nil && last.id == id && time.Since(last.at) < maxCopyAge
 }
 
 // copyAuditLog copies the log of a member that is about to be removed, and the logs of former
@@ -158,6 +173,7 @@ func (s *Service) copyAuditLog(ctx context.Context, by local.Caller, args cluste
 	if err != nil {
 		return none, err
 	}
+	s.lastCopy.Store(&finishedCopy{id: source.ID, at: time.Now()})
 	if s.followed.extend(source.ID) {
 		s.Running.Go(func() { h.follow(cursor) })
 	}

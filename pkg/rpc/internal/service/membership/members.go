@@ -50,7 +50,7 @@ func (s *Service) Remove(ctx context.Context, by local.Caller, args cluster.Remo
 	args.Left = false // callers may not set Left; only Leave does
 	missing := s.auditLogs.HandOver(ctx, by, args.Name)
 	r, err := s.removeMember(ctx, by, args)
-	if err == nil {
+	if err == nil && !s.auditLogs.JustCopied(r.Removed.ID) {
 		r.AuditLogMissing = missing
 	}
 	return r, err

@@ -132,6 +132,7 @@ func TestRestorePromptRequiresTheLeaderName(t *testing.T) {
 	w.RestoreAnswer.RevokedAccess = []store.Field{{Object: "tenant/globex", Path: "token t1", Message: "operator/bob"}}
 	w.Run("restore", path).Want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
 		"the cluster currently has 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
+		"to see the changes that this would undo: cpctl snapshot diff "+store.ShellWord(path)+"\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
 		"tenant globex     removed entirely (9 objects)\n"+
 		"tenant acme       1 changed, 2 removed\n"+

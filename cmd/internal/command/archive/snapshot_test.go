@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
@@ -121,6 +122,24 @@ func TestSnapshotInspect(t *testing.T) {
 	}
 }
 
+func TestRestoreNamesSnapshotDiffOnlyIfThatCanShowSomething(t *testing.T) {
+	t.Chdir(t.TempDir())
+	archive := clitest.EmptyArchive(t)
+	require.NoError(t, os.WriteFile("my state.tgz", archive, 0o600))
+	w := clitest.NewWorld()
+	w.Stdin = string(archive)
+	dryRun := func(file string) string {
+		r := w.Run("restore", file, "--dry-run")
+		require.Zero(t, r.Code, r.Err)
+		return r.Err
+	}
+
+	assert.Contains(t, dryRun("my state.tgz"), "cpctl snapshot diff 'my state.tgz'\n")
+	assert.NotContains(t, dryRun("-"), "snapshot diff", "stdin cannot be read again")
+	w.RestoreAnswer = &cluster.RestoreAnswer{Difference: &cluster.Difference{}, DryRun: true}
+	assert.NotContains(t, dryRun("my state.tgz"), "snapshot diff", "nothing would change")
+}
+
 func TestRestore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "b.tgz")
 	good := clitest.EmptyArchive(t)
@@ -136,7 +155,8 @@ func TestRestore(t *testing.T) {
 	assert.False(t, w.LastRestore.DryRun, "DryRun")
 	w.Run("snapshot", "restore", path, "--dry-run").Want(t, 0,
 		"+ client/acme/web\n- scope/acme/admin\n"+path+" would be restored: 1 added, 0 changed, 1 removed (dry run)\n"+counts,
-		"the archive was compared with revision 4711; to restore only if the state has not changed since, pass --expect-revision 4711\n"+label)
+		"to see the changes that this would undo: cpctl snapshot diff "+store.ShellWord(path)+"\n"+
+			"the archive was compared with revision 4711; to restore only if the state has not changed since, pass --expect-revision 4711\n"+label)
 	assert.True(t, w.LastRestore.DryRun, "DryRun")
 	assert.NotEmpty(t, w.LastRestore.RequestID, "RequestID")
 	assert.Nil(t, w.LastRestore.ExpectRevision, "ExpectRevision")

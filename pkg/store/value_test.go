@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/json"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
@@ -120,6 +121,18 @@ func TestTimeAdd(t *testing.T) {
 	} {
 		if got := at.Add(c.add).String(); got != c.want {
 			t.Errorf("%s and %s are %s, want %s", at, c.add, got, c.want)
+		}
+	}
+}
+
+func TestParseDurationOffersDaysForACapitalM(t *testing.T) {
+	for text, want := range map[string]string{
+		"6M":    "write 180d for months, or 6m for minutes",
+		"1H30M": "write 1h30m",
+		"PT30M": "write 30m",
+	} {
+		if _, err := ParseDuration(text); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("ParseDuration(%q) = %v, want an error that ends in %q", text, err, want)
 		}
 	}
 }

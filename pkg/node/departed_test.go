@@ -98,6 +98,7 @@ func TestFormerMemberRefusesToStart(t *testing.T) {
 				assert.Equal(t, tt.exit, ExitCode(err), "exit code of %v", err)
 				require.ErrorAs(t, err, &e)
 				assert.Contains(t, e.Hint, "--join")
+				assert.Contains(t, e.Hint, "stop its service, move the contents")
 			})
 		})
 	}
@@ -116,7 +117,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 		why, removed := c.leader().Farewell(serial, gone.ID())
 		require.NotNil(t, why)
 		assert.True(t, removed, "removed")
-		assert.Contains(t, why.Hint, "move the contents of its data directory aside")
+		assert.Contains(t, why.Hint, "stop its service, move the contents of its data directory aside")
 		assert.NotContains(t, why.Hint, "remove it first")
 	})
 }

@@ -33,7 +33,8 @@ type Progress struct {
 	Degraded bool
 	// Reason is disk_full, io_error or drift if Degraded is set. Otherwise it may be snapshot, if
 	// Raft snapshots are unreadable, name a failing background task (backup, http or key_exec), or be
-	// other_cluster; see [HealthAnswer.Warning].
+	// other_cluster; see [HealthAnswer.Warning]. If there is no other reason, it is timeouts for a member
+	// whose heartbeat or election timeout exceeds 30 seconds.
 	Reason string
 
 	// The cluster keys on the member's disk, identified by their check values.

@@ -55,7 +55,7 @@ type NodeStatus struct {
 	Address        string   `json:"address"`
 	Role           string   `json:"role"`    // leader, follower, non-voter
 	State          string   `json:"state"`   // alive, degraded, lost
-	Reason         string   `json:"reason"`  // "", drift, leaving, disk_full, io_error, clock_skew, time_ahead, cluster_key, certificate_revoked, certificate_expired, authority_replaced, audit_log, snapshot, lagging, backup, http, public, key_exec, other_cluster
+	Reason         string   `json:"reason"`  // "", drift, leaving, disk_full, io_error, clock_skew, time_ahead, cluster_key, certificate_revoked, certificate_expired, authority_replaced, audit_log, snapshot, lagging, backup, http, public, key_exec, other_cluster, timeouts
 	Leaving        *Leaving `json:"leaving"` // null unless a removal is in progress
 	AppliedIndex   uint64   `json:"applied_index"`
 	PublishedIndex uint64   `json:"published_index"`

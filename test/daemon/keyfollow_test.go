@@ -18,7 +18,7 @@ import (
 // After a rotation, "key export --follow" writes the new key without operator action.
 func TestKeyExportFollowsRotations(t *testing.T) {
 	t.Parallel()
-	c := live.Found(t, 1)
+	c := live.Found(t, 1, "--election-timeout", "1h")
 	server := c.Nodes[0].Server()
 	c.Must(server, "tenant", "create", "acme")
 	c.Must(server, "key", "rotate", "-t", "acme")
@@ -52,7 +52,8 @@ func TestKeyExportFollowsRotations(t *testing.T) {
 	c.Must(server, "key", "rotate", "-t", "acme", "--emergency", "--reason", "test")
 	follows(2)
 
-	// The node's status reports a failing --exec hook.
+	// The node's status reports a failing --exec hook, which takes precedence over its long timeout.
+	awaitReason(t, c, c.Nodes[0], "timeouts")
 	if err := os.WriteFile(filepath.Join(home, "fails"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

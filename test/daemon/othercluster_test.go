@@ -59,7 +59,7 @@ func TestSecondClusterIsReported(t *testing.T) {
 
 	// The node's own address and an unreachable one change nothing.
 	first.Stop()
-	restartWith(t, c, second, "--join", secondAddress+","+firstAddress)
+	restartWith(t, c, second, "--join", secondAddress+","+firstAddress, "--election-timeout", "1h") // a lesser reason
 	wantNoOtherCluster(t, c, second)
 
 	// The other cluster becomes reachable.

@@ -80,6 +80,16 @@ func TestIgnoredVariablesDoNotStopTheProvider(t *testing.T) {
 	assert.Contains(t, stderr.String(), "CPCTL_MAX_AGE does not apply to the provider")
 }
 
+func TestDoubtfulSettingsAreLogged(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	setVariables(t, []string{"CPCTL_PROVIDER_STATE_DIR=/state # ssd"})
+	var stdout, stderr bytes.Buffer
+	code := run(t.Context(), "test", []string{"--check", "--data-dir", t.TempDir(), "--keys-dir=~/keys"}, &stdout, &stderr)
+	assert.Equal(t, exitUnavailable, code, "exit code without a mirror's files")
+	assert.Contains(t, stderr.String(), `level=WARN msg="CPCTL_PROVIDER_STATE_DIR has a comment`)
+	assert.Contains(t, stderr.String(), `level=WARN msg="--keys-dir has an unexpanded ~`)
+}
+
 func TestShippedFilesSetNoIgnoredVariables(t *testing.T) {
 	repository := os.DirFS("../../..")
 	read := func(path string) string {

@@ -1,0 +1,100 @@
+package settings
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/failover"
+)
+
+// ambiguousDuration is a duration without a unit, which other programs read as milliseconds or days, or one in
+// minutes, whose m may be meant as ms or as months.
+type ambiguousDuration struct {
+	text   string
+	number int
+	unit   time.Duration // time.Second or time.Minute
+}
+
+// parseAmbiguous reports false for text with any other unit, and for zero.
+func parseAmbiguous(text string) (ambiguousDuration, bool) {
+	d := ambiguousDuration{text: text, unit: time.Second}
+	digits, inMinutes := strings.CutSuffix(text, "m")
+	if inMinutes {
+		d.unit = time.Minute
+	}
+	var err error
+	d.number, err = strconv.Atoi(digits)
+	return d, err == nil && d.number > 0
+}
+
+func (d ambiguousDuration) length() time.Duration { return time.Duration(d.number) * d.unit }
+
+// meaning returns a sentence such as "30 means 30 seconds".
+func (d ambiguousDuration) meaning() string {
+	unit := "second"
+	if d.unit == time.Minute {
+		unit = "minute"
+	}
+	if d.number != 1 {
+		unit += "s"
+	}
+	return fmt.Sprintf("%s means %d %s", d.text, d.number, unit)
+}
+
+// askForUnit returns the warning for a duration that is probably meant to be longer.
+func (d ambiguousDuration) askForUnit() string {
+	if d.unit == time.Minute {
+		return fmt.Sprintf("%s; for months, write %dd, and for minutes, %ds", d.meaning(), d.number*30, d.number*60)
+	}
+	return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
+}
+
+// doubtDuration reports a duration whose unit is probably wrong.
+func doubtDuration(v Value) string {
+	d, ok := parseAmbiguous(v.Text)
+	if !ok {
+		return ""
+	}
+
+	name := v.Flag.Name
+	if slices.Contains(raftTimeouts, name) {
+		return doubtRaftTimeout(name, d)
+	}
+	wholeHours := d.length()%time.Hour == 0 // whoever writes 3600 knows that it means seconds
+	shortRetention := slices.Contains(retentions, name) && d.length() < 24*time.Hour && !wholeHours
+	smallNumber := slices.Contains(longDurations, name) && d.unit == time.Second && d.number <= 99
+	if shortRetention || smallNumber {
+		return d.askForUnit()
+	}
+	return ""
+}
+
+var (
+	raftTimeouts = []string{"heartbeat-timeout", "election-timeout"}
+
+	// retentions are the flags whose values are usually days or months.
+	retentions = []string{"history-keep", "cert-ttl"}
+
+	// longDurations are the other flags whose values are usually hours or days.
+	longDurations = []string{"after", "backup-every", "expiring", "overlap", "since", "ttl", "until", "verify-until"}
+)
+
+// minAdvisedTimeout is the default heartbeat timeout. A lower number is probably etcd's interval between heartbeats.
+const minAdvisedTimeout = 500 * time.Millisecond
+
+func doubtRaftTimeout(name string, d ambiguousDuration) string {
+	if d.length() <= failover.MaxTimeout {
+		return ""
+	}
+
+	problem := d.meaning() + ", so a failover can take that long"
+	intended := time.Duration(d.number) * time.Millisecond
+	plausible := intended >= minAdvisedTimeout && intended <= failover.MaxTimeout
+	if name == "heartbeat-timeout" && plausible { // an election timeout is refused if it is below the heartbeat timeout
+		return fmt.Sprintf("%s; for milliseconds, write %dms", problem, d.number)
+	}
+	return problem + "; remove the setting to get the default"
+}

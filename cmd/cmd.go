@@ -38,6 +38,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/internal/base/ctrlc"
+	"github.com/cpctl/cpctl/internal/base/logbuffer"
 )
 
 // Env is the environment of a command.
@@ -52,7 +53,7 @@ func System() *Env { return cli.System() }
 
 // Main runs one command line and returns its exit code. The first SIGINT, SIGTERM or
 // SIGHUP cancels the command's context so that it can clean up. A second signal terminates
-// the process.
+// the process, except that a server ignores a repeated SIGTERM within a second of the first.
 func Main(env *Env, args []string) int {
 	ctx, stop := cli.SignalContext(cancelSignals()...)
 	defer stop()
@@ -72,6 +73,9 @@ func Run(ctx context.Context, env *Env, args []string) int { return execute(ctx,
 func execute(ctx context.Context, e *Env) int {
 	root := newRoot(e)
 	root.SetArgs(e.Args)
+	if cmd, _, _ := root.Find(e.Args); cli.HasLog(cmd) { // before parsing, because a wrong flag is an error too
+		e.Err = logbuffer.ForJournal(e.Err)
+	}
 
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {

@@ -7,12 +7,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -167,4 +171,35 @@ func TestNodeWaitingForItsUnlockKeyLogsAndStopsOnSIGTERM(t *testing.T) {
 	if err := node.Wait(); err != nil {
 		t.Errorf("after SIGTERM: %v", err)
 	}
+}
+
+// Wrappers often deliver one stop twice. Only a SIGTERM that comes later may cut the shutdown short.
+func TestRepeatedSIGTERMIsIgnoredForASecond(t *testing.T) {
+	t.Parallel()
+	gate := startSlowGate(t)
+	began := time.Now()
+	poll.Until(t, live.Patience, "a SIGTERM ends the gate", func() bool { return !gate.Running() || syscall.Kill(gate.PID(), syscall.SIGTERM) != nil })
+	assert.GreaterOrEqual(t, time.Since(began), time.Second)
+	gate.Ends(-1)
+}
+
+func TestSIGINTAfterSIGTERMEndsAServer(t *testing.T) {
+	if signal.Ignored(os.Interrupt) {
+		t.Skip("the gate would inherit an ignored SIGINT from this background job")
+	}
+	t.Parallel()
+	gate := startSlowGate(t)
+	require.NoError(t, syscall.Kill(gate.PID(), syscall.SIGTERM))
+	gate.Logs("stopping")
+	require.NoError(t, syscall.Kill(gate.PID(), syscall.SIGINT))
+	gate.Ends(-1)
+}
+
+// startSlowGate starts a gate whose graceful shutdown takes an hour.
+func startSlowGate(t *testing.T) *live.Mirror {
+	c, n := start(t)
+	c.Must(n.Server(), "tenant", "create", "acme")
+	gate, _ := c.StartGate("g", c.GateToken("g", "-t", "acme"), "-t", "acme", "--resource", "https://api.acme.example",
+		"--listen", "127.0.0.1:0", "--shutdown-delay", "1h")
+	return gate
 }

@@ -316,6 +316,21 @@ func TestSIGTERMDrainsTheProvider(t *testing.T) {
 	}
 }
 
+// Wrappers often deliver one stop twice. Only a SIGTERM that comes later may cut the shutdown short.
+func TestRepeatedSIGTERMIsIgnoredForASecond(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := startReplica(t, append(w.newMirror(), "--shutdown-delay", "1h")...)
+	ended := make(chan error, 1)
+	go func() { ended <- p.Wait() }()
+	began := time.Now()
+	poll.Until(t, live.Patience, "a SIGTERM ends the provider", func() bool { return p.Cmd.Process.Signal(syscall.SIGTERM) != nil })
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("the provider ended after %s, want at least a second", took)
+	}
+	<-ended
+}
+
 func TestSIGTERMLetsARunningRequestFinish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)

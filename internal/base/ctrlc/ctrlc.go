@@ -1,4 +1,5 @@
-// Package ctrlc ends a program by SIGINT after it has caught Ctrl-C and cleaned up.
+// Package ctrlc ends a program by SIGINT after it has caught Ctrl-C and cleaned up. It also protects a server's
+// cleanup from a repeated SIGTERM.
 //
 // A shell continues its script or loop if a command exits by itself, even with code 130. It stops only if the
 // signal has ended the command. Recording the signal and raising it are separate steps, so that a command line

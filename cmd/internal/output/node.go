@@ -20,15 +20,7 @@ func Node(doc []byte) (*yaml.Node, error) {
 	return r.value()
 }
 
-// nodeToEncode is like [Node], but several times as fast, because it may omit the positions.
-func nodeToEncode(doc []byte) (*yaml.Node, error) {
-	tree, faults := jsontree.Parse(doc)
-	if len(faults) > 0 { // that parser is stricter
-		return Node(doc)
-	}
-	return nodeOfTree(tree), nil
-}
-
+// nodeOfTree converts parsed JSON to unstyled YAML nodes without positions.
 func nodeOfTree(tree *jsontree.Node) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Value: tree.Text}
 	switch tree.Kind {

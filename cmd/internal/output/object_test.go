@@ -3,11 +3,9 @@ package output
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"go.yaml.in/yaml/v3"
 )
 
 // FuzzMembers compares the fields that Members returns with those that encoding/json's
@@ -72,8 +70,8 @@ func TestTextAcceptsOnlyCompleteJSONStrings(t *testing.T) {
 	}
 }
 
-// The shortcuts for long lists and exports agree with the general functions.
-func FuzzShortcuts(f *testing.F) {
+// The shortcut for long lists and exports agrees with RefOf.
+func FuzzRefOfStored(f *testing.F) {
 	for _, doc := range []string{
 		`{"kind": "client", "tenant": "acme", "client_id": "web", "settings": {"a": [1.50, -1e3, true, null, "no", {}, []]}}`,
 		`{"kind": "client", "client_id": "web", "tenant": "acme"}`,
@@ -88,18 +86,5 @@ func FuzzShortcuts(f *testing.F) {
 				t.Errorf("RefOfStored = %v, want %v", got, want)
 			}
 		}
-
-		got, err := nodeToEncode(doc)
-		want, wantErr := Node(doc)
-		if (err == nil) != (wantErr == nil) {
-			t.Fatalf("nodeToEncode: %v, want %v", err, wantErr)
-		}
-		if err == nil && !sameNode(got, want) {
-			t.Errorf("nodeToEncode(%s) differs from Node", doc)
-		}
 	})
-}
-
-func sameNode(a, b *yaml.Node) bool {
-	return a.Kind == b.Kind && a.Tag == b.Tag && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameNode)
 }

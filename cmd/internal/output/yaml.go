@@ -7,16 +7,32 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // YAML converts a JSON document to YAML, preserving field order and value types. The result has the
 // same meaning in YAML 1.1 and 1.2.
 func YAML(doc []byte) ([]byte, error) {
-	root, err := nodeToEncode(doc)
+	tree, faults := jsontree.Parse(doc)
+	if len(faults) == 0 && hasEntries(tree) {
+		w := yamlWriter{out: make([]byte, 0, len(doc))}
+		if err := w.block(tree, "", false); err != nil {
+			return nil, err
+		}
+		return w.out, nil
+	}
+
+	root, err := Node(doc) // accepts more than jsontree, such as deeper nesting
 	if err != nil {
 		return nil, err
 	}
-	style(root, false)
+	return encode(root, false)
+}
+
+// encode writes root with the YAML library. For lines, see [style].
+func encode(root *yaml.Node, lines bool) ([]byte, error) {
+	style(root, lines)
 
 	var b bytes.Buffer
 	encoder := yaml.NewEncoder(&b)
@@ -87,6 +103,8 @@ func needsQuotes(s string) bool {
 	if strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {
 		return true
 	}
-	return slices.Contains(yaml11Keywords, strings.ToLower(s)) ||
-		strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && isTerminalControl(r) })
+	if len(s) <= len("false") && slices.Contains(yaml11Keywords, strings.ToLower(s)) {
+		return true
+	}
+	return !isPlain(s) && strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && isTerminalControl(r) })
 }

@@ -86,8 +86,16 @@ func wantManifest(t *testing.T, ref store.Ref, doc []byte) {
 	if err := json.Unmarshal(got, &fields); err != nil {
 		t.Fatal(err)
 	}
+	if !Makes(got, doc) || Makes([]byte(`{"slug":"acme","labels":{"other":"yes"}}`), doc) {
+		t.Errorf("Makes gives a wrong result: %s", doc)
+	}
+
+	explicit := append([]string{"registered"}, alwaysKept...)
+	if fields["workload"] != nil { // a manifest spells out the defaults that a workload changes
+		explicit = append(explicit, "token_endpoint_auth_method", "grant_types")
+	}
 	for name := range fields {
-		if slices.Contains(alwaysKept, name) {
+		if slices.Contains(explicit, name) {
 			continue
 		}
 		without := maps.Clone(fields)
@@ -95,9 +103,6 @@ func wantManifest(t *testing.T, ref store.Ref, doc []byte) {
 		text, err := json.Marshal(without)
 		if err != nil {
 			t.Fatal(err)
-		}
-		if !Makes(got, doc) || Makes([]byte(`{"slug":"acme","labels":{"other":"yes"}}`), doc) {
-			t.Errorf("Makes gives a wrong result: %s", doc)
 		}
 		if again, err := create(ref.Kind, ref, text); err == nil && maps.EqualFunc(withoutServerSet(again), want, bytes.Equal) {
 			t.Errorf("%s: %s is not needed in\n%s", ref, name, got)
@@ -125,7 +130,7 @@ func TestManifestRecreatesDataSetDocuments(t *testing.T) {
 	}
 }
 
-// The documents are random valid combinations of fields.
+// The documents are random valid combinations of fields. Clients have their own test in client_test.go.
 func TestManifestRecreatesRandomDocuments(t *testing.T) {
 	const seed = 3
 	r := rand.New(rand.NewPCG(seed, seed))
@@ -134,14 +139,6 @@ func TestManifestRecreatesRandomDocuments(t *testing.T) {
 			"display_name": {`"Acme"`, `""`, `"no"`}, "state": {`"suspended"`, `"active"`}, "issuer": {`"https://id.example"`, `""`}, "default_language": {`"de"`, `"en"`},
 			"contacts": {`["a@b"]`, `[]`}, "labels": {`{"a":"1"}`, `{}`}, "annotations": {`{"a":"two\nlines\n"}`}, "settings": {`{"b":{"c":[1.50]},"a":1e3}`, `{}`},
 			"token_policy": {`{"access_token_ttl":"48h"}`, `{"max_access_token_ttl":"5m"}`, `{}`}, "key_policy": {`{"rotation_period":"10m"}`, `{"alg":"ES256"}`}, "quotas": {`{"max_clients":0}`}, "managed_by": {`"terraform"`, `""`}, "protected": {`true`, `false`},
-		},
-		"client": {
-			"client_name": {`"Web"`, `""`}, "enabled": {`false`, `true`}, "first_party": {`true`, `false`}, "application_type": {`"web"`, `"native"`},
-			"redirect_uris":  {`["https://a.example/cb"]`, `["http://127.0.0.1/cb"]`, `["com.example.app:/cb"]`, `[]`},
-			"grant_types":    {`["authorization_code"]`, `["client_credentials"]`, `["authorization_code","refresh_token"]`, `["refresh_token"]`},
-			"response_types": {`["code"]`, `[]`}, "scopes": {`["openid"]`, `[]`, `["b","a"]`}, "token_endpoint_auth_method": {`"none"`, `"client_secret_basic"`, `"private_key_jwt"`},
-			"jwks_uri": {`"https://a.example/jwks"`, `""`}, "require_pkce": {`false`, `true`}, "access_token_ttl": {`"5m"`, `""`}, "settings": {`{"a":{"b":null}}`, `{"x":"yes"}`},
-			"default_max_age": {`0`, `null`, `60`}, "software_id": {`"x"`, `""`}, "localized": {`{"client_name#de":"Netz"}`, `{}`}, "default_scopes": {`[]`, `["openid"]`},
 		},
 		"scope": {
 			"display_name": {`"Read"`, `""`}, "description": {`"x"`}, "claims": {`["b","a"]`, `[]`}, "depends_on": {`["openid"]`, `[]`}, "default": {`true`, `false`}, "consent": {`"never"`, `"required"`},
@@ -210,47 +207,6 @@ func TestManifestKeepsUnknownFields(t *testing.T) {
 	assert.Contains(t, string(got), `"region": "eu"`)
 	assert.Contains(t, string(got), `"grace":"1m"`)
 	assert.NotContains(t, string(got), "revision")
-}
-
-func TestManifestTakesTheFastPathOnlyForCanonicalClients(t *testing.T) {
-	const manifest = `{"redirect_uris":["https://a.example/cb"],"access_token_ttl":"1h","labels":{"a":"1","b":"2"}}`
-	shown, err := shownDocument(t, store.Ref{Kind: "client", Tenant: "acme", Name: "web"}, []byte(manifest))
-	if err != nil {
-		t.Fatal(err)
-	}
-	sent := string(store.AppendCompact(nil, shown))
-
-	for _, c := range []struct {
-		name, old, updated string
-		wantFast           bool
-	}{
-		{"as a node sends it", `"web"`, `"web"`, true},
-		{"other scopes", `["openid"]`, `["email","openid"]`, true},
-		{"no scopes", `["openid"]`, `[]`, true},
-		{"HTML characters", `"client_name":""`, `"client_name":"<a&b>"`, true},
-		{"null scopes", `["openid"]`, `null`, false},
-		{"another derived field", `"application_type":"web"`, `"application_type":"native"`, false},
-		{"unknown field", `"enabled"`, `"region":"eu","enabled"`, false},
-		{"server-set field of another kind", `"enabled"`, `"session_revocations":[],"enabled"`, false},
-		{"missing field", `"description":"",`, ``, false},
-		{"reordered fields", `"client_name":"","description":""`, `"description":"d","client_name":"n"`, false},
-		{"unsorted labels", `"a":"1","b":"2"`, `"b":"2","a":"1"`, false},
-		{"needless escape", `"client_name":""`, `"client_name":"\u0041"`, false},
-		{"other form of a duration", `"1h"`, `"60m"`, false},
-		{"invalid by a newer rule", `https://a.example/cb`, `https://a.example/cb#x`, false},
-	} {
-		if !strings.Contains(sent, c.old) {
-			t.Fatalf("%s: the document lacks %s: %s", c.name, c.old, sent)
-		}
-		doc := []byte(strings.Replace(sent, c.old, c.updated, 1))
-		if fast := ofUsualClient(doc) != nil; fast != c.wantFast {
-			t.Errorf("%s: fast path = %t, want %t", c.name, fast, c.wantFast)
-		}
-		got, _ := Of(doc)
-		if want, err := ofDecoded(doc); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s: Of = %s, want %s, %v", c.name, got, want, err)
-		}
-	}
 }
 
 func FuzzOf(f *testing.F) {

@@ -28,7 +28,22 @@ const (
 	opApply      = "apply, all changed"
 )
 
-var bulkOperations = []string{opSave, opInspect, opRestoreFew, opRestoreAll, opRebuild, opRestart, opJoin, opList, opExport, opDiff, opApply}
+// The operations that only -only output measures.
+const (
+	opListJSON     = "client list -A -o json"
+	opListYAML     = "client list -A -o yaml"
+	opExportJSON   = "export -o json"
+	opExportNew    = "export --out, all new"
+	opExportSame   = "export --out, none changed"
+	opSnapshotDiff = "snapshot diff, 100 changed"
+)
+
+// bulkOperations is the order of the report's rows.
+var bulkOperations = []string{
+	opSave, opInspect, opRestoreFew, opRestoreAll, opRebuild, opRestart, opJoin,
+	opList, opListJSON, opListYAML, opExport, opExportJSON, opExportNew, opExportSame, opSnapshotDiff,
+	opDiff, opApply,
+}
 
 // cost is what one operation took.
 type cost struct {
@@ -44,8 +59,8 @@ type bulkSystem struct {
 	costs map[string][]cost
 }
 
-// bulk measures the operations on a whole state. Only one system runs at a time, and every other round is
-// in reverse order.
+// bulk measures the operations on a whole state, or for -only output, the commands that print it. Only one
+// system runs at a time, and every other round is in reverse order.
 func (p plan) bulk(base string) error {
 	ours, err := nodes.Build(base, "")
 	if err != nil {
@@ -68,14 +83,21 @@ func (p plan) bulk(base string) error {
 	add := func(name string, turn func(*meter)) {
 		systems = append(systems, bulkSystem{name, turn, map[string][]cost{}})
 	}
-	add("cpctl", func(m *meter) { state.cpctlTurn(m, ours.Binary) })
+	onlyOutput := p.kinds[0] == "output"
+	cpctlTurn := state.cpctlTurn
+	if onlyOutput {
+		cpctlTurn = state.outputTurn
+	}
+	add("cpctl", func(m *meter) { cpctlTurn(m, ours.Binary) })
 	if p.other != "" {
-		add("other", func(m *meter) { state.cpctlTurn(m, p.other) })
+		add("other", func(m *meter) { cpctlTurn(m, p.other) })
 	}
-	if p.etcd != "" {
-		add("etcd", func(m *meter) { state.etcdTurn(m, p.etcd) })
+	if !onlyOutput {
+		if p.etcd != "" {
+			add("etcd", func(m *meter) { state.etcdTurn(m, p.etcd) })
+		}
+		add("tar", state.tarTurn)
 	}
-	add("tar", state.tarTurn)
 
 	for round := range p.pairs {
 		for _, s := range inTurn(systems, round) {
@@ -147,6 +169,9 @@ type meter struct {
 	current cost
 	costs   map[string][]cost
 	err     error
+
+	// commandPeakOnly omits the servers from the peak memory, because they would hide a smaller command.
+	commandPeakOnly bool
 }
 
 func (m *meter) path(name string) string { return filepath.Join(m.dir, name) }
@@ -170,12 +195,14 @@ func (m *meter) measure(op string, work func()) {
 	m.current.wall = time.Since(began)
 
 	m.current.cpu += m.cpuWhenIdle() - before
-	for _, server := range m.servers {
-		m.do(func() error {
-			memory, err := server.Memory()
-			m.current.peak = max(m.current.peak, float64(memory.Most))
-			return err
-		})
+	if !m.commandPeakOnly {
+		for _, server := range m.servers {
+			m.do(func() error {
+				memory, err := server.Memory()
+				m.current.peak = max(m.current.peak, float64(memory.Most))
+				return err
+			})
+		}
 	}
 	m.costs[op] = append(m.costs[op], m.current)
 }

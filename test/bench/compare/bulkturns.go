@@ -156,30 +156,65 @@ contacts:
 	return fmt.Appendf(b, manifest, tenant, i, version, fmt.Sprintf("https://app-%08d.customers.example.com", i), credential)
 }
 
+// cpctlRunner runs one build of cpctl during a turn.
+type cpctlRunner struct {
+	m      *meter
+	state  *bulkState
+	binary string
+}
+
+// ctl runs a command with the data directory of a node.
+func (r cpctlRunner) ctl(node string, args ...string) {
+	r.m.run(append([]string{r.binary, "--data-dir", r.m.path(node), "--timeout", "10m"}, args...)...)
+}
+
+// awaitFiles waits until the files of a node have the digest of an archive.
+func (r cpctlRunner) awaitFiles(node, archive string) {
+	r.m.until(func() error {
+		marker, err := publish.ReadApplied(r.m.path(node + "/data"))
+		if err == nil && (marker.State != publish.StateDone || marker.Digest != r.state.digests[archive]) {
+			return fmt.Errorf("%s has not published %s", node, archive)
+		}
+		return err
+	})
+}
+
+// start starts a node, and waits until it serves the original state.
+func (r cpctlRunner) start(node string, args ...string) {
+	r.m.start(node, append([]string{r.binary, "node", "--data-dir", r.m.path(node), "--name", node, "--listen", "127.0.0.1:0"}, args...)...)
+	r.m.until(func() error { return listens("unix", r.m.path(node+"/cpctl.sock")) })
+	r.awaitFiles(node, original)
+	r.ctl(node, "tenant", "get", "t0000")
+}
+
+// rebuild creates the node n1 from the original archive, and starts it.
+func (r cpctlRunner) rebuild() {
+	r.ctl("n1", "restore", r.state.path(original), "--offline", "--cluster-key-file", r.state.path("n1/cluster.key"), "--name", "n1")
+	r.start("n1")
+}
+
+// outputTurn rebuilds a cluster, and runs the commands that print or compare all its documents.
+func (s *bulkState) outputTurn(m *meter, binary string) {
+	r := cpctlRunner{m, s, binary}
+	r.rebuild()
+
+	m.commandPeakOnly = true
+	m.measure(opListJSON, func() { r.ctl("n1", "client", "list", "-A", "-o", "json") })
+	m.measure(opListYAML, func() { r.ctl("n1", "client", "list", "-A", "-o", "yaml") })
+	m.measure(opExport, func() { r.ctl("n1", "export") })
+	m.measure(opExportJSON, func() { r.ctl("n1", "export", "-o", "json") })
+	m.measure(opExportNew, func() { r.ctl("n1", "export", "--out", m.path("exported")) })
+	m.measure(opExportSame, func() { r.ctl("n1", "export", "--out", m.path("exported")) })
+	m.measure(opSnapshotDiff, func() { r.ctl("n1", "snapshot", "diff", s.path(fewChanged)) })
+}
+
 // cpctlTurn rebuilds a cluster, and runs the other operations on it. An operation that changes a
 // node's state ends when the node's files have the expected digest.
 func (s *bulkState) cpctlTurn(m *meter, binary string) {
-	ctl := func(node string, args ...string) {
-		m.run(append([]string{binary, "--data-dir", m.path(node), "--timeout", "10m"}, args...)...)
-	}
-	awaitFiles := func(node, archive string) {
-		m.until(func() error {
-			marker, err := publish.ReadApplied(m.path(node + "/data"))
-			if err == nil && (marker.State != publish.StateDone || marker.Digest != s.digests[archive]) {
-				return fmt.Errorf("%s has not published %s", node, archive)
-			}
-			return err
-		})
-	}
-	start := func(node string, args ...string) {
-		m.start(node, append([]string{binary, "node", "--data-dir", m.path(node), "--name", node, "--listen", "127.0.0.1:0"}, args...)...)
-		m.until(func() error { return listens("unix", m.path(node+"/cpctl.sock")) })
-		awaitFiles(node, original)
-		ctl(node, "tenant", "get", "t0000")
-	}
+	r := cpctlRunner{m, s, binary}
 	restore := func(archive string) {
-		ctl("n1", "restore", s.path(archive), "--yes")
-		awaitFiles("n1", archive)
+		r.ctl("n1", "restore", s.path(archive), "--yes")
+		r.awaitFiles("n1", archive)
 	}
 	withManifests := func(archive string, args ...string) {
 		files, err := filepath.Glob(s.path(archive + "-*.yaml"))
@@ -187,32 +222,29 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 			m.do(func() error { return fmt.Errorf("%s has no manifests of %s", s.dir, archive) })
 		}
 		for _, file := range files {
-			ctl("n1", append(args, "-f", file)...)
+			r.ctl("n1", append(args, "-f", file)...)
 		}
 	}
 
-	m.measure(opRebuild, func() {
-		ctl("n1", "restore", s.path(original), "--offline", "--cluster-key-file", s.path("n1/cluster.key"), "--name", "n1")
-		start("n1")
-	})
+	m.measure(opRebuild, r.rebuild)
 	m.stop(syscall.SIGTERM)
-	m.measure(opRestart, func() { start("n1") })
+	m.measure(opRestart, func() { r.start("n1") })
 
 	// A rebuilt cluster has its documents only in a snapshot.
-	m.measure(opJoin, func() { start("n2", "--join", "unix:"+m.path("n1/cpctl.sock")) })
-	ctl("n1", "cluster", "remove", "n2", "--yes")
+	m.measure(opJoin, func() { r.start("n2", "--join", "unix:"+m.path("n1/cpctl.sock")) })
+	r.ctl("n1", "cluster", "remove", "n2", "--yes")
 	m.stop(os.Kill)
 
 	m.measure(opRestoreFew, func() { restore(fewChanged) })
-	m.measure(opSave, func() { ctl("n1", "snapshot", "save", m.path("saved.tgz")) })
-	m.measure(opList, func() { ctl("n1", "client", "list", "-A") })
-	m.measure(opExport, func() { ctl("n1", "export") })
+	m.measure(opSave, func() { r.ctl("n1", "snapshot", "save", m.path("saved.tgz")) })
+	m.measure(opList, func() { r.ctl("n1", "client", "list", "-A") })
+	m.measure(opExport, func() { r.ctl("n1", "export") })
 	m.measure(opRestoreAll, func() { restore(allChanged) })
 	m.measure(opDiff, func() { withManifests(allChanged, "diff", "--exit-code") })
 	m.measure(opApply, func() { withManifests(original, "apply", "--wait") })
 	withManifests(original, "diff", "--exit-code") // new revisions change the digest, so compare with the manifests
 	m.stop(os.Kill)
-	m.measure(opInspect, func() { ctl("n1", "snapshot", "inspect", m.path("saved.tgz")) })
+	m.measure(opInspect, func() { r.ctl("n1", "snapshot", "inspect", m.path("saved.tgz")) })
 }
 
 func listens(network, address string) error {

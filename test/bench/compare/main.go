@@ -3,8 +3,9 @@
 // reads of them. It prints the median of each, the median of the ratios of all
 // turns, what processor time the servers took, and which goals are missed.
 // It also compares cpctl and etcdctl as whole processes, mirror streams with etcd watchers,
-// and both systems across three regions and after the loss of a leader. Two kinds of
-// work run only on their own: -only bulk, for snapshots, restores and joins, and
+// and both systems across three regions and after the loss of a leader. Three kinds of
+// work run only on their own: -only bulk, for snapshots, restores and joins,
+// -only output, for long lists, exports and snapshot diff, and
 // -only revocation, for the delay of a revocation beside a large apply.
 //
 //	go -C test/bench/compare run .
@@ -37,14 +38,14 @@ func main() {
 	flag.DurationVar(&p.turn, "turn", 500*time.Millisecond, "how long each turn takes")
 	flag.IntVar(&p.twins, "self", 1, "number of further clusters of each system, in new directories, that show how much it differs from itself")
 	flag.DurationVar(&p.rest, "rest", time.Minute, "pause between writes and reads, in which the nodes finish their snapshots")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, mirrors, regions, the loss of a leader with fast and slow disks; or else one of bulk and revocation")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same without TLS for the callers, reads there, reads over all three, clusters that do nothing, commands as processes, mirrors, regions, the loss of a leader with fast and slow disks; or else one of bulk, output and revocation")
 	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
 	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
 	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
 	flag.IntVar(&p.losses, "losses", 9, "number of times that the leader or its region is lost")
 	flag.IntVar(&p.voters, "voters", 3, "number of voters for -only failover")
-	flag.IntVar(&p.size, "size", 5000, "number of OAuth clients for -only bulk")
-	flag.StringVar(&p.archives, "archives", "", "keep the archives of -only bulk in this `DIR`, and reuse them in later runs")
+	flag.IntVar(&p.size, "size", 5000, "number of OAuth clients for -only bulk and output")
+	flag.StringVar(&p.archives, "archives", "", "keep the archives of -only bulk and output in this `DIR`, and reuse them in later runs")
 	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod; -only bulk then omits etcd)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
@@ -78,8 +79,8 @@ type plan struct {
 	voters                      int // for the kind "failover"
 	losses                      int // for the kinds "regions" and "failover"
 
-	size     int    // for the kind "bulk"
-	archives string // for the kind "bulk"
+	size     int    // for the kinds "bulk" and "output"
+	archives string // for the kinds "bulk" and "output"
 
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
@@ -115,7 +116,7 @@ func (p *plan) read(clients, only string) error {
 	if p.size < clientsPerTenant {
 		return fmt.Errorf("-size must be at least %d", clientsPerTenant)
 	}
-	if only == "bulk" || only == "revocation" {
+	if only == "bulk" || only == "output" || only == "revocation" {
 		p.kinds = []string{only}
 		return nil
 	}
@@ -148,7 +149,7 @@ func run(p plan, dir, profiles string) error {
 		return p.profile(base, profiles)
 	}
 	switch p.kinds[0] {
-	case "bulk":
+	case "bulk", "output":
 		return p.bulk(base)
 	case "revocation":
 		return p.revocationDelays(base)

@@ -1,5 +1,5 @@
 # A GitHub Actions workflow that comments on each pull request with its diff, and applies each merge. Set the first four
-# variables under env. docs/guide/3-tenants-in-git.md#in-github-actions creates the trusts with which the jobs log in.
+# variables under env. docs/reference/manifests.md#in-github-actions creates the trusts with which the jobs log in.
 name: tenants
 on:
   push: {branches: [main]}

@@ -220,7 +220,7 @@ func TestComposeMirrorPublishesFilesForTheAuthServer(t *testing.T) {
 		return &container{name: name, args: args, environ: live.Environ(c.Dir, environ...)}
 	}
 
-	line := regexp.MustCompile(`(?m)^docker compose run --rm admin (token create .*)$`).FindStringSubmatch(read(t, "../../docs/reference/install.md"))
+	line := regexp.MustCompile(`(?m)^ *docker compose run --rm admin (token create .*) &&$`).FindStringSubmatch(read(t, "../../docs/reference/install.md"))
 	if line == nil {
 		t.Fatal("docs/reference/install.md does not create a token with the admin service")
 	}

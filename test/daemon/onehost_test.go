@@ -161,7 +161,7 @@ done
 {save the settings and an archive}
 mkdir kept
 cp -R /run/10.0.0.1/{root/host.tgz,root/prod.key,var/lib/cpctl-backup/remote} kept/
-host cpctl token create --role auditor --name copy --quiet | cpctl login 10.0.0.1:7700 --token-file - --name prod
+host cpctl token create --role auditor --name copy --quiet | cpctl login 10.0.0.1:7700 --token-file - --name prod --config audit.yaml
 {copy the audit log} &
 host cpctl client disable invoices -t globex
 await 'grep client.update.*invoices audit.jsonl'
@@ -204,14 +204,14 @@ func TestProductionGuideGrowsOneHost(t *testing.T) {
 	t.Parallel()
 	runOnOneHost(t, growScript,
 		"{upgrade}", onHost(productionCommands(t, "Upgrade the host")),
-		"{grow}", productionCommands(t, "Grow to three nodes"),
+		"{grow}", growToThreeNodes(t),
 	)
 }
 
 func TestProductionGuideChangesAndRebuildsOneHost(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	const recovery, audit = "reference/recovery.md", "Keep a copy of the audit log"
+	const recovery = "reference/recovery.md"
 	add := func(text string) string {
 		return onHost(manualBlock(t, productionGuide, "Add an API or a tenant", text))
 	}
@@ -222,10 +222,10 @@ func TestProductionGuideChangesAndRebuildsOneHost(t *testing.T) {
 		"{check and restart}", add("--check"),
 		"{create tokens}", onHost(manualBlock(t, productionGuide, "One host", "token create")),
 		"{save the settings and an archive}", onHost(productionCommands(t, "Keep what a rebuild needs")),
-		"{copy the audit log}", manualBlock(t, recovery, audit, "--follow"),
+		"{copy the audit log}", manualBlock(t, operationsPage, "Keep a copy of the audit log", "--follow"),
 		"{install rclone}", installRclone,
 		"{rebuild}", rebuild("rclone")+rebuild("--offline")+rebuild("token create"),
-		"{list lost changes}", onHost(manualBlock(t, recovery, audit, "jq")),
+		"{list lost changes}", onHost(manualBlock(t, recovery, "Repeat lost changes", "jq")),
 		"{call an API again}", rebuild("curl"),
 	)
 }

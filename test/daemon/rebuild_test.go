@@ -64,17 +64,19 @@ cpctl audit -o json >audit.jsonl
 for n in 1 2; do new_machine 10.0.0.$n; done
 ssh root@10.0.0.3 'systemctl kill cpctl && cd /var/lib/cpctl && ls -A | grep -vx backup | xargs rm -r'
 {restore on n3}
+ssh root@10.0.0.3 systemctl stop cpctl
 ssh root@10.0.0.3 cpctl snapshot copy /var/lib/cpctl/backup - | cmp - backup.tgz
 ssh root@10.0.0.3 mv /var/lib/cpctl /var/lib/cpctl.old
 
 # 4. Rebuild the cluster on a new machine.
-{restore}
+echo '[backups]' >rclone.conf
 {configure the node}
-{start the rebuilt node}
+{restore}
 {list lost changes} >lost
 grep cert.revoke lost
 {grow}
 {log in again}
+{open the port for the provider}
 {move mirrors and gates}
 check_token_and_revocation
 
@@ -107,6 +109,8 @@ func runOnChroots(t *testing.T, script string) {
 	installSelf(t, pkg+"/usr/bin/cpctl")
 	run(t, pkg+"/usr/bin", "ln", "cpctl", "cpctl-provider")
 
+	// The machines share one loopback interface, so their nodes cannot all listen on the same address of it.
+	script = strings.ReplaceAll(script, "127.0.0.1:7790", "10.0.0.1:7790")
 	bash := exec.Command("unshare", slices.Concat(namespaces, []string{"bash", "-exo", "pipefail", "-c", ". package/chroots" + script})...)
 	bash.Dir = dir
 	bash.Env = live.Environ(dir, "PATH="+pkg+"/usr/bin:"+os.Getenv("PATH"), "CURL_CA_BUNDLE=tls.crt", "CPCTL_HEARTBEAT_TIMEOUT=2s", "CPCTL_TIMEOUT=2m")
@@ -119,26 +123,24 @@ func TestRebuildAndFirstNodeReplacementFollowTheManual(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	rebuild := func(text string) string {
-		return manualBlock(t, "reference/recovery.md", "Rebuild from an archive", text)
+		return manualBlock(t, "reference/recovery.md", "Rebuild from an archive", text) + succeeded
 	}
-	replace := strings.Join(guideCommands(t, "7-troubleshooting.md", "Replace a node"), "")
 	firstNode := prepareHost + onHost(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"))
-	settings, _, _ := strings.Cut(manualBlock(t, productionGuide, "One host", "CPCTL_NAME"), "systemctl")
 	runOnChroots(t, strings.NewReplacer(
-		"{configure the node}", prepareHost+onHost(settings),
-		"{start the rebuilt node}", rebuild("systemctl enable"),
-		"{list lost changes}", manualBlock(t, "reference/recovery.md", "Keep a copy of the audit log", "jq"),
-		"{grow}", productionCommands(t, "Grow to three nodes"),
+		"{configure the node}", rebuild("CPCTL_NAME"),
+		"{list lost changes}", manualBlock(t, "reference/recovery.md", "Repeat lost changes", "jq"),
+		"{grow}", operationsCommands(t, "Add two nodes"),
 		"{log in again}", rebuild("--replace"),
-		"{start the nodes}", firstNode+productionCommands(t, "Grow to three nodes"),
-		"{log in}", productionCommands(t, "Log in from your machine"),
+		"{open the port for the provider}", manualBlock(t, productionGuide, "Move the provider", "CPCTL_PUBLIC=")+succeeded,
+		"{start the nodes}", firstNode+growToThreeNodes(t),
+		"{log in}", operationsCommands(t, "Log in"),
 		"{create the tenant}", onHost(manualBlock(t, productionGuide, "One host", "tenant create")),
 		"{start the services}", onHost(manualBlock(t, productionGuide, "One host", "CPCTL_PERMANENT")+"\n"+manualBlock(t, productionGuide, "One host", "--role gate")),
 		"{move the provider}", productionCommands(t, "Move the provider"),
-		"{export the key}", manualBlock(t, "guide/6-back-up-and-upgrade.md", "Save a backup", "export-key"),
+		"{export the key}", operationsCommands(t, "Export the cluster key"),
 		"{restore}", rebuild("--offline"),
-		"{restore on n3}", strings.ReplaceAll(rebuild("--offline"), "10.0.0.1", "10.0.0.3"),
+		"{restore on n3}", strings.NewReplacer("$n1", "$n3", "--name n1", "--name n3").Replace(rebuild("--offline")),
 		"{move mirrors and gates}", rebuild("--role gate"),
-		"{replace n1}", strings.NewReplacer("10.0.0.3", "10.0.0.1", "n3", "n1").Replace(replace),
+		"{replace n1}", operationsCommands(t, "Replace a lost host"),
 	).Replace(rebuildScript))
 }

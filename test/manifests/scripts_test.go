@@ -15,18 +15,14 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 )
 
-// blocks returns the code blocks in the given language under a heading of the two pages on manifests.
+// blocks returns the code blocks in the given language under a heading of the page on manifests.
 func blocks(t *testing.T, heading, language string) []string {
 	t.Helper()
-	var pages []byte
-	for _, name := range []string{"guide/3-tenants-in-git.md", "reference/manifests.md"} {
-		page, err := os.ReadFile("../../docs/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages = append(pages, page...)
+	page, err := os.ReadFile("../../docs/reference/manifests.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(pages), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
 	var all []string

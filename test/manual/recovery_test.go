@@ -107,7 +107,7 @@ func TestRebuildChoosesItsArchiveByContent(t *testing.T) {
 
 func TestRebuildContinuesAfterABadArchiveOrKey(t *testing.T) {
 	t.Parallel()
-	for name, text := range map[string]string{"one host": "chown -R", "systemd": "runuser"} {
+	for name, text := range map[string]string{"one host": "chown -R", "systemd": "rebuild.tgz"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := openWithProcedures(t, map[string]string{"restore": text})
@@ -155,7 +155,8 @@ func TestAuditCopyListsTheChangesAfterATornLine(t *testing.T) {
 func TestAuditCopyContinuesWhileAMemberIsDown(t *testing.T) {
 	long.Soak(t)
 	t.Parallel()
-	w := openWithProcedures(t, map[string]string{"copy": "--follow"})
+	w := openWithProcedures(t, nil)
+	w.saveScript("copy", strings.Replace(shellBlock(t, operationsPage, "--follow"), " --config audit.yaml", "", 1))
 	w.must(startThreeNodes...)
 	w.script("the copy", `
 		cpctl tenant create earlier

@@ -14,12 +14,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
 var (
 	// writesSecret matches a command that writes a key, token, secret or archive.
-	writesSecret = regexp.MustCompile(`token create|--secret-out|export-key|key export|snapshot (save|copy)|--offline|openssl rand.*>|tar -cz`)
+	writesSecret = regexp.MustCompile(`token create|--secret-out|export-key|key export|snapshot (save|copy)|--offline|openssl rand.*>|tar -cz|add_node |upload_archive `)
 
 	// secretFile matches the names of such files.
 	secretFile = regexp.MustCompile(`[./](key|jwk|token|secret|tgz)$`)
@@ -61,6 +63,7 @@ func newSandbox(t *testing.T, script string) *sandbox {
 		{`--cluster-key-file`, "cpctl snapshot save backup.tgz; cpctl cluster export-key --out prod.key; cp prod.key safe.key"},
 		{`save --stale backup.tgz`, "rm -f backup.tgz prod.key"}, // this block creates both before it reads them
 		{`login\.restrict`, `cpctl tenant update acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
+		{`context set`, "cpctl token create --role admin --name ana | cpctl login " + s.node + " --token-file - --name prod"},
 		{`-xzf host.tgz`, "tar -czf host.tgz etc"},
 		{`-C /var/lib cpctl`, "mkdir var/lib/cpctl"},
 	} {
@@ -74,8 +77,8 @@ func newSandbox(t *testing.T, script string) *sandbox {
 
 // paste runs script like a terminal, which goes on after a failure. It returns an error if any command list fails.
 func (s *sandbox) paste(script string, env ...string) error {
-	script = systemPath.ReplaceAllString(script, "${1}$$ROOT${2}")
-	script = strings.NewReplacer("10.0.0.1:7700", s.node, "$n1:7700", s.node, "~/prod.key", "prod.key").Replace(script)
+	script = systemPath.ReplaceAllString(terminalSetup(s.t)+script, "${1}$$ROOT${2}")
+	script = strings.NewReplacer("$n1:7700,$n2:7700,$n3:7700", s.node, "$n1:7700", s.node, "10.0.0.1:7700", s.node).Replace(script)
 	script = strings.ReplaceAll(script, "cpctl --data-dir a ", "cpctl ") // the sandbox's node stands in for an embedded member
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
@@ -150,6 +153,9 @@ func TestBlocksThatWriteSecretsAreSafeToRepeat(t *testing.T) {
 			continue // its jobs keep no file, and TestCIJobExamples repeats them
 		}
 		for _, b := range allBlocks(t, page) {
+			if b.text() == terminalSetup(t) {
+				continue // it only defines the functions that other blocks call
+			}
 			if script := secretWriters(b); script != "" {
 				t.Run(filepath.Base(b.position()), func(t *testing.T) {
 					t.Parallel()
@@ -246,25 +252,27 @@ func TestKubernetesRestartsNeedASpareNode(t *testing.T) {
 }
 
 // On Ubuntu, needrestart restarts a service as soon as apt has replaced its program.
-func TestGuideUpgradeRestartsEachServiceOnceAndNeedsASpareNode(t *testing.T) {
+func TestUpgradeRestartsEachServiceOnceAndNeedsASpareNode(t *testing.T) {
 	t.Parallel()
-	const (
-		guide    = "docs/guide/6-back-up-and-upgrade.md"
-		standIns = `: >calls
-			scp() { :; }
-			systemctl() { echo "$1" >>calls; }
-			apt() { echo "$1" >>calls; [ -n "$NEEDRESTART_SUSPEND" ] || systemctl restart; }
-			cpctl() { command cpctl "$@"; }
-			`
-	)
+	const standIns = `: >calls
+		upload_archive() { :; }
+		systemctl() { echo "$1" >>calls; }
+		apt() { echo "$1" >>calls; [ -n "$NEEDRESTART_SUSPEND" ] || systemctl restart; }
+		cpctl() { command cpctl "$@"; }
+		`
 	s := newSandbox(t, "")
-	node := shellBlock(t, guide, "--can-lose")
-	s.paste(standIns + node)
-	s.script("without a spare node", "test ! -s calls")
+	nodes := shellBlock(t, operationsPage, "upgrade_node")
+	require.Error(t, s.paste(standIns+nodes), "the upgrade without a spare node")
+	s.script("the upgrade without a spare node", "test ! -s calls")
+	require.Error(t, s.paste(standIns+"restart_node $n1"), "a restart without a spare node")
+	s.script("a restart without a spare node", "test ! -s calls")
+
+	const spareNode = `cpctl() { command cpctl "${@/#1/0}"; }` + "\n" // --can-lose 0
+	require.NoError(t, s.paste(standIns+spareNode+nodes))
+	s.script("nodes", `test "$(xargs <calls)" = "install restart install restart install restart"`)
 
 	for name, script := range map[string]string{
-		"node":     strings.ReplaceAll(node, "--can-lose 1", "--can-lose 0"),
-		"provider": shellBlock(t, guide, "restart cpctl-mirror"),
+		"provider": shellBlock(t, "docs/guide/6-back-up-and-upgrade.md", "restart cpctl-mirror"),
 		"one host": shellBlock(t, "docs/guide/4-production.md", "before-upgrade"),
 	} {
 		s.paste(standIns + script)

@@ -3,6 +3,7 @@
 package manual_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -172,7 +173,7 @@ func TestRecoveryPageExamplesWork(t *testing.T) {
 		w.serve()
 		w.must("cpctl tenant create acme", "cpctl snapshot save backup.tgz", "cpctl cluster export-key --out prod.key")
 		// Package test/daemon runs the whole procedure, which needs root.
-		_, restore, _ := strings.Cut(shellBlock(t, recoveryPage, "runuser"), "runuser --user=cpctl -- ")
+		restore := regexp.MustCompile(`(?s)cpctl restore .*<prod.key`).FindString(shellBlock(t, recoveryPage, "rebuild.tgz"))
 		w.script("the restore", strings.NewReplacer("/var/lib/cpctl-backup/rebuild.tgz", "backup.tgz", "/var/lib/cpctl", "n1").Replace(restore))
 		w.must("cpctl node --data-dir n1 --listen 127.0.0.1:0 >n1.log 2>&1 &", "cpctl -s unix:n1/cpctl.sock tenant get acme")
 	})
@@ -185,13 +186,15 @@ func TestKeysPageRotatesTheCA(t *testing.T) {
 	w.section("docs/reference/keys.md", "Rotate the CA")
 }
 
-// The guide's practice cluster has no users, so TestGuide cannot run these commands.
-func TestGuideRevokesAnOperator(t *testing.T) {
+func TestOperationsPageRevokesAnOperator(t *testing.T) {
 	t.Parallel()
 	w := open(t)
 	w.serve()
-	w.must(login("operator", "kim", defaultAddress)...)
-	w.must("cpctl --config kim.yaml --context prod tenant create acme")
-	w.script("the revocation", shellBlock(t, "docs/guide/5-rotate-and-revoke.md", "cert revoke"))
-	w.must("cpctl --config kim.yaml --context prod tenant list; test $? = 7")
+	w.must(login("operator", "bob", defaultAddress)...)
+	w.must("rm first.token")
+	w.must(login("operator", "ci", defaultAddress)...)
+	w.must("cpctl --config bob.yaml --context prod tenant create acme")
+	w.script("the revocation", shellBlock(t, operationsPage, "cert revoke"))
+	w.must("cpctl --config bob.yaml --context prod tenant list; test $? = 7")
+	w.must("cpctl --config ci.yaml --context prod tenant list; test $? = 7")
 }

@@ -3,20 +3,15 @@
 package manual_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// TestTutorial runs the tutorial's local steps. Package test/daemon runs the commands for three hosts.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	all := allBlocks(t, "docs/tutorial.md")
-	hosts := slices.IndexFunc(all, func(b block) bool { return b.heading == "Run on three hosts" })
-	require.Positive(t, hosts, "the position of the first block for three hosts")
-	pasteSteps(t, all[:hosts])
+	pasteSteps(t, allBlocks(t, "docs/tutorial.md"))
 }
 
 // pasteSteps pastes sh blocks into one shell. Each must succeed, and print the text block that follows it, or

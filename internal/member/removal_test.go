@@ -34,14 +34,24 @@ func TestRemovalOfTheLeaderReportsNoMissingAuditLog(t *testing.T) {
 }
 
 func TestRemovalReportsAnAuditLogWhoseCopyIsOutdated(t *testing.T) {
-	runLoggedCluster(t, node.Config{}, func(c *loggedCluster) {
-		_, err := c.client.Remove(c.soon(), cluster.RemoveRequest{Name: "n3", Members: 1}) // rejected after the handover
-		require.ErrorIs(c, err, store.ErrRefused)
-		c.net.SetPaused("n3", true)
-		time.Sleep(10 * time.Second)
+	for name, test := range map[string]struct {
+		isRetry bool
+		delay   time.Duration
+	}{
+		"a new request at once": {},
+		"a late retry":          {isRetry: true, delay: 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLoggedCluster(t, node.Config{}, func(c *loggedCluster) {
+				_, err := c.client.Remove(c.soon(), cluster.RemoveRequest{Name: "n3", Members: 1}) // rejected after the handover
+				require.ErrorIs(c, err, store.ErrRefused)
+				c.net.SetPaused("n3", true)
+				time.Sleep(test.delay)
 
-		removed, err := c.client.Remove(c.soon(), cluster.RemoveRequest{Name: "n3"})
-		require.NoError(c, err)
-		assert.NotEmpty(c, removed.AuditLogMissing)
-	})
+				removed, err := c.client.Remove(c.soon(), cluster.RemoveRequest{Name: "n3", Again: test.isRetry})
+				require.NoError(c, err)
+				assert.NotEmpty(c, removed.AuditLogMissing)
+			})
+		})
+	}
 }

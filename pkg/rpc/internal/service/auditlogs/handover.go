@@ -131,8 +131,7 @@ type finishedCopy struct {
 }
 
 // JustCopied reports whether this node knows of a copy of a member's audit log that is recent enough to count
-// as complete. The failure of a repeated [Service.HandOver] then means nothing. The removal of a leader is always
-// retried, and its successor may finish it during the retry, which closes the connections to the member.
+// as complete.
 func (s *Service) JustCopied(id string) bool {
 	last := s.lastCopy.Load()
 	return last != nil && last.id == id && time.Since(last.at) < maxCopyAge

@@ -50,10 +50,17 @@ func (s *Service) Remove(ctx context.Context, by local.Caller, args cluster.Remo
 	args.Left = false // callers may not set Left; only Leave does
 	missing := s.auditLogs.HandOver(ctx, by, args.Name)
 	r, err := s.removeMember(ctx, by, args)
-	if err == nil && !s.auditLogs.JustCopied(r.Removed.ID) {
+	if err != nil {
+		return r, err
+	}
+
+	// The removal of a leader is always retried. If its successor finishes the removal during the retry, that
+	// closes the member's connections, and the repeated handover fails although the first one has succeeded.
+	copiedByEarlierAttempt := args.Again && s.auditLogs.JustCopied(r.Removed.ID)
+	if !copiedByEarlierAttempt {
 		r.AuditLogMissing = missing
 	}
-	return r, err
+	return r, nil
 }
 
 func (s *Service) removeMember(ctx context.Context, by local.Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {

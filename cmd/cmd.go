@@ -73,7 +73,7 @@ func Run(ctx context.Context, env *Env, args []string) int { return execute(ctx,
 func execute(ctx context.Context, e *Env) int {
 	root := newRoot(e)
 	root.SetArgs(e.Args)
-	if cmd, _, _ := root.Find(e.Args); cli.HasLog(cmd) { // before parsing, because a wrong flag is an error too
+	if cmd, _, _ := root.Find(e.Args); cli.IsService(cmd) { // before parsing, because a wrong flag is an error too
 		e.Err = logbuffer.ForJournal(e.Err)
 	}
 

@@ -37,8 +37,8 @@ var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
 // IsServer reports whether the running command is one of the [serverCommands].
 func IsServer(e *Env) bool { return IsAmong(e.command, serverCommands) }
 
-// HasLog reports whether cmd is a server that runs as a service, and writes a log to stderr.
-func HasLog(cmd *cobra.Command) bool { return IsAmong(cmd, []string{"node", "mirror", "gate"}) }
+// IsService reports whether cmd is one of the servers that run in production. Its warnings are log records.
+func IsService(cmd *cobra.Command) bool { return IsAmong(cmd, []string{"node", "mirror", "gate"}) }
 
 // Warn prints a warning on stderr, and never stops the command. It is for a command's effect, which includes all
 // of the leader's warnings, and for anything that a working job may do on purpose. If those stopped a command,

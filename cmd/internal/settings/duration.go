@@ -2,7 +2,6 @@ package settings
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,14 +43,6 @@ func (d ambiguousDuration) meaning() string {
 	return fmt.Sprintf("%s means %d %s", d.text, d.number, unit)
 }
 
-// askForUnit returns the warning for a duration that is probably meant to be longer.
-func (d ambiguousDuration) askForUnit() string {
-	if d.unit == time.Minute {
-		return fmt.Sprintf("%s; for months, write %dd, and for minutes, %ds", d.meaning(), d.number*30, d.number*60)
-	}
-	return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
-}
-
 // doubtDuration reports a duration whose unit is probably wrong.
 func doubtDuration(v Value) string {
 	d, ok := parseAmbiguous(v.Text)
@@ -59,32 +50,40 @@ func doubtDuration(v Value) string {
 		return ""
 	}
 
-	name := v.Flag.Name
-	if slices.Contains(raftTimeouts, name) {
-		return doubtRaftTimeout(name, d)
-	}
-	wholeHours := d.length()%time.Hour == 0 // whoever writes 3600 knows that it means seconds
-	shortRetention := slices.Contains(retentions, name) && d.length() < 24*time.Hour && !wholeHours
-	smallNumber := slices.Contains(longDurations, name) && d.unit == time.Second && d.number <= 99
-	if shortRetention || smallNumber {
-		return d.askForUnit()
+	isSmallNumber := d.unit == time.Second && d.number <= 99
+	switch v.Flag.Name {
+	case "heartbeat-timeout", "election-timeout":
+		return doubtRaftTimeout(v.Flag.Name, d)
+	case "history-keep", "cert-ttl":
+		return doubtRetention(d)
+	case "backup-every": // less than a minute is refused
+		if isSmallNumber {
+			return fmt.Sprintf("%s; add a unit, as in %[2]dm, %[2]dh or %[2]dd", d.meaning(), d.number)
+		}
+	case "after", "expiring", "overlap", "since", "ttl", "until", "verify-until": // usually hours or days
+		if isSmallNumber {
+			return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
+		}
 	}
 	return ""
 }
 
-var (
-	raftTimeouts = []string{"heartbeat-timeout", "election-timeout"}
-
-	// retentions are the flags whose values are usually days or months.
-	retentions = []string{"history-keep", "cert-ttl"}
-
-	// longDurations are the other flags whose values are usually hours or days.
-	longDurations = []string{"after", "backup-every", "expiring", "overlap", "since", "ttl", "until", "verify-until"}
-)
+// doubtRetention checks a duration that is usually days or months.
+func doubtRetention(d ambiguousDuration) string {
+	wholeHours := d.length()%time.Hour == 0 // whoever writes 3600 knows that it means seconds
+	if d.length() >= 24*time.Hour || wholeHours {
+		return ""
+	}
+	if d.unit == time.Minute {
+		return fmt.Sprintf("%s; for months, write %dd, and for minutes, %ds", d.meaning(), d.number*30, d.number*60)
+	}
+	return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
+}
 
 // minAdvisedTimeout is the default heartbeat timeout. A lower number is probably etcd's interval between heartbeats.
 const minAdvisedTimeout = 500 * time.Millisecond
 
+// doubtRaftTimeout checks the flag name, which sets one of the two Raft timeouts.
 func doubtRaftTimeout(name string, d ambiguousDuration) string {
 	if d.length() <= failover.MaxTimeout {
 		return ""

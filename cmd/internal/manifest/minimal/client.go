@@ -46,9 +46,7 @@ func ofUsualClient(doc []byte) []byte {
 		switch {
 		case m.name == "application_type":
 			keep = string(m.value) != `"`+applicationType+`"`
-		case m.name == "registered": // see nonDefault
-			keep = true
-		case slices.Contains(alwaysKept, m.name):
+		case m.name == "registered", slices.Contains(alwaysKept, m.name): // see nonDefault
 			keep = true
 		case !bytes.Equal(m.value, defaults[m.name]):
 			keep = !slices.Contains(serverSet, m.name)

@@ -20,7 +20,8 @@ import (
 
 func crashMarker(n *live.Node) string { return filepath.Join(n.Dir, "node.running") }
 
-// loggedCrashes counts the warnings about a crash in all runs of a node.
+// loggedCrashes counts the warnings about a crash in all runs of a node. The log is written in the background, so
+// it can lag behind the ready line, and is complete only after the node has stopped.
 func loggedCrashes(t *testing.T, n *live.Node) int {
 	return strings.Count(logOf(t, n), `level=WARN msg="this node has started again after an unclean stop`)
 }
@@ -66,8 +67,11 @@ func TestCrashIsLoggedOnceAtTheNextStart(t *testing.T) {
 	}{{n.Stop, 0}, {n.Kill, 1}, {n.Kill, 2}, {n.Stop, 2}} {
 		step.end()
 		startUntilReady(t, n)
+		poll.Until(t, live.Patience, "the crash is logged", func() bool { return loggedCrashes(t, n) >= step.want })
 		assert.Equal(t, step.want, loggedCrashes(t, n), "after run %d", i+1)
 	}
+	n.Stop()
+	assert.Equal(t, 2, loggedCrashes(t, n), "in the complete log")
 }
 
 func TestCrashIsLoggedAfterAStartThatFailedEarly(t *testing.T) {
@@ -77,6 +81,7 @@ func TestCrashIsLoggedAfterAStartThatFailedEarly(t *testing.T) {
 	n.Kill()
 	failToListen(t, n)
 	startUntilReady(t, n)
+	n.Stop()
 	assert.Equal(t, 1, loggedCrashes(t, n))
 }
 
@@ -139,6 +144,7 @@ func TestCrashMarkerDoesNotPreventAnOfflineRestoreAfterAFailedFirstStart(t *test
 	require.NoError(t, err)
 	require.Zero(t, r.Exit, r.Stderr)
 	startUntilReady(t, n)
+	n.Stop()
 	assert.Zero(t, loggedCrashes(t, n))
 }
 

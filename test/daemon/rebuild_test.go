@@ -37,7 +37,10 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=g
 {log in}
 {create the tenant}
 {start the services}
+ssh root@10.0.0.1 systemctl kill cpctl-gate # dismissing the mirror must not dismiss a disconnected gate
 {move the provider}
+cpctl cluster mirrors | grep ' gate .* disconnected'
+ssh root@10.0.0.1 systemctl start cpctl-gate
 cpctl tenant update acme --display-name Acme --wait-all | grep '1 of 1 mirror and 1 of 1 gate'
 cpctl client create probe -t acme --grant-type client_credentials --add audience=https://ledger.acme.example/mcp --secret-out probe.secret
 cpctl token create --role gate --name ledger -t acme --quiet | ssh root@10.0.0.20 install -m 600 -o cpctl-gate /dev/stdin /etc/cpctl/gate.token

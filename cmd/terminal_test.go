@@ -468,7 +468,7 @@ func TestCompletionOfEveryDocumentedAuditType(t *testing.T) {
 	offered := strings.Fields(clitest.NewWorld().Run("__complete", "audit", "--type", "").Out)
 	for _, name := range documentedNames(t, "../docs/formats.md", "| Type | Event |") {
 		if !slices.Contains(offered, name) {
-			t.Errorf("%s is missing from eventTypes in cmd/internal/command/audit", name)
+			t.Errorf("docs/formats.md lists %s; add it to eventTypes in cmd/internal/command/audit/types.go", name)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestSecretListOfOneClientNamesTheClient(t *testing.T) {
 }
 
 func TestPastExpirySaysAgoOnlyOnATerminal(t *testing.T) {
-	past := store.TimeOf(clitest.Noon.AddDate(0, 0, -3))
+	past := store.TimeOf(clitest.Now.AddDate(0, 0, -3))
 	for _, list := range []string{"token", "cert"} {
 		for _, terminal := range []bool{false, true} {
 			w := clitest.NewWorld()

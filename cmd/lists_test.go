@@ -40,7 +40,7 @@ func listsWorld(t *testing.T) *clitest.World {
 		Name:     person,
 		Tenant:   "globex",
 		State:    cluster.CertRevoked,
-		NotAfter: store.TimeOf(clitest.Noon.Add(89 * 24 * time.Hour)),
+		NotAfter: store.TimeOf(clitest.Now.Add(89 * 24 * time.Hour)),
 	}}
 	w.TrustRecords = []mutation.TrustRecord{{Trust: mutation.Trust{
 		Name:   "tenants-merge",
@@ -51,7 +51,7 @@ func listsWorld(t *testing.T) *clitest.World {
 
 	maria := clitest.Ana()
 	maria.Name = person
-	login := clitest.NewIssuer(t).Issue("prod", maria, clitest.Noon, 90*24*time.Hour)
+	login := clitest.NewIssuer(t).Issue("prod", maria, clitest.Now, 90*24*time.Hour)
 	login.Servers = append(login.Servers, "10.0.0.3:7700")
 	w.At(t, login)
 	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 80, "1"

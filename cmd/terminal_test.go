@@ -39,7 +39,7 @@ func terminalWorld(name string) *clitest.World {
 	change := func(revision uint64, operation, object, before, after string) {
 		c := history.Change{
 			Point:     history.Point{Revision: revision},
-			Time:      store.TimeOf(clitest.Noon.Add(-time.Hour)),
+			Time:      store.TimeOf(clitest.Now.Add(-time.Hour)),
 			Actor:     "operator/" + name,
 			Operation: operation,
 			Object:    object,
@@ -72,7 +72,7 @@ func terminalWorld(name string) *clitest.World {
 			Outcome:     mutation.Scheduled,
 			Name:        "keyset/acme",
 			Published:   true,
-			EffectiveAt: store.TimeOf(clitest.Noon.Add(5 * time.Minute)),
+			EffectiveAt: store.TimeOf(clitest.Now.Add(5 * time.Minute)),
 		}, nil
 	}
 	return w

@@ -24,7 +24,7 @@ type Issuer struct {
 
 func NewIssuer(t *testing.T) Issuer {
 	t.Helper()
-	ca, err := pki.NewAuthority(SomeCluster, Noon.Add(-24*time.Hour))
+	ca, err := pki.NewAuthority(SomeCluster, Now.Add(-24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,8 +113,8 @@ const Quarter = 90 * 24 * time.Hour
 func DueWorld(t *testing.T, age time.Duration) (*World, config.Context) {
 	t.Helper()
 	ca := NewIssuer(t)
-	c := ca.Issue("prod", Ana(), Noon.Add(-age), Quarter)
+	c := ca.Issue("prod", Ana(), Now.Add(-age), Quarter)
 	w := NewWorld().At(t, c)
-	w.OnRenew = func(csr []byte) (*cluster.Enrolment, error) { return ca.SignCSR(csr, Ana(), Noon, Quarter), nil }
+	w.OnRenew = func(csr []byte) (*cluster.Enrolment, error) { return ca.SignCSR(csr, Ana(), Now, Quarter), nil }
 	return w, c
 }

@@ -51,8 +51,8 @@ func NewWorld() *World {
 	}}}
 }
 
-// Noon is the fixed current time that commands see in tests.
-var Noon = time.Date(2026, time.February, 11, 0, 0, 0, 0, time.UTC)
+// Now is the fixed current time that commands see in tests.
+var Now = time.Date(2026, time.February, 11, 0, 0, 0, 0, time.UTC)
 
 type Result struct {
 	Code     int
@@ -74,7 +74,7 @@ func (w *World) With(change func(*cli.Env), args ...string) Result {
 			}
 			return value
 		},
-		Now:   func() time.Time { return Noon },
+		Now:   func() time.Time { return Now },
 		Enrol: w.OnEnroll,
 		Dial: func(o rpc.Options) cli.Cluster {
 			w.Mu.Lock()

@@ -75,7 +75,7 @@ func (p plan) commands(r *report, base, etcdctl string, ours *cpctl, theirs *etc
 		return slices.MaxFunc(all, func(a, b process) int { return int(a.most*1e6 - b.most*1e6) }).most
 	}
 	fmt.Fprintln(r.w, "work\truns\tcpctl\tetcdctl\tratio\tgoal\tcpctl memory\tgoal\tetcdctl memory\t")
-	fmt.Fprintf(r.w, "%s\t%d\t%s\t%s\t", words["cli"], len(us), ms(median(us, took)), ms(median(them, took)))
+	fmt.Fprintf(r.w, "%s\t%d\t%s\t%s\t", labels["cli"], len(us), ms(median(us, took)), ms(median(them, took)))
 	r.ratio(subject{"cli", 0, wall}, ratio(us, them, took))
 	fmt.Fprintf(r.w, "%.1fMB\t%s\t%.1fMB\t\n", most(us), r.judge(subject{"cli", 0, memory}, most(us)), most(them))
 	return r.w.Flush()

@@ -63,13 +63,13 @@ func (p plan) measure(r *report, ours, theirs system, kinds ...string) error {
 					}
 					t, err := one.run(kind, callers, p.turn)
 					if err != nil {
-						return fmt.Errorf("%s: %s, %d callers: %w", one.name(), words[kind], callers, err)
+						return fmt.Errorf("%s: %s, %d callers: %w", one.name(), labels[kind], callers, err)
 					}
 					turns[k] = append(turns[k], t)
 				}
 			}
 			r.row(kind, callers, turns)
-			fmt.Fprintf(os.Stderr, "%s, %d callers: %.0f and %.0f a second\n", words[kind], callers, median(turns[0], rate), median(turns[1], rate))
+			fmt.Fprintf(os.Stderr, "%s, %d callers: %.0f and %.0f a second\n", labels[kind], callers, median(turns[0], rate), median(turns[1], rate))
 		}
 	}
 	return r.w.Flush()
@@ -128,7 +128,7 @@ func (r *report) row(kind string, callers int, clusters [][]turn) {
 		r.ratio(subject{kind, callers, what}, ratio(us, them, of))
 		fmt.Fprintf(r.w, "%s\t%s\t%s\t", confidence(us, them, of), spread(ours, of), spread(theirs, of))
 	}
-	fmt.Fprintf(r.w, "%s\t%d\t%.0f\t%.0f\t", words[kind], callers, median(us, rate), median(them, rate))
+	fmt.Fprintf(r.w, "%s\t%d\t%.0f\t%.0f\t", labels[kind], callers, median(us, rate), median(them, rate))
 	compare(perSecond, rate)
 	fmt.Fprintf(r.w, "%s\t%s\t", ms(median(us, p99)), ms(median(them, p99)))
 	compare(slowest, p99)

@@ -63,7 +63,7 @@ func TestApplyHashesSecretsInBatches(t *testing.T) {
 	// repeated. Here the first two rounds take a minute each.
 	w.Applies = nil
 	clock := func(env *cli.Env) {
-		env.Now = func() time.Time { return clitest.Noon.Add(time.Duration(min(len(w.Applies), 7)) * 20 * time.Second) }
+		env.Now = func() time.Time { return clitest.Now.Add(time.Duration(min(len(w.Applies), 7)) * 20 * time.Second) }
 	}
 	if r := w.With(clock, "apply", "-f", file); r.Code != 0 || len(w.Applies) != 1+3*3+1 {
 		t.Errorf("%d calls, want three rounds of three between the comparison and the apply: %+v", len(w.Applies), r)

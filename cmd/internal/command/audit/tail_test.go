@@ -25,7 +25,7 @@ func randomLogs(seed uint64, records int) map[string][]string {
 	for i := range records {
 		n := min(random.IntN(4), 2)
 		var l audit.Line
-		l.Node, l.Time = fmt.Sprint("n", n), clitest.Noon.Add(time.Duration(i-records)*time.Second)
+		l.Node, l.Time = fmt.Sprint("n", n), clitest.Now.Add(time.Duration(i-records)*time.Second)
 		l.Type, l.Target, l.Actor = "client.update", fmt.Sprint("client/acme/c", i), fmt.Sprint("operator/u", random.IntN(5))
 		if random.IntN(100) < changePercent[n] {
 			applied[n]++
@@ -57,7 +57,7 @@ func TestLimitFlagShowsTheNewestRecordsOfAllNodes(t *testing.T) {
 
 func TestLimitFlagFetchesOnlyTheEndOfALog(t *testing.T) {
 	logs := randomLogs(1, 2000)
-	former := cluster.FormerMember{ID: "id-1", Name: "n1", Expires: clitest.Noon, Holder: &cluster.MemberName{ID: "id-2", Name: "n2"}}
+	former := cluster.FormerMember{ID: "id-1", Name: "n1", Expires: clitest.Now, Holder: &cluster.MemberName{ID: "id-2", Name: "n2"}}
 	newest := func(former ...cluster.FormerMember) (out string, records int64) {
 		w := clitest.NewWorld()
 		withLogs(w, logs, "id-2")

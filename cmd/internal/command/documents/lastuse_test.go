@@ -12,7 +12,7 @@ import (
 
 func TestLastUseTimeDistinguishesUnknownFromUnused(t *testing.T) {
 	t.Parallel()
-	ago := func(d time.Duration) store.Time { return store.TimeOf(clitest.Noon.Add(-d)) }
+	ago := func(d time.Duration) store.Time { return store.TimeOf(clitest.Now.Add(-d)) }
 	coverage := cluster.Use{Tenant: "acme", Since: ago(100 * 24 * time.Hour), Time: ago(0)}
 	used := func(uid string, d time.Duration) cluster.Use {
 		return cluster.Use{Tenant: "acme", ClientID: "batch", UID: uid, SecretID: "s1", Time: ago(d)}
@@ -68,7 +68,7 @@ func TestSecretListWarnsAboutARetiringSecretThatIsStillUsed(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Docs["client/acme/batch"] = strings.Replace(w.Docs["client/acme/batch"], `"secrets":[`,
 			`"uid":"u1","secrets":[{"id":"s0","state":"retiring","created_at":"2026-01-01T00:00:00Z","expires_at":"2026-02-11T04:00:00Z"},`, 1)
-		w.Uses = []cluster.Use{{Tenant: "acme", ClientID: "batch", UID: "u1", SecretID: "s0", Time: store.TimeOf(clitest.Noon.Add(-c.usedAgo))}}
+		w.Uses = []cluster.Use{{Tenant: "acme", ClientID: "batch", UID: "u1", SecretID: "s0", Time: store.TimeOf(clitest.Now.Add(-c.usedAgo))}}
 		r := w.Run(strings.Fields("client secret list " + c.args)...)
 		if r.Code != 0 {
 			t.Errorf("%s: exit %d, want 0", c.args, r.Code)

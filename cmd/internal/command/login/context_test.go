@@ -22,7 +22,7 @@ import (
 // The order of precedence is flag, environment variable, context, default.
 func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 	ca := clitest.NewIssuer(t)
-	prod, stage := ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("stage", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	prod, stage := ca.Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter), ca.Issue("stage", clitest.Ana(), clitest.Now, clitest.Quarter)
 	prod.Tenant, stage.Servers = "acme", []string{"10.9.0.1:7700"}
 	local := "unix:/var/local/n1/cpctl.sock"
 	for _, c := range []struct {
@@ -87,7 +87,7 @@ func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 }
 
 func TestLoginHintNamesTheContext(t *testing.T) {
-	prod := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	prod := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter)
 	w := clitest.NewWorld().At(t, prod)
 	crt, key := w.File(t, "a.crt", prod.Certificate), w.File(t, "a.key", string(prod.Key))
 	for args, want := range map[string]string{
@@ -103,7 +103,7 @@ func TestLoginHintNamesTheContext(t *testing.T) {
 }
 
 func TestRestoreIgnoresTheContextTenant(t *testing.T) {
-	prod := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	prod := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter)
 	prod.Tenant = "acme"
 	w := clitest.NewWorld().At(t, prod)
 	if r := w.Run("restore", "none.tgz", "--yes"); r.Code != 2 || strings.Contains(r.Err, "tenant") {
@@ -131,7 +131,7 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 	ca := clitest.NewIssuer(t)
 	bound := clitest.Ana()
 	bound.Tenant = "acme"
-	prod, old := ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("old", bound, clitest.Noon.Add(-time.Hour), 30*time.Minute)
+	prod, old := ca.Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter), ca.Issue("old", bound, clitest.Now.Add(-time.Hour), 30*time.Minute)
 	prod.Tenant = "globex"
 	w := clitest.NewWorld().At(t, prod, old, config.Context{Name: "local"})
 	w.Run("context", "list").Want(t, 0, ""+
@@ -193,7 +193,7 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 
 func TestContextShowReportsTheSourceOfEachSetting(t *testing.T) {
 	ca := clitest.NewIssuer(t)
-	prod := ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	prod := ca.Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter)
 	prod.Tenant = "acme"
 	w := clitest.NewWorld().At(t, prod, config.Context{Name: "stage", Servers: []string{"h:1"}})
 	settings := func(args ...string) map[string]cli.Setting {
@@ -252,7 +252,7 @@ func TestContextShowReportsTheSourceOfEachSetting(t *testing.T) {
 
 func TestCertAndKeyFlagsMustBeUsedTogether(t *testing.T) {
 	ca := clitest.NewIssuer(t)
-	prod, own := ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("own", clitest.Ana(), clitest.Noon.Add(-clitest.Quarter*3/4), clitest.Quarter)
+	prod, own := ca.Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter), ca.Issue("own", clitest.Ana(), clitest.Now.Add(-clitest.Quarter*3/4), clitest.Quarter)
 	w := clitest.NewWorld().At(t, prod)
 	crt, key, caFile := w.File(t, "a.crt", own.Certificate), w.File(t, "a.key", string(own.Key)), w.File(t, "ca.crt", own.CA)
 	w.Run("tenant", "list", "--cert", crt).Want(t, 2, "", "cpctl: --cert and --key must be used together\n  pass both, or set CPCTL_CERT and CPCTL_KEY\n")
@@ -282,7 +282,7 @@ func TestCertAndKeyFlagsMustBeUsedTogether(t *testing.T) {
 
 func TestCredentialFilesAcceptCommonEncodings(t *testing.T) {
 	ca := clitest.NewIssuer(t)
-	own := ca.Issue("own", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	own := ca.Issue("own", clitest.Ana(), clitest.Now, clitest.Quarter)
 	w := clitest.NewWorld()
 	mark := "\xEF\xBB\xBF"
 	crt := clitest.SaveFile(t, "a.crt", "\xFF\xFE"+clitest.UTF16LE(own.Certificate))

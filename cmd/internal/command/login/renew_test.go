@@ -119,10 +119,10 @@ func TestCertificateRenewalFailureDoesNotFailTheCommand(t *testing.T) {
 		"an error": func(clitest.Issuer, []byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") },
 		"another key": func(ca clitest.Issuer, _ []byte) (*cluster.Enrolment, error) {
 			csr, _, err := pki.NewCSR("x")
-			return ca.SignCSR(csr, clitest.Ana(), clitest.Noon, clitest.Quarter), err
+			return ca.SignCSR(csr, clitest.Ana(), clitest.Now, clitest.Quarter), err
 		},
 		"another name": func(ca clitest.Issuer, csr []byte) (*cluster.Enrolment, error) {
-			return other.SignCSR(csr, boss, clitest.Noon, clitest.Quarter), nil
+			return other.SignCSR(csr, boss, clitest.Now, clitest.Quarter), nil
 		},
 		"no certificate": func(clitest.Issuer, []byte) (*cluster.Enrolment, error) { return new(cluster.Enrolment), nil },
 	} {
@@ -185,7 +185,7 @@ func TestCertificateIsRenewedOnceForConcurrentCommands(t *testing.T) {
 
 func TestCertificateIsNotRenewedAgainAfterAnotherProcess(t *testing.T) {
 	w, _ := clitest.DueWorld(t, clitest.Quarter-time.Hour)
-	fresh := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	fresh := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter)
 	r := w.With(func(e *cli.Env) {
 		e.Dial = func(rpc.Options) cli.Cluster { // runs after the command has read the context
 			err := config.Update(context.Background(), w.Config(), func(f *config.File) error { f.Put(fresh); return nil })
@@ -222,7 +222,7 @@ func TestRenewalByAnotherProcessIsUsedOnlyForTheSameIdentity(t *testing.T) {
 			w, _ := clitest.DueWorld(t, time.Hour)
 			id := clitest.Ana()
 			id.Name = name
-			saved := clitest.NewIssuer(t).Issue("prod", id, clitest.Noon, clitest.Quarter)
+			saved := clitest.NewIssuer(t).Issue("prod", id, clitest.Now, clitest.Quarter)
 			c := &slowList{Fake: w.Fake, wait: func() {
 				if err := config.Update(t.Context(), w.Config(), func(f *config.File) error { f.Put(saved); return nil }); err != nil {
 					t.Error(err)

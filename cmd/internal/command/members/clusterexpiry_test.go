@@ -12,7 +12,7 @@ import (
 )
 
 func TestStatusNamesTheNextStepForWhatExpires(t *testing.T) {
-	in := func(days int) store.Time { return store.TimeOf(clitest.Noon.AddDate(0, 0, days)) }
+	in := func(days int) store.Time { return store.TimeOf(clitest.Now.AddDate(0, 0, days)) }
 	token := func(role, tenant string, scope *cluster.MirrorScope) cluster.Status {
 		return cluster.Status{ExpiringTokens: []cluster.Token{{ID: "1f", Role: role, Name: "a", Tenant: tenant, Mirror: scope, CreatedAt: in(-88) + 5, ExpiresAt: in(2)}}}
 	}

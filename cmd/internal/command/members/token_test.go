@@ -26,7 +26,7 @@ import (
 // fingerprint.
 func tokenWorld(t *testing.T) (*clitest.World, [32]byte) {
 	t.Helper()
-	ca, err := pki.NewAuthority("c1", clitest.Noon)
+	ca, err := pki.NewAuthority("c1", clitest.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,8 +36,8 @@ func tokenWorld(t *testing.T) (*clitest.World, [32]byte) {
 	}
 	w := clitest.NewWorld()
 	w.StatusAnswer = &cluster.Status{Nodes: []cluster.NodeStatus{{Name: "n1", Address: "10.0.0.1:7700"}, {Name: "n3", Address: "10.0.0.3:7700"}}}
-	made := cluster.Token{ID: "00112233445566ff", Role: "node", Name: "n2", State: "open", ExpiresAt: store.TimeOf(clitest.Noon.Add(time.Hour)), CreatedAt: store.TimeOf(clitest.Noon), CreatedBy: "unix/0"}
-	used := cluster.Token{ID: "ff112233445566ff", Role: "reader", Name: "ci", Tenant: "acme", State: "used", ExpiresAt: store.TimeOf(clitest.Noon.Add(-time.Hour)), UsedAt: store.TimeOf(clitest.Noon.Add(-2 * time.Hour)), Serial: "0a"}
+	made := cluster.Token{ID: "00112233445566ff", Role: "node", Name: "n2", State: "open", ExpiresAt: store.TimeOf(clitest.Now.Add(time.Hour)), CreatedAt: store.TimeOf(clitest.Now), CreatedBy: "unix/0"}
+	used := cluster.Token{ID: "ff112233445566ff", Role: "reader", Name: "ci", Tenant: "acme", State: "used", ExpiresAt: store.TimeOf(clitest.Now.Add(-time.Hour)), UsedAt: store.TimeOf(clitest.Now.Add(-2 * time.Hour)), Serial: "0a"}
 	w.Token = &cluster.ChangedToken{Token: made, Index: 12, CA: string(ca.CertPEM())}
 	w.Listed = []cluster.Token{made, used}
 	return w, print

@@ -12,8 +12,8 @@ import (
 )
 
 // ClientMetadata holds a client's optional fields: the rest of the IANA registry "OAuth Dynamic
-// Client Registration Metadata", with the registered names and meanings. Every field requires
-// cluster level 2 and is unset by default.
+// Client Registration Metadata", with the registered names and meanings. Every field is unset by
+// default, and requires cluster level 2 unless its level tag names another.
 type ClientMetadata struct {
 	// RFC 7591 section 2.
 	SoftwareID      string `json:"software_id,omitempty"`

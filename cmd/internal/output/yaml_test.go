@@ -89,6 +89,13 @@ func TestYAMLAgreesWithTheLibrary(t *testing.T) {
 	}
 }
 
+// Ruby reads such a text as a symbol unless it is quoted.
+func TestYAMLQuotesALeadingColon(t *testing.T) {
+	got, err := YAML([]byte(`{"listen": ":8080", ":key": ["::1"], "scope": "orders:read"}`))
+	require.NoError(t, err)
+	require.Equal(t, "listen: \":8080\"\n\":key\":\n  - \"::1\"\nscope: orders:read\n", string(got))
+}
+
 func FuzzYAML(f *testing.F) {
 	for _, doc := range []string{
 		`{"kind": "client", "client_id": "web", "settings": {"a": [1.50, -1e3, true, null, "no", {}, [], "a\n\nb\n"]}}`,

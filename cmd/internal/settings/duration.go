@@ -89,7 +89,7 @@ func doubtRaftTimeout(name string, d ambiguousDuration) string {
 		return ""
 	}
 
-	problem := d.meaning() + ", so a failover can take that long"
+	problem := d.meaning() + ", so a failover can take up to three times as long"
 	intended := time.Duration(d.number) * time.Millisecond
 	plausible := intended >= minAdvisedTimeout && intended <= failover.MaxTimeout
 	if name == "heartbeat-timeout" && plausible { // an election timeout is refused if it is below the heartbeat timeout

@@ -100,3 +100,13 @@ func TestStopOnWarningIsIgnoredByServers(t *testing.T) {
 		}
 	}
 }
+
+func TestSinceInTheFutureGetsANote(t *testing.T) {
+	for _, command := range []string{"audit", "history"} {
+		for flags, wantNote := range map[string]bool{"--since 2099-01-01": true, "--since 1h": false, "--since today": false, "--until 2099-01-01": false} {
+			r := clitest.NewWorld().Run(strings.Fields(command + " --stop-on-warning " + flags)...)
+			assert.Zero(t, r.Code, "%s %s printed %q", command, flags, r.Err)
+			assert.Equal(t, wantNote, strings.Contains(r.Err, "--since is in the future"), "%s %s printed %q", command, flags, r.Err)
+		}
+	}
+}

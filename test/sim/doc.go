@@ -23,11 +23,12 @@
 // -run Regions selects the tests of three voters that are up to 230 ms apart, and -run SlowDisk
 // selects those of slow disks. -run Rotations adds rekeys and CA rotations to the faults, and
 // -run Operations lets each operation of a cluster be followed by a join and by both rotations.
-// -run InterruptedJoin stops a join at each of its stages.
+// -run InterruptedJoin stops a join at each of its stages. -run FailingDisks adds failed writes of the
+// log, nearly full disks and large entries.
 //
 // -run Revert returns members to earlier copies of their disks, and restarts those that exit. It checks
-// that no member confirms a change that it lacks. In all other tests, a node that exits is a failure, so
-// they show that other faults are never mistaken for a revert.
+// that no member confirms a change that it lacks. In all other tests, a node may exit only because a write
+// of its log was made to fail, so they show that other faults are never mistaken for a revert.
 //
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //
@@ -45,9 +46,14 @@
 // # Limits
 //
 // A slow disk delays only terms, votes and small appends to the Raft log, and does so before the
-// write. The writes themselves take no simulated time, so a node is killed only between them, and
-// none is ever lost. Crashes inside a write and power failures are covered by test/support/crash and
-// test/faults. A paused node sends and receives nothing, but its timers keep running.
-// Only the disks of mirrors get full, and rounds with mirrors have no restores, membership
-// changes or clock offsets.
+// write. The writes themselves take no simulated time, so a node is killed only between them. A
+// paused node sends and receives nothing, but its timers keep running.
+//
+// Only writes and syncs of the log's journal and tail file fail, not those of raft.db, and nothing
+// that was written is lost. A node's disk only reports that it is nearly full. Power failures are
+// covered by test/support/crash and test/faults. TestSwarm in pkg/node/internal/transport covers
+// them too, and late messages, with many more faults per CPU hour, but without complete nodes.
+//
+// Rounds with mirrors have no restores, membership changes or clock offsets. Rounds with failing
+// disks have no restores, membership changes or rolling restarts.
 package sim

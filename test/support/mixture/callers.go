@@ -140,8 +140,17 @@ func (c *caller) createTenant() *load.Write {
 	return c.ask(0, &mutation.Request{Op: mutation.OpTenantCreate, Tenant: c.p.tenant, Name: c.p.tenant, Patch: load.Patch(histories.Labels(c.value()))})
 }
 
+// fields returns the fields that identify a write of an OAuth client.
+func (c *caller) fields(value string) map[string]any {
+	fields := histories.Labels(value)
+	if c.p.m.largeDocuments {
+		fields["annotations"] = padding(value)
+	}
+	return fields
+}
+
 func (c *caller) create(name string) *load.Write {
-	members := histories.Labels(c.value())
+	members := c.fields(c.value())
 	members["token_endpoint_auth_method"] = "none"
 	members["grant_types"] = []string{"authorization_code"}
 	members["redirect_uris"] = []string{"https://" + name + ".example/cb"}
@@ -149,7 +158,7 @@ func (c *caller) create(name string) *load.Write {
 }
 
 func (c *caller) update(name, value string, given uint64) *load.Write {
-	return c.ask(given, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: c.p.tenant, Name: name, Patch: load.Patch(histories.Labels(value))})
+	return c.ask(given, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: c.p.tenant, Name: name, Patch: load.Patch(c.fields(value))})
 }
 
 func (c *caller) remove(name string, given uint64) *load.Write {

@@ -50,7 +50,9 @@ type Mixture struct {
 	contacts   map[*live.Node]bool // named in the --join flag of a node that may not have joined yet
 	linkFaults []*linkFault        // current network faults
 	fleet      *fleet              // nil without mirrors
+	disks      FailingDisks        // nil unless disks fail
 
+	largeDocuments     bool // see [padding]
 	withoutSigningKeys bool // see [Mixture.RunWithRotations]
 }
 

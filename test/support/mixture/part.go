@@ -23,6 +23,8 @@ type part struct {
 	stop   chan struct{}
 	busy   sync.WaitGroup
 
+	diskVictim *live.Node // see [Mixture.diskVictim]
+
 	// idleUntil is the time on the clients' clock before which they send no requests.
 	idleUntil atomic.Int64
 

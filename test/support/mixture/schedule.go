@@ -128,7 +128,9 @@ func (m *Mixture) wait(until time.Duration) {
 func (m *Mixture) checkExits() {
 	m.t.Helper()
 	for _, n := range m.members() {
-		if n.Deserted() && !m.leaving[n] {
+		if m.exitedForFailedLog(n) {
+			n.Start()
+		} else if n.Deserted() && !m.leaving[n] {
 			m.t.Fatalf("node %s ended by itself with exit %d\n%s", n.Name, n.ExitCode(), n.LogTail())
 		}
 	}

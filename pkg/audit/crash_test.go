@@ -9,8 +9,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/test/support/crash"
 	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
@@ -152,6 +155,48 @@ func TestHashChainSurvivesAnErrorAtAnySyscall(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The attempt that creates a file fails to sync its name, so the next attempt must do that.
+func TestRequiredWriteSurvivesAPowerFailureAfterAFailedRotation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		recorder, err := crash.NewRecorder(dir)
+		require.NoError(t, err)
+		fs := &failingDirSync{FS: recorder}
+		l := Open(Options{Dir: dir, Node: "n1", Disk: fs, Required: true, fileBytes: 1})
+		defer l.Close()
+		require.NoError(t, l.Ask(t.Context(), event(1)))
+
+		fs.fail = true
+		require.ErrorContains(t, l.Recordable(), "create file", "a check that rotates the full file")
+		fs.fail = false
+		require.NoError(t, l.Ask(t.Context(), event(2)))
+
+		ops, err := recorder.Ops()
+		require.NoError(t, err)
+		state := crash.NewState()
+		for _, op := range ops {
+			state.Apply(op)
+		}
+		rebooted := t.TempDir()
+		require.NoError(t, state.Lost().Put(rebooted))
+		require.Len(t, ofType(lines(t, rebooted), "client.create"), 2, "records after the power failure")
+	})
+}
+
+// failingDirSync is a disk that cannot sync directories while fail is set.
+type failingDirSync struct {
+	disk.FS
+	fail bool
+}
+
+func (d *failingDirSync) Sync(fd int) error {
+	if d.fail {
+		return unix.EIO
+	}
+	return d.FS.Sync(fd)
 }
 
 func TestDeletedDirectoryStartsANewHashChain(t *testing.T) {

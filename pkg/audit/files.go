@@ -40,6 +40,8 @@ func (l *Log) open() (err error) {
 	l.file, err = disk.OpenFile(l.dirFD, current, unix.O_RDWR)
 	if errors.Is(err, unix.ENOENT) {
 		err = l.createFile()
+	} else if err == nil { // whoever created the file may not have synced its name
+		err = disk.SyncNames(l.opts.Disk, l.dirFD)
 	}
 	if err != nil {
 		return &os.PathError{Op: "open", Path: l.Path(), Err: err}

@@ -165,12 +165,14 @@ func (o *Options) limits(diskSize uint64) (perFile, total int64) {
 // total size exceeds maxOldBytes. It syncs the current file first, so that a crash cannot leave a
 // gap in the hash chain.
 func (l *Log) rotate(maxOldBytes int64) error {
-	err := l.opts.Disk.Datasync(l.file)
-	if err != nil && !l.mustRotate { // if mustRotate is set, an earlier sync failed too; rotate anyway
-		return fmt.Errorf("rotate file: %w", err)
+	if err := l.opts.Disk.Datasync(l.file); err != nil {
+		l.failedSyncs.Add(1)
+		if !l.mustRotate { // if mustRotate is set, an earlier sync failed too; rotate anyway
+			return fmt.Errorf("rotate file: %w", err)
+		}
 	}
 
-	err = l.opts.Disk.Rename(l.dirFD, current, l.dirFD, oldName(l.firstSeq))
+	err := l.opts.Disk.Rename(l.dirFD, current, l.dirFD, oldName(l.firstSeq))
 	if err != nil {
 		return fmt.Errorf("rotate file: %w", err)
 	}

@@ -193,6 +193,62 @@ func TestFailedSyncStartsANewFile(t *testing.T) {
 	})
 }
 
+// scriptedSyncs is a disk on which the nth sync of a file waits for its result in results[n]. Later syncs
+// succeed.
+type scriptedSyncs struct {
+	disk.Real
+	results []chan error
+	syncs   atomic.Int64
+}
+
+func (d *scriptedSyncs) Datasync(fd int) error {
+	if n := int(d.syncs.Add(1)) - 1; n < len(d.results) {
+		return <-d.results[n]
+	}
+	return d.Real.Datasync(fd)
+}
+
+// The kernel reports a failed writeback only once, so the success of the next sync says nothing about
+// a record that was already in the file.
+func TestRequiredWriteFailsIfItOverlapsAFailedSync(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first := make(chan error)
+		l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: &scriptedSyncs{results: []chan error{first}}, Required: true})
+		defer l.Close()
+		asked := make(chan error)
+		for i := range 2 { // the second record is written during the sync of the first
+			go func() { asked <- l.Ask(t.Context(), event(i)) }()
+			synctest.Wait()
+		}
+
+		first <- unix.EIO
+		assert.ErrorIs(t, <-asked, store.ErrUnavailable)
+		assert.ErrorIs(t, <-asked, store.ErrUnavailable)
+		assert.NoError(t, l.Ask(t.Context(), event(2)), "a request after the failure")
+	})
+}
+
+// A rotation may get the error that the concurrent sync of a request would otherwise have reported.
+func TestRequiredWriteFailsIfARotationCannotSyncIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		request, rotation := make(chan error), make(chan error, 1)
+		fs := &scriptedSyncs{results: []chan error{request, rotation}}
+		l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: fs, Required: true, fileBytes: 1})
+		defer l.Close()
+		asked := make(chan error)
+		go func() { asked <- l.Ask(t.Context(), event(1)) }()
+		synctest.Wait()
+
+		rotation <- unix.EIO
+		l.Record(event(2))
+		request <- nil
+		assert.ErrorIs(t, <-asked, store.ErrUnavailable)
+		assert.NoError(t, l.Ask(t.Context(), event(3)), "a request after the failure")
+	})
+}
+
 func TestLostLinesAreCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

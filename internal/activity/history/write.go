@@ -45,6 +45,10 @@ func (r *Record) open() {
 		if !strings.HasSuffix(f.path, newSuffix) {
 			continue
 		}
+		if f.readErr != nil { // its final name would hide the unread changes for good
+			r.opts.Log.Warn("cannot read a history file; trying again at the next start", "error", f.readErr)
+			continue
+		}
 		if err := f.finish(r.opts.Disk); err != nil { // left unfinished by a crash
 			r.fail(err, 0)
 		}

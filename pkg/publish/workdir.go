@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -213,9 +212,7 @@ func (w *workDir) removeIfIdle() {
 	if w.fd < 0 || len(w.pendingDeletes) > 0 || time.Since(w.used) < w.idleTime {
 		return
 	}
-	if err := w.sys.Rmdir(w.parent, workDirName); errors.Is(err, unix.ENOTEMPTY) {
-		return // a file could not be deleted; the next start tries again
-	}
+	_ = w.sys.Rmdir(w.parent, workDirName) // if a file could not be deleted, the next start tries again
 	unix.Close(w.fd)
 	w.fd = -1
 }

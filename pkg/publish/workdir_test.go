@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -51,4 +54,19 @@ func TestDeletedWorkDirectoryIsRecreated(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A file that could not be deleted stays until the next start. If the directory's removal stayed due, the
+// publisher would retry it without a pause.
+func TestWorkDirectoryWithALeftoverIsNotRemovedAgain(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	p := open(t, dir)
+	require.NoError(t, p.work.open())
+	require.NoError(t, os.WriteFile(filepath.Join(dir, workDirName, "leftover"), nil, 0o600))
+
+	p.work.removeIfEmpty()
+	_, due := p.work.nextDeletion()
+	assert.False(t, due, "a deletion is due")
+	assert.NoError(t, p.work.open(), "using the directory again")
 }

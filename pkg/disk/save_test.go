@@ -101,6 +101,25 @@ func TestMakeAllCreatesAndSyncsParentsFirst(t *testing.T) {
 	}
 }
 
+// A second call would find the directory, and report success although its name is not durable.
+func TestMakeAllSyncsAgainAfterAFailedSync(t *testing.T) {
+	syncs := 0
+	f := faultdisk.New(func(call, _ string) error {
+		if call != "sync" {
+			return nil
+		}
+		syncs++
+		if syncs == 1 {
+			return unix.EIO
+		}
+		return nil
+	})
+	path := filepath.Join(t.TempDir(), "audit")
+	assert.ErrorIs(t, disk.MakeAll(f, path), unix.EIO)
+	assert.NoError(t, disk.MakeAll(f, path))
+	assert.Equal(t, 2, syncs, "syncs")
+}
+
 func TestRemoveDoesNotFollowSymlinks(t *testing.T) {
 	dir := t.TempDir()
 	kept := filepath.Join(dir, "kept")

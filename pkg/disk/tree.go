@@ -31,10 +31,15 @@ func MakeAll(fs FS, path string) error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := fs.Mkdir(dir, filepath.Base(path), 0o700); err != nil && err != unix.EEXIST {
+	err = fs.Mkdir(dir, filepath.Base(path), 0o700)
+	if err != nil && err != unix.EEXIST {
 		return &os.PathError{Op: "mkdir", Path: path, Err: err}
 	}
+	created := err == nil
 	if err := SyncNames(fs, dir); err != nil {
+		if created { // otherwise the next call would find the directory, and not sync it
+			_ = fs.Rmdir(dir, filepath.Base(path))
+		}
 		return &os.PathError{Op: "sync", Path: parent, Err: err}
 	}
 	return nil

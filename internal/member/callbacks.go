@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -24,6 +28,9 @@ type callbacks struct {
 	ready  chan struct{} // closed when the server exists or the start has failed
 	server *rpc.Server   // set before ready is closed; nil if the node did not start
 
+	auditDir string
+	log      *slog.Logger
+
 	mu     sync.Mutex    // guards record and early
 	record *audit.Log    // nil while the node is starting
 	early  []audit.Event // events buffered until record is set
@@ -36,7 +43,7 @@ type callbacks struct {
 
 // newCallbacks creates the callbacks and sets them in config, except for [Member.readIndex].
 func newCallbacks(config *node.Config) *callbacks {
-	c := &callbacks{ready: make(chan struct{})}
+	c := &callbacks{ready: make(chan struct{}), auditDir: filepath.Join(config.Dir, datadir.AuditDir), log: config.Log}
 	config.Probe = c.probe
 	config.Renew = c.renew
 	config.Move = c.move
@@ -123,6 +130,11 @@ func (c *callbacks) fetchState(ctx context.Context, m cluster.Member, behind uin
 
 // recordEvent writes an event to the audit log, or buffers it if the log is not open yet.
 func (c *callbacks) recordEvent(e audit.Event) {
+	if e.Type == "recover" { // only a starting node reports one
+		c.recordRecovery(e)
+		return
+	}
+
 	c.mu.Lock()
 	record := c.record
 	if record == nil {
@@ -131,6 +143,17 @@ func (c *callbacks) recordEvent(e audit.Event) {
 	c.mu.Unlock()
 	if record != nil {
 		record.Record(e)
+	}
+}
+
+// recordRecovery logs a recovery that the starting node has finished. The event is not buffered,
+// because this start may still fail, and the next one would find no recovery to report. The node
+// holds the lock on its directory, and the member has not opened the audit log yet.
+func (c *callbacks) recordRecovery(e audit.Event) {
+	record := audit.Open(audit.Options{Dir: c.auditDir, Node: strings.TrimPrefix(e.Target, "node/"), Log: c.log})
+	record.Record(e)
+	if err := record.Close(); err != nil {
+		c.log.Warn("cannot write the recovery to the audit log", "error", err)
 	}
 }
 

@@ -33,6 +33,24 @@ var transitions = []transition{
 		w.set(store.ClientPath("beta", "x"), 2)
 	}, func(p *Publisher, img *store.Image, _ []string) { p.Replace(img) }},
 	{"an idle index", func(*world) {}, func(p *Publisher, img *store.Image, _ []string) { p.Idle(img.Index) }},
+	{"a large change of two tenants", func(w *world) {
+		w.drop("acme")
+		w.set(store.ClientPath("beta", "x"), 2)
+	}, publishAsLarge},
+	{"a large change of one tenant", func(w *world) {
+		w.set(store.ClientPath("acme", "web"), 2)
+		w.tx.Clients("acme").Delete("cli")
+	}, publishAsLarge},
+	{"the deletion of a large tenant", func(w *world) { w.drop("acme") }, publishAsLarge},
+}
+
+// publishAsLarge publishes a small change in the way of a large one, which replaces whole directories.
+func publishAsLarge(p *Publisher, img *store.Image, changed []string) {
+	p.enqueue(func(b *batch) {
+		b.setImage(img)
+		b.add(changed...)
+		b.large = true
+	})
 }
 
 // A process that is killed at any step leaves only complete files of the old or the
@@ -105,10 +123,12 @@ func wantMixture(t *testing.T, dir string, old, img *store.Image) {
 	// that it names.
 	if rec, err := ReadApplied(filepath.Join(dir, dataName)); err == nil && rec.State == StateDone {
 		is := files(t, dir)
-		switch rec.Digest {
-		case img.DataDigest():
+		switch {
+		case rec.Index >= img.Index:
 			wantFiles(t, dir, img)
-		case old.DataDigest():
+		case rec.Digest != old.DataDigest():
+			t.Errorf(".applied has digest %.12s at index %d, want that of the old state", rec.Digest, rec.Index)
+		default:
 			for name, was := range a {
 				if is[name] != was {
 					t.Errorf(".applied says done at index %d, but %s has changed", rec.Index, name)

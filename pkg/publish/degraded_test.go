@@ -15,6 +15,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // full is a faultdisk hook that simulates a full disk.
@@ -101,41 +103,60 @@ func TestPublisherDegradesAndRecovers(t *testing.T) {
 // Each system call of a batch or a tree exchange fails once, in turn.
 func TestPublishRecoversFromAnErrorAtEveryStep(t *testing.T) {
 	t.Parallel()
+	failEveryStep(t, unix.EIO)
+}
+
+// Each system call takes effect, but reports an error.
+func TestPublishRecoversFromAnErrorAfterEveryStep(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	failEveryStep(t, faultdisk.AfterEffect(unix.EIO))
+}
+
+func failEveryStep(t *testing.T, fault error) {
 	for _, l := range transitions {
-		for n, failed := 0, true; failed; n++ {
-			dir := t.TempDir()
-			f := new(faulty)
-			w := acme(t)
-			p := open(t, dir, via(f), logTo(auditor{t: t}))
-			p.backoff, p.work.grace = 1, 0
-			first, _ := w.image()
-			p.Start(first)
-			wait(t, p, first.Index)
-			l.change(w)
-			img, changed := w.image()
-			calls := 0
-			failed = false
-			f.set(func(string, string) error {
-				if calls++; calls == n+1 {
-					failed = true
-					return unix.EIO
-				}
-				return nil
-			})
-			l.publish(p, img, changed)
-			poll.Until(t, patience, "published", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
-			if faults, err := p.Check(nil, false); err != nil || len(faults) > 0 {
-				t.Errorf("Check = %v, %v; want no faults", faults, err)
-			}
-			if err := p.Close(); err != nil {
-				t.Error(err)
-			}
-			wantFiles(t, dir, img)
+		for step, reached := 1, true; reached; step++ {
+			reached = publishWithFault(t, l, step, fault)
 			if t.Failed() {
-				t.Fatalf("%s, step %d failed", l.fact, n)
+				t.Fatalf("%s, step %d failed", l.fact, step)
 			}
 		}
 	}
+}
+
+// publishWithFault publishes a transition while one system call fails, and checks the files. It reports
+// whether the transition has that many steps.
+func publishWithFault(t *testing.T, l transition, step int, fault error) (reached bool) {
+	dir := t.TempDir()
+	f := new(faulty)
+	w := acme(t)
+	p := open(t, dir, via(f), logTo(auditor{t: t}))
+	p.backoff, p.work.grace = 1, 0
+	old, _ := w.image()
+	p.Start(old)
+	wait(t, p, old.Index)
+	l.change(w)
+	img, changed := w.image()
+
+	calls := 0
+	f.set(func(string, string) error {
+		calls++
+		if calls == step {
+			return fault
+		}
+		if calls > step { // TestPublishSurvivesAKillAtEveryStep checks the earlier steps
+			wantMixture(t, dir, old, img)
+		}
+		return nil
+	})
+	l.publish(p, img, changed)
+	poll.Until(t, patience, "published", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
+	if faults, err := p.Check(nil, false); err != nil || len(faults) > 0 {
+		t.Errorf("Check = %v, %v; want no faults", faults, err)
+	}
+	assert.NoError(t, p.Close())
+	wantFiles(t, dir, img)
+	return calls >= step
 }
 
 // If there is no disk space for a second copy of data/, a snapshot is published

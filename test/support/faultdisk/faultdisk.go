@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
@@ -24,6 +26,12 @@ func New(before func(call, name string) error) *Disk { return &Disk{before: befo
 
 // ErrKilled is returned by all calls after the limit of [Disk.KillAfter].
 var ErrKilled = errors.New("killed")
+
+// AfterEffect returns an error with which a hook lets the call take effect and
+// then fail with err, as on a network file system that loses a response.
+func AfterEffect(err error) error { return afterEffect{err} }
+
+type afterEffect struct{ error }
 
 // Set replaces the hook, which may be nil. call is the method's name in
 // lowercase, and name is the file's name, or "" for a call on a descriptor. If
@@ -79,12 +87,30 @@ func (d *Disk) runHook(call, name string) error {
 	return d.before(call, name)
 }
 
-// do runs the hook, and then f unless the hook fails.
+// do runs the hook, and then f unless the hook prevents it.
 func (d *Disk) do(call, name string, f func() error) error {
-	if err := d.runHook(call, name); err != nil {
-		return err
+	return inject(d.runHook(call, name), f)
+}
+
+// inject runs f, unless the hook's result prevents it, and returns the call's error.
+func inject(hookErr error, f func() error) error {
+	if late, ok := hookErr.(afterEffect); ok {
+		_ = f() // the injected error takes precedence
+		return late.error
+	}
+	if hookErr != nil {
+		return hookErr
 	}
 	return f()
+}
+
+// write is like do for a call that stores b. A prevented call stores half of it.
+func (d *Disk) write(call string, b []byte, f func([]byte) error) error {
+	err := d.runHook(call, "")
+	if _, late := err.(afterEffect); err != nil && !late {
+		return errors.Join(err, f(b[:len(b)/2]))
+	}
+	return inject(err, func() error { return f(b) })
 }
 
 // Mkdir implements disk.FS.
@@ -94,26 +120,26 @@ func (d *Disk) Mkdir(dir int, name string, mode uint32) error {
 
 // Create implements disk.FS.
 func (d *Disk) Create(dir int, name string, mode uint32) (int, error) {
-	if err := d.runHook("create", name); err != nil {
-		return -1, err
+	fd := -1
+	err := d.do("create", name, func() (err error) {
+		fd, err = d.real.Create(dir, name, mode)
+		return err
+	})
+	if err != nil && fd >= 0 {
+		unix.Close(fd)
+		fd = -1
 	}
-	return d.real.Create(dir, name, mode)
+	return fd, err
 }
 
 // Write implements disk.FS.
 func (d *Disk) Write(fd int, b []byte) error {
-	if err := d.runHook("write", ""); err != nil {
-		return errors.Join(err, d.real.Write(fd, b[:len(b)/2]))
-	}
-	return d.real.Write(fd, b)
+	return d.write("write", b, func(b []byte) error { return d.real.Write(fd, b) })
 }
 
 // Pwrite implements disk.FS.
 func (d *Disk) Pwrite(fd int, b []byte, offset int64) error {
-	if err := d.runHook("pwrite", ""); err != nil {
-		return errors.Join(err, d.real.Pwrite(fd, b[:len(b)/2], offset))
-	}
-	return d.real.Pwrite(fd, b, offset)
+	return d.write("pwrite", b, func(b []byte) error { return d.real.Pwrite(fd, b, offset) })
 }
 
 // Truncate implements disk.FS.

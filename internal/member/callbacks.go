@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,11 @@ type callbacks struct {
 
 // newCallbacks creates the callbacks and sets them in config, except for [Member.readIndex].
 func newCallbacks(config *node.Config) *callbacks {
-	c := &callbacks{ready: make(chan struct{}), auditDir: filepath.Join(config.Dir, datadir.AuditDir), log: config.Log}
+	c := &callbacks{
+		ready:    make(chan struct{}),
+		auditDir: filepath.Join(config.Dir, datadir.AuditDir),
+		log:      cmp.Or(config.Log, slog.New(slog.DiscardHandler)),
+	}
 	config.Probe = c.probe
 	config.Renew = c.renew
 	config.Move = c.move

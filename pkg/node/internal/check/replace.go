@@ -151,8 +151,5 @@ func (w *Watcher) RewriteSnapshot() error {
 	if err != nil {
 		return err
 	}
-	if err := r.sink.Close(); err != nil {
-		return err
-	}
-	return w.stores.Log.SnapshotRewritten()
+	return r.sink.Close()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/peers"
@@ -166,8 +167,11 @@ func TestInstallSnapshotWaitsForAnOfflineFollower(t *testing.T) {
 		dials.triesAgain(t)
 		follower.start()
 		dials.good.Store(true)
-		if err := <-answered; err != nil || !answer.Success {
-			t.Errorf("answer %+v, %v", answer, err)
+		err = <-answered
+		installed := err == nil && answer.Success
+		overtaken := err != nil && errtext.IsSnapshotOutdated(err.Error()) // by Raft's own snapshot and entries
+		if !installed && !overtaken {
+			t.Errorf("answer %+v, %v; want the snapshot to arrive", answer, err)
 		}
 		wantLines(t, []string{"from the snapshot"}, follower)
 	})

@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mistakes, fuzz, releases, peers, years, shuffle] # the parts of "bash .ci/run scheduled"
+        step: [mistakes, fuzz, releases, peers, swarm, years, shuffle] # the parts of "bash .ci/run scheduled"
     runs-on: ubuntu-24.04 # the step peers needs the conda of this image
     timeout-minutes: 90
     steps:

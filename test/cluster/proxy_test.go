@@ -14,34 +14,44 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/live"
 )
 
 // lossy is a proxy for a node's socket. It closes the connection instead of
-// forwarding the first response to a write, so the write takes effect but the
+// forwarding the first response to a change, so the change takes effect but the
 // client does not learn that.
 type lossy struct {
-	ln   net.Listener
-	to   string // path of the node's socket
-	done sync.WaitGroup
+	ln       net.Listener
+	to       string           // path of the node's socket
+	isChange func(frame) bool // selects requests
+	onDrop   func()           // runs before the connection is closed
+	done     sync.WaitGroup
 
 	mu       sync.Mutex
-	lost     *mutation.Answer // the dropped response
-	writes   int              // number of write requests forwarded
+	lost     json.RawMessage // the value of the dropped response
+	writes   int             // number of changes forwarded
 	firstErr error
 	conns    map[net.Conn]bool
 }
 
-// dropAnswer starts a proxy for a node, and returns it with its --server value.
+// dropAnswer starts a proxy that drops the first response to a write, and returns it with its --server value.
 func dropAnswer(t *testing.T, n *live.Node) (*lossy, string) {
+	t.Helper()
+	return startLossy(t, n, func(f frame) bool { return f.method() == "Cluster.Write" }, func() {})
+}
+
+// startLossy starts a proxy for a node, and returns it with its --server value.
+func startLossy(t *testing.T, n *live.Node, isChange func(frame) bool, onDrop func()) (*lossy, string) {
 	t.Helper()
 	path := n.Dir + ".proxy" // removed when the listener is closed
 	ln, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &lossy{ln: ln, to: strings.TrimPrefix(n.Server(), "unix:"), conns: map[net.Conn]bool{}}
+	p := &lossy{ln: ln, to: strings.TrimPrefix(n.Server(), "unix:"), isChange: isChange, onDrop: onDrop, conns: map[net.Conn]bool{}}
 	p.done.Go(p.accept)
 	t.Cleanup(p.close)
 	return p, "unix:" + path
@@ -57,7 +67,7 @@ func (p *lossy) close() {
 	p.done.Wait()
 }
 
-// seen returns the dropped response and the number of write requests so far.
+// seen returns the dropped response to a write, and the number of write requests so far.
 func (p *lossy) seen(t *testing.T) (lost *mutation.Answer, writes int) {
 	t.Helper()
 	p.mu.Lock()
@@ -65,7 +75,10 @@ func (p *lossy) seen(t *testing.T) (lost *mutation.Answer, writes int) {
 	if p.firstErr != nil {
 		t.Fatal(p.firstErr)
 	}
-	return p.lost, p.writes
+	if p.lost != nil {
+		require.NoError(t, json.Unmarshal(p.lost, &lost))
+	}
+	return lost, p.writes
 }
 
 func (p *lossy) accept() {
@@ -113,7 +126,7 @@ func (p *lossy) serve(client net.Conn) error {
 			if err != nil {
 				return
 			}
-			if f.method() == "Cluster.Write" {
+			if p.isChange(f) {
 				mu.Lock()
 				writes[f.seq()] = true
 				mu.Unlock()
@@ -137,6 +150,7 @@ func (p *lossy) serve(client net.Conn) error {
 		mu.Unlock()
 		if write {
 			if first, err := p.drop(f); first {
+				p.onDrop()
 				return err
 			}
 		}
@@ -146,7 +160,7 @@ func (p *lossy) serve(client net.Conn) error {
 	}
 }
 
-// drop records the first response to a write, and reports whether f is that
+// drop records the first response to a change, and reports whether f is that
 // response.
 func (p *lossy) drop(f frame) (bool, error) {
 	p.mu.Lock()
@@ -155,14 +169,14 @@ func (p *lossy) drop(f frame) (bool, error) {
 		return false, nil
 	}
 	var reply struct {
-		Err   json.RawMessage  `json:"err"`
-		Value *mutation.Answer `json:"value"`
+		Err   json.RawMessage `json:"err"`
+		Value json.RawMessage `json:"value"`
 	}
 	if err := json.Unmarshal(f.body(), &reply); err != nil {
 		return true, err
 	}
-	if reply.Value == nil {
-		return true, errors.New("the write was refused: " + string(reply.Err))
+	if reply.Err != nil {
+		return true, errors.New("the change was refused: " + string(reply.Err))
 	}
 	p.lost = reply.Value
 	return true, nil

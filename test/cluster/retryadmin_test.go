@@ -49,6 +49,18 @@ func (c *cluster) loseResponse(t *testing.T, marker string, meanwhile func(), ar
 	return result
 }
 
+func TestRetryOfAutoremoveKeepsALaterChange(t *testing.T) {
+	t.Parallel()
+	c := found(t, 2)
+	server := c.Nodes[0].Server()
+	turnOff := func() {
+		require.NotNil(t, c.Settled().Autoremove, "the setting after the first attempt")
+		c.Must(server, "cluster", "autoremove", "--off")
+	}
+	c.loseResponse(t, `"set":`, turnOff, "cluster", "autoremove", "--after", "10m")
+	assert.Equal(t, "autoremove off\n", string(c.Must(server, "cluster", "autoremove").Stdout))
+}
+
 // rotateCA starts a CA rotation, and returns when the new CA is active.
 func (c *cluster) rotateCA(t *testing.T) messages.Authorities {
 	t.Helper()

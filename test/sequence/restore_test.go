@@ -3,7 +3,10 @@
 package sequence
 
 import (
+	"cmp"
+	"encoding/json"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -45,8 +48,34 @@ var restoreSteps = []step{
 		if len(w.archives) == 0 {
 			return w.rekey()
 		}
-		return w.restoreOffline(pickRecent(w, w.archives), pick(w, "$KEYFILE", w.exportClusterKey()))
+		return w.restoreOffline(pickRecent(w, w.archives), pick(w, "$KEYFILE", w.exportClusterKey())) && w.restoreNewest()
 	}},
+}
+
+// restoreNewest checks that an offline restore takes the highest revision from a directory with all archives. They
+// have one history, so no sequence of commands may make it refuse.
+func (w *world) restoreNewest() bool {
+	dir := w.newFile("download")
+	w.must(os.Mkdir(w.expand(dir), 0o700))
+	w.record("mkdir "+dir, result{})
+	for i, a := range w.archives {
+		if r := w.read("snapshot copy %s %s/%d.tgz", a.file, dir, i); !r.ok() {
+			w.violate(savedState, "%s", r)
+			return false
+		}
+	}
+	if r := w.read("snapshot list %s -o name", dir); strings.Count(r.stdout, "\n") != len(w.archives) {
+		w.violate(savedState, "the list does not have %d archives: %s", len(w.archives), r)
+	}
+
+	newest := slices.MaxFunc(w.archives, func(a, b archive) int { return cmp.Compare(a.revision, b.revision) })
+	r := w.read("restore %s --offline --dry-run --data-dir %s --cluster-key-file $KEYFILE --name drill -o json", dir, w.newFile("drill"))
+	var restored struct{ Revision uint64 }
+	if err := json.Unmarshal([]byte(r.stdout), &restored); err != nil || restored.Revision != newest.revision {
+		w.violate(savedState, "the restore of a directory does not take revision %d: %s", newest.revision, r)
+		return false
+	}
+	return true
 }
 
 // restoreOffline creates the data directory of a new cluster from an archive.

@@ -207,7 +207,8 @@ func startS3(t *testing.T, rclone string) (config string) {
 	}
 	server := &container{name: "rclone", process: exec.Command(rclone, "serve", "s3", dir, "--addr", address, "--auth-key", "YOUR_KEY_ID,"+s3Secret)}
 	server.process.Env, server.process.Stderr = []string{"HOME=" + t.TempDir()}, &server.log
-	if exec.Command(rclone, "serve", "s3", "--help").Run() != nil {
+	help, _ := exec.Command(rclone, "serve", "s3", "--help").Output() // an older rclone prints the help of "serve"
+	if !strings.Contains(string(help), "--auth-key") {
 		t.Skip("rclone 1.65 or later is required")
 	}
 	if err := server.process.Start(); err != nil {

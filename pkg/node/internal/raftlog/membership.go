@@ -87,9 +87,10 @@ func (s *Store) forgetMembershipLocked() error {
 	return nil
 }
 
-// checkKeptMembershipLocked is called when the log is kept after a snapshot is installed. It
-// requests a Raft restart if the log has a newer configuration than the snapshot, because Raft has
-// just adopted the snapshot's configuration and does not reread the log.
+// checkKeptMembershipLocked is called when the log is kept although Raft has asked to delete it. It
+// requests a Raft restart if the log has a newer configuration than the snapshot. If Raft has just
+// installed that snapshot, it has adopted the older configuration and does not reread the log. If a
+// new leader is replacing the entries instead, the restart is unnecessary but harmless.
 func (s *Store) checkKeptMembershipLocked() error {
 	c, err := s.membershipLocked()
 	if err != nil {

@@ -20,7 +20,7 @@ func TestRecoveryIgnoresALogThatContradictsTheSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &raftState{image: store.NewImage()}
-	r.snapshot = raftlog.SnapshotMark{ID: "s", Index: good[0].Index, Term: good[0].Term + 1}
+	r.snapshot = raftlog.SnapshotMark{Index: good[0].Index, Term: good[0].Term + 1}
 	logs, err := raftlog.OpenReadOnly(filepath.Join(dir, "raft", "raft.db"))
 	if err != nil {
 		t.Fatal(err)

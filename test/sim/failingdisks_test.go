@@ -30,20 +30,19 @@ func TestSimulatedFailingDisks(t *testing.T) {
 
 	start, total := time.Now(), &totals{rarePaths: map[string]int{}}
 	failedWrites, fullDisks := 0, 0
-	for !t.Failed() && (total.rounds < rounds || time.Since(start) < *duration) {
+	for !t.Failed() && (total.rounds < rounds || time.Since(start) < *duration || failedWrites == 0 || fullDisks == 0) {
+		if total.rounds >= 30 && min(failedWrites, fullDisks) == 0 {
+			t.Fatalf("%d failed writes and %d full disks in %d rounds, want some of each", failedWrites, fullDisks, total.rounds)
+		}
 		disks := &failingDisks{failed: map[string]bool{}}
 		testhook.LogDisk, testhook.DiskSpace = disks.logDisk, disks.space
 		runRound(t, total, func(m *mixture.Mixture, _ *simulator) {
 			m.RunWithFailingDisks(faultsPerRound, disks)
-			failedWrites += m.Logged("stopping the node")
 			fullDisks += m.Logged("disk_full")
 		})
+		failedWrites += disks.failedWrites
 	}
-
 	t.Logf("%d rounds, %d faults, %d operations, %d failed writes, %d full disks", total.rounds, total.faults, total.operations, failedWrites, fullDisks)
-	if long.Run() && !t.Failed() && min(failedWrites, fullDisks) == 0 {
-		t.Error("want at least one failed write and one full disk")
-	}
 }
 
 const diskSize = 100 << 30
@@ -54,6 +53,8 @@ type failingDisks struct {
 	failures  []*logFailure
 	shortages []*shortage
 	failed    map[string]bool // by data directory, since the last start in it
+
+	failedWrites int
 }
 
 type logFailure struct {
@@ -112,6 +113,7 @@ func (d *failingDisks) logDisk(dir string) any {
 			failure.skip--
 			if failure.skip == -1 {
 				d.failed[dir] = true
+				d.failedWrites++
 				return syscall.EIO
 			}
 		}

@@ -191,6 +191,16 @@ func (c *checker) predecessorLocked(at position) position {
 	return position{at.index - 1, c.previousTerm[at]}
 }
 
+// descends reports whether the entry at comes after ancestor in a log.
+func (c *checker) descends(at, ancestor position) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for at.index > ancestor.index {
+		at = c.predecessorLocked(at)
+	}
+	return at == ancestor
+}
+
 // commitsLocked checks a node's claim that an entry and all its predecessors are committed.
 func (c *checker) commitsLocked(id raft.ServerID, at position) {
 	for ; at.term != 0; at = c.predecessorLocked(at) {

@@ -41,9 +41,11 @@ func (l watchedLog) StoreLogs(logs []*raft.Log) error {
 	}
 
 	last := entryOf(logs[len(logs)-1])
+	checkKept := p.watchNeededEntries() // an append may carry out a deletion that was postponed
 	err := l.Cache.StoreLogs(logs)
 	p.s.note("store %s: %d-%d, term %d: %v", p.name, logs[0].Index, last.index, last.term, err)
 	if err == nil {
+		checkKept()
 		p.lastStored.Store(&last)
 	}
 	return err
@@ -51,7 +53,7 @@ func (l watchedLog) StoreLogs(logs []*raft.Log) error {
 
 func (l watchedLog) DeleteRange(first, last uint64) error {
 	p := l.p
-	needed := p.neededEntries()
+	checkKept := p.watchNeededEntries()
 	if e := p.lastStored.Load(); e != nil && e.index <= last {
 		p.lastStored.Store(nil)
 	}
@@ -61,12 +63,7 @@ func (l watchedLog) DeleteRange(first, last uint64) error {
 		return err
 	}
 
-	// A compaction runs beside the main loop, which may have replaced entries for a later leader.
-	if p.raft.CurrentTerm() == needed.term {
-		for _, e := range needed.entries {
-			p.s.check(!p.lacks(e), "%s deletes entry %v in term %d", p.name, e, needed.term)
-		}
-	}
+	checkKept()
 	for index := first; index <= last; index++ {
 		isDeleted := func() bool { return errors.Is(p.store.GetLog(index, new(raft.Log)), raft.ErrLogNotFound) }
 		isStale := isDeleted() && l.Cache.GetLog(index, new(raft.Log)) == nil && isDeleted()
@@ -93,22 +90,24 @@ func (l watchedLog) GetLog(index uint64, e *raft.Log) error {
 	return err
 }
 
-// needed lists entries that a node must keep in one term.
-type needed struct {
-	term    uint64
-	entries []entry
-}
-
-// neededEntries returns entries that the node has, and that the leader of its term has too.
-func (p *process) neededEntries() needed {
-	n := needed{term: p.raft.CurrentTerm()}
-	if applied, settledTerm := p.s.newestApplied(); n.term >= settledTerm && !p.lacks(applied) {
-		n.entries = append(n.entries, applied)
+// watchNeededEntries selects entries that the node has, and that the leader of its term has too. The result
+// checks that the node still has them.
+func (p *process) watchNeededEntries() (checkKept func()) {
+	var needed []entry
+	term := p.raft.CurrentTerm()
+	if applied, settledTerm := p.s.newestApplied(); term >= settledTerm && !p.lacks(applied) {
+		needed = append(needed, applied)
 	}
-	if last := p.lastStored.Load(); last != nil && last.term == n.term {
-		n.entries = append(n.entries, *last)
+	if last := p.lastStored.Load(); last != nil && last.term == term {
+		needed = append(needed, *last)
 	}
-	return n
+	return func() {
+		for _, e := range needed {
+			// A compaction runs beside the main loop, which may have replaced entries for a later leader.
+			isLost := p.lacks(e) && p.raft.CurrentTerm() == term
+			p.s.check(!isLost, "%s deletes entry %v in term %d", p.name, e, term)
+		}
+	}
 }
 
 // checkStoredState checks what a new process finds on the disk.
@@ -136,7 +135,7 @@ func (p *process) lacks(e entry) bool {
 	if err != nil || p.store.Stopped() {
 		return false
 	}
-	return snapshot.Index < e.index && snapshot.Term <= e.term
+	return snapshot.Index < e.index && p.s.descends(e.position, position{snapshot.Index, snapshot.Term})
 }
 
 // termAt returns the term of an entry in the log or at the end of the newest snapshot, or 0.

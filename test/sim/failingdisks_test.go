@@ -39,10 +39,18 @@ func TestSimulatedFailingDisks(t *testing.T) {
 		runRound(t, total, func(m *mixture.Mixture, _ *simulator) {
 			m.RunWithFailingDisks(faultsPerRound, disks)
 			fullDisks += m.Logged("disk_full")
-		})
+		}, oftenKeepLog)
 		failedWrites += disks.failedWrites
 	}
 	t.Logf("%d rounds, %d faults, %d operations, %d failed writes, %d full disks", total.rounds, total.faults, total.operations, failedWrites, fullDisks)
+}
+
+// oftenKeepLog lets followers catch up by entries instead of snapshots in most rounds, because only such
+// requests are large enough to be truncated.
+func oftenKeepLog(s *settings) {
+	if s.snapshotThreshold > 1 {
+		s.trailingLogs = 256
+	}
 }
 
 const diskSize = 100 << 30

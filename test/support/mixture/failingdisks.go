@@ -25,8 +25,8 @@ type FailingDisks interface {
 // votes, for small entries, for a few large ones, and for everything but a leader's ordinary changes.
 var freeBytes = []uint64{256 << 10, 1 << 20, 16<<20 + 300<<10, 17 << 20, 48 << 20}
 
-// exitLogFailed is the exit code of a node whose log cannot be written.
-const exitLogFailed = 13
+// logFailedExits are the exit codes of a node whose log cannot be written: 13, or 1 while it opens the log.
+var logFailedExits = []int{13, 1}
 
 // RunWithFailingDisks is like [Mixture.Run], but clients also write large documents, disks get nearly full,
 // and writes of the log fail. A node must then exit, and is restarted as by a service manager.
@@ -74,7 +74,7 @@ func failLog(m *Mixture, p plan) (string, func()) {
 
 // exitedForFailedLog reports whether a node has exited because of [FailingDisks.FailLog].
 func (m *Mixture) exitedForFailedLog(n *live.Node) bool {
-	return m.disks != nil && n.Deserted() && n.ExitCode() == exitLogFailed && m.disks.LogHasFailed(n)
+	return m.disks != nil && n.Deserted() && slices.Contains(logFailedExits, n.ExitCode()) && m.disks.LogHasFailed(n)
 }
 
 func limitSpace(m *Mixture, p plan) (string, func()) {
@@ -82,11 +82,11 @@ func limitSpace(m *Mixture, p plan) (string, func()) {
 	return fmt.Sprintf("on %s: %d KiB", n.Name, free>>10), m.disks.SetFree(n, free)
 }
 
-// padding returns annotations that make about half of the documents nearly as large as they may be, even
+// padding returns annotations that make most documents nearly as large as they may be, even
 // when compressed. They depend only on value, so that a write of the same value changes nothing.
 func padding(value string) map[string]string {
 	rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(value))), 0))
-	length := []int{1, 4096}[rng.IntN(2)]
+	length := []int{1, 4096, 4096, 4096}[rng.IntN(4)]
 	annotations := map[string]string{}
 	for i := range 14 {
 		text := make([]byte, length)

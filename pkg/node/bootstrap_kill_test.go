@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 // killCopies saves the files that a kill would leave after each raft.db
@@ -30,19 +30,18 @@ type killCopies struct {
 // keep copies the data directory. The Raft log cannot change during the copy.
 func (r *killCopies) keep() {
 	to := filepath.Join(r.base, fmt.Sprint(len(r.left)))
-	names := []string{"cluster.key", "founding.json", "node.json", "raft", "tls"}
-	args := []string{"-a"}
-	for _, name := range names {
-		if _, err := os.Lstat(filepath.Join(r.dir, name)); err == nil {
-			args = append(args, filepath.Join(r.dir, name))
-		}
-	}
 	if err := os.Mkdir(to, 0o700); err != nil {
 		r.t.Error(err)
 		return
 	}
-	if out, err := exec.Command("cp", append(args, to)...).CombinedOutput(); err != nil {
-		r.t.Errorf("copying to %s: %v: %s", to, err, out)
+	for _, name := range []string{"cluster.key", "founding.json", "node.json", "raft", "tls"} {
+		from := filepath.Join(r.dir, name)
+		if _, err := os.Lstat(from); err != nil {
+			continue
+		}
+		if err := files.CopyDir(from, filepath.Join(to, name)); err != nil {
+			r.t.Errorf("copying to %s: %v", to, err)
+		}
 	}
 	r.left = append(r.left, to)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/support/loopback"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -167,6 +168,7 @@ func TestSingleVoterLeadsImmediately(t *testing.T) {
 func TestNodeKeepsItsNameWhenTheHostIsRenamed(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "n1")
+	listen := loopback.Host() + ":0"
 	start := func(name string, ofHost bool) (is string, log string) {
 		t.Helper()
 		var lines journal
@@ -174,7 +176,7 @@ func TestNodeKeepsItsNameWhenTheHostIsRenamed(t *testing.T) {
 			Dir:      dir,
 			Name:     name,
 			hostName: ofHost,
-			Listen:   "127.0.0.1:0",
+			Listen:   listen,
 			Log:      lines.logger(),
 			Stop:     func(error) {},
 		}

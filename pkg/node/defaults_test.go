@@ -11,12 +11,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
 // openPlain opens a node without any callbacks, and waits until it leads.
 func openPlain(t *testing.T, dir string) *Node {
 	t.Helper()
-	n, err := Open(t.Context(), Config{Dir: dir, Name: "n1", Listen: "127.0.0.1:0"})
+	n, err := Open(t.Context(), Config{Dir: dir, Name: "n1", Listen: loopback.Host() + ":0"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -90,11 +89,12 @@ func copyDir(t *testing.T, dir string) string {
 	return to
 }
 
-// copyTo copies a data directory, preserving file modes, which a node checks.
+// copyTo copies a data directory, preserving file modes, which a node checks. It does not run cp,
+// because a child process holds the ports of all other tests until it calls exec.
 func copyTo(t *testing.T, to, dir string) {
 	t.Helper()
-	if out, err := exec.Command("cp", "-a", dir, to).CombinedOutput(); err != nil {
-		t.Fatalf("copying %s: %v: %s", dir, err, out)
+	if err := files.CopyDir(dir, to); err != nil {
+		t.Fatalf("copying %s: %v", dir, err)
 	}
 }
 

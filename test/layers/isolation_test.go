@@ -29,7 +29,6 @@ var needNoIsolation = map[string]string{
 	"cmd/internal/cli":          "starts itself, but not as cpctl",
 	"pkg/config":                "starts itself, but not as cpctl",
 	"pkg/fsm":                   "starts itself, but not as cpctl",
-	"pkg/node":                  "starts only cp",
 	"pkg/node/internal/nodedir": "starts only true",
 	"pkg/reader":                "starts itself, but not as cpctl",
 	"pkg/store":                 "starts only shells, to test quoting",

@@ -40,6 +40,7 @@ var levels = map[string]uint32{
 	"22070033": 8,
 	"141201a0": 8,
 	"8964b011": 8,
+	"103ccc4c": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.

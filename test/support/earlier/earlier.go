@@ -17,7 +17,7 @@ import (
 // These are the commits of the releases that every change is tested against.
 const (
 	Oldest   = "d98ca37"
-	Previous = "8964b011"
+	Previous = "103ccc4c"
 )
 
 // allVariable is the environment variable that selects every release if it is not empty.

@@ -29,3 +29,12 @@ type PolicyAnswer struct {
 	// RaisedLevel is the new cluster level if the request raises it, and otherwise 0.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 }
+
+// InheritedSettings are the cluster settings that "cpctl restore --offline" takes from the archive.
+type InheritedSettings struct {
+	// KeyImport is [Policy.KeyImport], or empty if it was never set.
+	KeyImport string `json:"key_import,omitempty"`
+
+	// RebuiltFrom has the IDs of the cluster's predecessors, oldest first. Their archives count as its own.
+	RebuiltFrom []string `json:"rebuilt_from,omitempty"`
+}

@@ -20,6 +20,9 @@ type Status struct {
 	NoBackup bool       `json:"no_backup,omitempty"`           // no member has automatic backups, and the cluster is older than a day
 	Ending   []CertInfo `json:"ending_certificates,omitempty"` // certificates that are about to expire and may still be in use; shown only to admins
 
+	// RebuiltFrom is as in [InheritedSettings].
+	RebuiltFrom []string `json:"rebuilt_from,omitempty"`
+
 	// Joining is set if the responding node has not finished joining. The other fields then describe
 	// some time in the cluster's past.
 	Joining bool `json:"joining,omitempty"`

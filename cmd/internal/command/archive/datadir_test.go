@@ -5,6 +5,7 @@ package archive
 import (
 	"cmp"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,7 @@ import (
 )
 
 // The directory has base.tgz, which is of cluster c1 at revision 5 and time 2000, and one other file.
-func TestOfflineRestoreOfADirectoryDoesNotGuess(t *testing.T) {
+func TestCopyAndOfflineRestoreOfADirectoryDoNotGuess(t *testing.T) {
 	const whole, torn, empty = 0, 1, 2
 	for name, c := range map[string]struct {
 		file, cluster string
@@ -34,8 +35,11 @@ func TestOfflineRestoreOfADirectoryDoesNotGuess(t *testing.T) {
 		"older and misnamed":        {file: "a.tar.gz", revision: 4, date: 1000, chosen: "base.tgz"},
 		"a misnamed copy":           {file: "a.tar.gz", revision: 5, date: 2000, chosen: "base.tgz"},
 		"a damaged copy":            {file: "a.tgz", revision: 5, date: 3000, state: torn, chosen: "base.tgz", message: "skipping a.tgz"},
-		"no manifest":               {file: "a.tgz", revision: 6, date: 3000, state: empty, chosen: "base.tgz", message: "skipping a.tgz"},
+		"an interrupted upload":     {file: "a.unfinished.tgz", revision: 6, date: 3000, state: empty, chosen: "base.tgz"},
+		"an interrupted save":       {file: "a.unfinished.tgz", revision: 6, date: 3000, state: torn, chosen: "base.tgz"},
 
+		"no manifest": {file: "a.tgz", revision: 6, date: 3000, state: empty,
+			choices: []string{"base.tgz"}, message: "a.tgz cannot be read"},
 		"another cluster": {file: "a.tgz", cluster: "c2", revision: 4, date: 1000,
 			choices: []string{"base.tgz", "a.tgz"}, message: "several clusters"},
 		"another cluster, damaged": {file: "a.tgz", cluster: "c2", revision: 4, date: 1000, state: torn,
@@ -63,18 +67,25 @@ func TestOfflineRestoreOfADirectoryDoesNotGuess(t *testing.T) {
 			require.NoError(t, os.Truncate(c.file, sizes[c.state]))
 
 			restore := func(source string) clitest.Result {
-				return clitest.NewWorld().Run("restore", source, "--offline", "--data-dir", "node", "--name", "n1")
+				return clitest.NewWorld().Run("restore", source, "--offline", "--data-dir", "node", "--name", "n1", "--require-authentic=false")
 			}
+			dest := filepath.Join(t.TempDir(), "copy.tgz")
+			copied := clitest.NewWorld().Run("snapshot", "copy", ".", dest, "--stop-on-warning=false")
 			r := restore(".")
 			assert.Contains(t, r.Err, c.message)
+			assert.Contains(t, copied.Err, c.message)
+			require.Equal(t, r.Code, copied.Code, copied.Err)
 			if c.chosen != "" {
 				require.Zero(t, r.Code, r.Err)
 				assert.Contains(t, r.Out, "founded from "+c.chosen+"\n")
+				assert.Contains(t, copied.Err, c.chosen+" copied")
 				return
 			}
 			require.Equal(t, 8, r.Code, r.Err)
 			assert.Equal(t, c.choices, filesInTable(r.Err))
+			assert.Equal(t, c.choices, filesInTable(copied.Err))
 			assert.NoDirExists(t, "node")
+			assert.NoFileExists(t, dest)
 
 			r = restore(c.choices[0])
 			assert.Zero(t, r.Code, "with a file from the table: %s", r.Err)

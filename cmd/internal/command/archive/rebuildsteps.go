@@ -5,7 +5,6 @@ package archive
 import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/applier"
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -31,13 +30,6 @@ func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun
 	e.Note("the new cluster %s the old one's signing keys and cluster key; protect it like production, and never use it as a staging system",
 		tense("has", "would have"))
 
-	var settings struct {
-		KeyImport string `json:"key_import"`
-	}
-	if archive.Image.System(applier.SettingsPath, &settings) && settings.KeyImport == cluster.KeyImportAdmins {
-		e.Note("operators %s import signing keys again; to forbid that, start the node, and run: cpctl --data-dir %s cluster policy --key-import admins",
-			tense("may", "would be able to"), store.ShellWord(dir))
-	}
 	var autoremove mutation.Autoremove
 	if archive.Image.System(applier.AutoremovePath, &autoremove) {
 		e.Note("lost members %s removed automatically; to enable that again, start the node, and run: "+

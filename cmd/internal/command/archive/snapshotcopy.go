@@ -18,12 +18,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
 			"If DEST holds a key, a secret or a manifest, the old file is kept as DEST.old.\n\n" +
 			"Use - for stdin or stdout. If DEST is a regular file, -o json describes the copy and its \"source\".\n\n" +
-			"If SOURCE is a directory, the intact *.tgz file with the latest change is copied. An archive of\n" +
-			"an empty cluster (revision 0) is chosen only if there is no other.\n\n" +
-			"If the directory has archives of several clusters, a table shows the newest file of each. With\n" +
-			"--stop-on-warning, the command then exits with 8. Otherwise, among scheduled archives, it prefers\n" +
-			"the cluster that saved last. That flag also stops it if the latest change is dated more than five\n" +
-			"minutes ahead, and another archive has a higher revision.\n\n" +
+			"If SOURCE is a directory, the archive with the latest change is copied.\n" + directoryHelp + "\n\n" +
 			"The command needs no server. It is meant for the container image, which has no cat or tar.",
 		Example: `  kubectl exec cpctl-0 -- /cpctl snapshot copy /data/backup - | cpctl snapshot copy - "backup-$(date +%s).tgz"`,
 		Args:    cli.ExactArgs("SOURCE", "DEST"),
@@ -33,7 +28,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 				return cli.Usagef("cannot write an archive to a terminal; pass a file or redirect stdout")
 			}
 			if st, err := os.Stat(source); err == nil && st.IsDir() {
-				if source, err = newestArchive(env, source); err != nil {
+				if source, err = undisputedArchive(env, source); err != nil {
 					return err
 				}
 			}

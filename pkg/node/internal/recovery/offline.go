@@ -17,6 +17,8 @@ import (
 	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/internal/state/restorable"
 	"github.com/cpctl/cpctl/internal/state/revocation"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -392,8 +394,8 @@ func (o *Offline) initialState(id *nodedir.Identity, record *founding.Record) (*
 	}, nil
 }
 
-// image returns a state with the archive's tenants and keys, and its records of revocations and changes by
-// hand. Requests that predate the archive are treated as too old to retry, because it may already contain
+// image returns a state with the archive's tenants, keys and policy, and its records of revocations and changes
+// by hand. Requests that predate the archive are treated as too old to retry, because it may already contain
 // their effects.
 func (o *Offline) image() *store.Image {
 	tx := store.NewImage().Begin()
@@ -407,6 +409,11 @@ func (o *Offline) image() *store.Image {
 			_ = tx.Load(doc.Path, doc.Bytes) // the same call succeeded when the archive was read
 		}
 	}
+
+	var settings cluster.InheritedSettings
+	o.Archive.Image.System(applier.SettingsPath, &settings)
+	settings.RebuiltFrom = append(settings.RebuiltFrom, o.Archive.Manifest.ClusterID)
+	_ = tx.PutSystem(applier.SettingsPath, settings) // strings can always be encoded
 
 	// The archive's time may be in the future if a clock was wrong.
 	counters := o.Archive.Image.Counters()

@@ -137,7 +137,7 @@ func TestCommandAliasesAndSuggestions(t *testing.T) {
 		{"client list -A --timeout 2_minutes", 2, "invalid value \"2 minutes\" for --timeout: write 2m"},
 
 		// Wrapper scripts put default flags before their caller's arguments.
-		{"-t acme client get shop -t globex -o name", 0, "client/globex/shop"},
+		{"-t acme client get shop -t globex -o name --stop-on-warning=false", 0, "client/globex/shop"},
 	} {
 		t.Run(tt.typed, func(t *testing.T) {
 			args := strings.Fields(tt.typed)

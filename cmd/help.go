@@ -202,7 +202,8 @@ const globalFlagsIntro = `Every command accepts these flags, before or after its
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
 variable.`
 
-const globalFlagsDetails = `A duration without a unit is in seconds, so write 24h or 30d for hours or days.
+const globalFlagsDetails = `A duration without a unit is in seconds. Where hours or days are likely, as in --overlap 24, the unit
+is required.
 
 If you repeat a flag that takes one value, the last one wins. Arguments and -t accept the names that
 -o name prints, such as node/n3 and tenant/acme. You can shorten the ID of a key, token or
@@ -223,29 +224,26 @@ The first of these that is set selects the cluster:
   5. CPCTL_CONTEXT, or else the current context
   6. CPCTL_DATA_DIR, or else the default data directory
 
-For other settings, a variable takes precedence over the context.
+A command stops if one of these is empty, if CPCTL_SERVER contradicts CPCTL_CONTEXT, or if
+CPCTL_DATA_DIR has a node of another cluster than the context that takes precedence. For other
+settings, a variable takes precedence over the context.
 
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
-limits these commands, which otherwise cover all tenants: %s.
+limits these commands, which otherwise cover all tenants: %s. While a default tenant is set, those
+of them that have -A need either flag to reach other tenants.
 
 For manifests, -t only supplies a missing tenant. This applies to %s and "lint -f".
 
+These commands cannot be limited to a tenant, so -t stops them: %s.
+
 These commands ignore -t, with a warning: %s.
 
-These commands also ignore -t, but their warning never stops them: %s.
+A repeated -t stops a command. The exceptions are "export" and the tokens and trusts of mirrors and
+gates, which take all the tenants that you name.
 
-If you repeat -t, the last one wins, with a warning. The exceptions are "export" and the tokens
-and trusts of mirrors and gates, which take all the tenants that you name.
-
-If an argument or an input file looks like a mistake, a command prints a warning and continues. With
---stop-on-warning, it instead changes nothing, prints no result and exits with 8, even with --quiet.
-Warnings about a change's effect never stop it. Dry runs and "diff" stop only for a warning about
-their flags, and servers ignore --stop-on-warning.
-The flag also makes "audit" exit with 10 if a member did not respond, after it has printed the other records.
-
-A value that may be intended causes only a warning, even with --stop-on-warning, whether it comes from
-a flag or a variable. Examples are a duration without a unit, a path that still has its ~ or quotes,
-and a repeated --server.
+If an argument or an input file looks like a mistake, a command changes nothing and exits with 8. With
+--stop-on-warning=false, it prints a warning and continues. Dry runs and "diff" print their result before
+they fail for their input. Warnings about a change's effect never stop it, and servers ignore the flag.
 
 With -o json, the stderr of a failed command has only JSON errors, one for each failure. Notes and
 warnings are part of a hint, or are printed at the end if there is no error. This does not apply to a

@@ -3,7 +3,6 @@ package cmd
 import (
 	"context"
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 
@@ -15,13 +14,9 @@ import (
 )
 
 func TestWarningsNeverPrecedeAJSONError(t *testing.T) {
-	t.Chdir(t.TempDir())
-	if err := os.WriteFile("damaged.tgz", []byte("text"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	for line, warning := range map[string]string{
-		"snapshot copy . copy.tgz":           "warning: skipping damaged.tgz",
-		"client disable web missing -t acme": "warning: from the leader",
+		"client disable missing -t acme -s a:1 -s b:1": "warning: --server is repeated",
+		"client disable web missing -t acme":           "warning: from the leader",
 	} {
 		w := clitest.NewWorld()
 		w.Fake.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
@@ -76,7 +71,7 @@ func TestJSONOutputKeepsNotesAsText(t *testing.T) {
 		"success":           {line: "client disable a -t acme"},
 		"terminal":          {line: "client disable a bad -t acme", terminal: true},
 		"verbose":           {line: "client disable a bad -t acme -v"},
-		"until interrupted": {line: "audit --follow --limit -1 -t acme -t globex"},
+		"until interrupted": {line: "audit --follow --limit -1 -s a:1 -s b:1"},
 	} {
 		w := worldWithNotes()
 		w.Terminal = c.terminal
@@ -87,24 +82,39 @@ func TestJSONOutputKeepsNotesAsText(t *testing.T) {
 	}
 }
 
-// Each server fails for another reason than the flag, which shows that it got past the warning.
+// Each server fails for another reason than the empty flag, which shows that it got past the warning.
 func TestStopOnWarningIsIgnoredByServers(t *testing.T) {
 	for _, line := range []string{
 		"node --log-level none", "mirror --log-level none", "gate --listen none", "dev -f missing.yaml",
 	} {
 		w := clitest.NewWorld()
 		w.Env["CPCTL_STOP_ON_WARNING"] = "not a boolean"
-		r := w.Run(append(strings.Fields(line), "--stop-on-warning", "-t", "")...)
+		r := w.Run(append(strings.Fields(line), "-t", "")...)
 		if r.Code != 2 || !strings.HasPrefix(r.Err, "warning: --tenant is empty") {
 			t.Errorf("%s = %+v, want a warning and a usage error", line, r)
 		}
 	}
 }
 
+func TestStopNamesTheMistakeTheRemedyAndThenTheOverride(t *testing.T) {
+	args := []string{"tenant", "update", "acme", "--issuer", "", "--quiet"}
+	w := clitest.NewWorld()
+	w.Run(args...).Want(t, 8, "", `cpctl: --issuer is empty, so the tenant would have no issuer; nothing was changed
+  check for an unset variable, or pass --set issuer=null
+  if this is intended, pass --stop-on-warning=false
+`)
+	assert.Empty(t, w.Requests)
+
+	assert.Zero(t, w.Run(append(args, "--stop-on-warning=false")...).Code, "with the flag")
+	w.Env["CPCTL_STOP_ON_WARNING"] = "false"
+	assert.Zero(t, w.Run(args...).Code, "with the variable")
+	assert.Len(t, w.Written(), 2)
+}
+
 func TestSinceInTheFutureGetsANote(t *testing.T) {
 	for _, command := range []string{"audit", "history"} {
 		for flags, wantNote := range map[string]bool{"--since 2099-01-01": true, "--since 1h": false, "--since today": false, "--until 2099-01-01": false} {
-			r := clitest.NewWorld().Run(strings.Fields(command + " --stop-on-warning " + flags)...)
+			r := clitest.NewWorld().Run(strings.Fields(command + " " + flags)...)
 			assert.Zero(t, r.Code, "%s %s printed %q", command, flags, r.Err)
 			assert.Equal(t, wantNote, strings.Contains(r.Err, "--since is in the future"), "%s %s printed %q", command, flags, r.Err)
 		}

@@ -22,7 +22,7 @@ func (e *Env) End(ctx context.Context, err error) int {
 	if e.lastNote != "" {
 		defer e.Note("%s", e.lastNote)
 	}
-	err = e.stdoutResult(err)
+	err = e.reportPostponed(e.stdoutResult(err))
 	if err == nil {
 		return 0
 	}

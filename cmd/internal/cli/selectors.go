@@ -13,6 +13,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // This file checks that the flags and variables that select a cluster agree. A node's port rejects the
@@ -21,8 +22,8 @@ import (
 // identifyTimeout limits the wait for one of several sockets, so that a stopped node does not fail a command.
 const identifyTimeout = 2 * time.Second
 
-// checkSockets returns an error if CPCTL_SERVER has a socket of another cluster than --context selects. For
-// CPCTL_CONTEXT, that is a warning. It returns the servers, without the sockets whose cluster is unknown.
+// checkSockets returns an error if CPCTL_SERVER has a socket of another cluster than --context or CPCTL_CONTEXT
+// selects. It returns the servers, without the sockets whose cluster is unknown.
 func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 	source, _ := e.ServerSetting() // the caller has checked the error
 	hasSocket := slices.ContainsFunc(servers, func(server string) bool { return !IsRemote(server) })
@@ -30,11 +31,6 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 		return servers, nil
 	}
 	c, err := e.namedContext()
-	byFlag := e.GivenFlag("context").Source == FromFlag
-	if !byFlag && !e.Flags.stopOnWarning {
-		e.warnOfKnownSockets(c, servers)
-		return servers, nil
-	}
 	if c == nil {
 		return servers, err
 	}
@@ -47,12 +43,10 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 				unknown = cmp.Or(unknown, err)
 				continue
 			}
-			switch differs := id != contextClusterID(c); {
-			case differs && byFlag:
-				return nil, Usagef("%s; nothing was changed", e.socketConflict(c, server, id)).
-					WithHint("to use the context, run: unset CPCTL_SERVER\nto use the socket, omit --context")
-			case differs:
-				return nil, WarnOrStop(e, Stop, UnlessQuiet, "%s", e.socketWarning(c, server, id))
+			if id != contextClusterID(c) {
+				if err := e.warnOfOtherSocket(c, server, id); err != nil {
+					return nil, err
+				}
 			}
 		}
 		checked = append(checked, server)
@@ -64,29 +58,20 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 	return checked, nil
 }
 
-// warnOfKnownSockets is the check of [Env.checkSockets] for a command that a warning must neither delay nor
-// fail. It sends no request, and ignores a cluster that it cannot identify. c may be nil.
-func (e *Env) warnOfKnownSockets(c *config.Context, servers []string) {
-	if c == nil || e.selectorsChecked {
-		return
+// warnOfOtherSocket reports a socket in CPCTL_SERVER whose cluster ID is not that of the context. The variable
+// never takes precedence over --context.
+func (e *Env) warnOfOtherSocket(c *config.Context, server, id string) error {
+	source := e.GivenFlag("context")
+	conflict := fmt.Sprintf("%s selects %q (cluster %s), but CPCTL_SERVER selects %s (cluster %s)",
+		source.From, c.Name, cmp.Or(contextClusterID(c), "unknown"), server, id)
+	switch {
+	case source.Source == FromFlag:
+		return Usagef("%s; nothing was changed", conflict).
+			WithHint("to use the context, run: unset CPCTL_SERVER\nto use the socket, omit --context")
+	case e.selectorsChecked:
+		return nil
 	}
-	want := contextClusterID(c)
-	for _, server := range servers {
-		if id := socketClusterID(server); id != "" && want != "" && id != want {
-			Warn(e, UnlessQuiet, "%s", e.socketWarning(c, server, id))
-			return
-		}
-	}
-}
-
-func (e *Env) socketWarning(c *config.Context, server, id string) string {
-	return e.socketConflict(c, server, id) + ", and takes precedence; unset one of them"
-}
-
-// socketConflict describes a socket whose cluster ID is not that of the context.
-func (e *Env) socketConflict(c *config.Context, server, id string) string {
-	return fmt.Sprintf("%s selects %q (cluster %s), but CPCTL_SERVER selects %s (cluster %s)",
-		e.GivenFlag("context").From, c.Name, cmp.Or(contextClusterID(c), "unknown"), server, id)
+	return WarnOrStop(e, Stop, UnlessQuiet, "%s, and takes precedence\nunset one of them", conflict)
 }
 
 // namedContext returns the context that --context or CPCTL_CONTEXT names. It returns nil without them, and
@@ -154,7 +139,8 @@ func contextClusterID(c *config.Context) (id string) {
 	return id
 }
 
-// warnOfSelectors names the cluster in use, once, if a flag that selects it is empty or contradicts --context.
+// warnOfSelectors stops a command, or warns once, if something that selects the cluster is empty or is
+// contradicted. The message names the cluster that would be used.
 func (e *Env) warnOfSelectors(servers []string) error {
 	target, err := e.targetCluster()
 	if err != nil || e.selectorsChecked {
@@ -162,36 +148,68 @@ func (e *Env) warnOfSelectors(servers []string) error {
 	}
 	e.selectorsChecked = true
 
-	for _, doubt := range e.selectorDoubts(servers) {
-		if err := WarnOrStop(e, Stop, UnlessQuiet, "%s this command uses %s", doubt, target.text(0)); err != nil {
+	for _, doubt := range slices.Concat(e.emptySelectors(), e.contradictingFlags(servers), e.ignoredDataDir()) {
+		if err := WarnOrStop(e, Stop, UnlessQuiet, "%s, and this command would use %s\n%s", doubt.mistake, target.text(0), doubt.advice); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// selectorDoubts returns the first clause of each warning of [Env.warnOfSelectors].
-func (e *Env) selectorDoubts(servers []string) (doubts []string) {
+// selectorDoubt is a reason to doubt that a command uses the cluster that its user has selected.
+type selectorDoubt struct{ mistake, advice string }
+
+// emptySelectors reports the empty flags, and an empty variable that would otherwise have selected the cluster.
+func (e *Env) emptySelectors() (doubts []selectorDoubt) {
 	for _, flag := range []string{"context", "server", "data-dir", "config"} {
 		if s := e.GivenFlag(flag); s.Source == FromFlag && s.Value == "" {
-			doubts = append(doubts, "--"+flag+" is empty, so")
+			doubts = append(doubts, selectorDoubt{"--" + flag + " is empty", "check for an unset variable, or omit the flag"})
 		}
 	}
+	if name := e.emptyVariable(); name != "" {
+		doubts = append(doubts, selectorDoubt{name + " is set but empty", "give it a value, or run: unset " + name})
+	}
+	return doubts
+}
 
-	if name := e.emptySelector(); name != "" && e.Flags.stopOnWarning { // otherwise, it is a common way to unset the variable
-		doubts = append(doubts, name+" is set but empty, so")
+// emptyVariable returns a variable that is set but empty, and would otherwise have selected the cluster, or "".
+// An empty CPCTL_SERVER does not count if there is a context, because that is how a job switches to its login.
+func (e *Env) emptyVariable() string {
+	isEmpty := func(flag string) bool {
+		value, isSet := e.lookupEnv(EnvVariable(flag))
+		return isSet && value == "" && e.GivenFlag(flag).Source != FromFlag
+	}
+	isGiven := func(flag string) bool { return e.GivenFlag(flag).Value != "" }
+	if e.lookupEnv == nil || isGiven("server") || isGiven("context") || e.GivenFlag("data-dir").Source == FromFlag {
+		return ""
 	}
 
+	usesContext := e.serverContext() != nil
+	switch {
+	case isEmpty("context"):
+		return EnvVariable("context")
+	case isEmpty("config") && usesContext:
+		return EnvVariable("config")
+	case isEmpty("server") && !usesContext:
+		return EnvVariable("server")
+	case isEmpty("data-dir") && !usesContext:
+		return EnvVariable("data-dir")
+	}
+	return ""
+}
+
+// contradictingFlags reports a --server or --data-dir of another cluster than --context.
+func (e *Env) contradictingFlags(servers []string) (doubts []selectorDoubt) {
 	if e.GivenFlag("context").Source != FromFlag {
-		return doubts
+		return nil
 	}
 	c, _ := e.namedContext() // a command that needs the context reports the error
 	if c == nil {
-		return doubts
+		return nil
 	}
 	compare := func(flag, id string) {
 		if e.GivenFlag(flag).Source == FromFlag && id != "" && id != contextClusterID(c) {
-			doubts = append(doubts, "--context and --"+flag+" select different clusters;")
+			doubts = append(doubts, selectorDoubt{"--context and --" + flag + " select different clusters", "omit one of them"})
 		}
 	}
 	compare("server", socketClusterID(servers[0]))
@@ -199,22 +217,23 @@ func (e *Env) selectorDoubts(servers []string) (doubts []string) {
 	return doubts
 }
 
-// emptySelector returns a variable that is set but empty, and would otherwise have selected the cluster, or "".
-// An empty CPCTL_SERVER does not count if there is a context, because that is how a job switches to its login.
-func (e *Env) emptySelector() string {
-	isEmpty := func(flag string) bool {
-		value, isSet := e.lookupEnv(EnvVariable(flag))
-		return isSet && value == ""
+// ignoredDataDir reports a node in CPCTL_DATA_DIR that is not in the cluster of the context which takes precedence.
+// A directory without a node selects nothing: the container image sets the variable for all commands.
+func (e *Env) ignoredDataDir() []selectorDoubt {
+	c := e.serverContext()
+	if c == nil || e.GivenFlag("context").Source == FromFlag || e.GivenFlag("data-dir").Source != FromEnvironment {
+		return nil
 	}
-	isGiven := func(flag string) bool { return e.GivenFlag(flag).Value != "" }
-	if e.lookupEnv == nil || isGiven("server") || isGiven("context") || e.GivenFlag("data-dir").Source == FromFlag {
-		return ""
+	dir, _ := e.DataDir() // cannot fail with the variable
+	used := contextClusterID(c)
+	if e.Flags.Cert != "" && slices.ContainsFunc(c.Servers, IsRemote) {
+		used = e.callerHolder().ClusterID
 	}
-	switch {
-	case isEmpty("context"):
-		return EnvVariable("context")
-	case isEmpty("server") && e.serverContext() == nil:
-		return EnvVariable("server")
+	if id := nodeClusterID(dir); id == "" || id == used {
+		return nil
 	}
-	return ""
+	return []selectorDoubt{{
+		mistake: "CPCTL_DATA_DIR has a node of another cluster than the context",
+		advice:  fmt.Sprintf("pass --data-dir %s or --context %s, or run: unset CPCTL_DATA_DIR", store.ShellWord(dir), store.ShellWord(c.Name)),
+	}}
 }

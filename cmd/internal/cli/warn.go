@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,14 +10,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Stopping says when --stop-on-warning turns a warning into an error.
+// Stopping says when a likely mistake stops a command.
 type Stopping int
 
 const (
-	// Stop is for a doubtful command line.
+	// Stop is for a doubtful command line, with which even a preview would show the wrong thing.
 	Stop Stopping = iota
 
-	// StopUnlessPreview is for doubtful input. A preview continues, so that a reviewer sees its effect.
+	// StopUnlessPreview is for doubtful input. A preview first prints its result; see [FailAfterPreview].
 	StopUnlessPreview
 )
 
@@ -28,10 +29,10 @@ const (
 	EvenIfQuiet
 )
 
-// StopFlag is the name of the flag that turns warnings into errors.
+// StopFlag is the name of the flag that a user turns off to continue despite a likely mistake.
 const StopFlag = "stop-on-warning"
 
-// serverCommands ignore --stop-on-warning, so that a job's variable cannot keep a server from starting.
+// serverCommands ignore --stop-on-warning, so that a server which has run with a doubtful setting still restarts.
 var serverCommands = []string{"node", "mirror", "gate", "dev", "demo"}
 
 // IsServer reports whether the running command is one of the [serverCommands].
@@ -54,39 +55,61 @@ func Warn(e *Env, visibility Visibility, format string, args ...any) {
 	}
 }
 
-// WarnOrStop is like [Warn], but returns the warning as an error if --stop-on-warning stops the command. It is
-// for a command line that is almost certainly not what its author meant.
+// WarnOrStop reports a command line or input that is almost certainly not what its author meant. It returns an
+// error, or with --stop-on-warning=false, prints a warning. The first line of the text names the mistake, and
+// the others say what to write instead.
 //
 // The caller must return the error before it changes, writes or prints anything. test/layers checks that the
 // result is used, also that of any other function whose name starts with "warn".
 func WarnOrStop(e *Env, stopping Stopping, visibility Visibility, format string, args ...any) error {
-	if !e.stopsFor(stopping) {
-		Warn(e, visibility, format, args...)
+	text := fmt.Sprintf(format, args...)
+	if !e.Flags.stopOnWarning {
+		Warn(e, visibility, "%s", strings.ReplaceAll(text, "\n", "; "))
 		return nil
 	}
-	e.stopped = store.Errorf(store.CodeRefused, "stopped by a warning: %s; nothing was changed", fmt.Sprintf(format, args...)).
-		WithHint("if this is intended, pass --%s=false", StopFlag)
-	return e.stopped
-}
 
-// WarnOfTenantVariable warns if CPCTL_TENANT seems to limit a command that only -t limits. It is for a command
-// that is about to change, print or grant access to all tenants, or to at least one besides that variable's.
-//
-// A login that is bound to a tenant cannot reach the others, so it gets no warning. The login is known only
-// after [Env.ClientOptions].
-func WarnOfTenantVariable(e *Env) error {
-	slug := tenantSlug(e.getenv(EnvVariable("tenant"))) // e.Flags lacks it for export, which has its own flag
-	if slug == "" || e.Flags.TenantGiven || e.BoundTo() != "" {
-		return nil
+	mistake, advice, _ := strings.Cut(text, "\n")
+	hint := strings.TrimSpace(advice + "\nif this is intended, pass --" + StopFlag + "=false")
+	err := store.Errorf(store.CodeRefused, "%s; nothing was changed", mistake).WithHint("%s", hint)
+	if stopping == StopUnlessPreview && isPreview(e.command) {
+		return FailAfterPreview(e, err)
 	}
-	return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, `CPCTL_TENANT does not limit %q; pass -t %s, or for all tenants, run it as "CPCTL_TENANT= cpctl ..."`,
-		CommandName(e.command), store.ShellWord(slug))
+	e.stopped = err
+	return err
 }
 
-// WarnOfPrunedTenants is for a command that prunes tenants. It warns if -t seems to limit that.
+// FailAfterPreview returns err, unless the command is "diff" or a dry run. Then it returns nil, so that a reviewer
+// sees the whole result, and [Env.End] reports err.
+func FailAfterPreview(e *Env, err error) error {
+	if err == nil || !isPreview(e.command) {
+		return err
+	}
+	isSame := func(other error) bool { return other.Error() == err.Error() }
+	if !slices.ContainsFunc(e.postponed, isSame) {
+		e.postponed = append(e.postponed, err)
+	}
+	return nil
+}
+
+// Postponed returns the errors with which a preview will fail. See [FailAfterPreview].
+func Postponed(e *Env) []error { return e.postponed }
+
+// reportPostponed prints the errors of [FailAfterPreview]. err is the command's own result, whose exit code
+// takes precedence.
+func (e *Env) reportPostponed(err error) error {
+	for _, postponed := range e.postponed {
+		e.ReportError(postponed, false)
+	}
+	if err == nil && len(e.postponed) > 0 {
+		return Exit(ExitCode(e.postponed[0]), nil)
+	}
+	return err
+}
+
+// WarnOfPrunedTenants is for a command that prunes tenants. It stops if -t seems to limit that.
 func WarnOfPrunedTenants(e *Env) error {
 	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
-		return WarnOrStop(e, Stop, UnlessQuiet, "-t does not limit --prune-tenants: it deletes any of this owner's tenants that the manifests lack; "+
+		return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, "-t does not limit --prune-tenants, which deletes any of this owner's tenants that the manifests lack\n"+
 			"to delete only clients and scopes, use --prune")
 	}
 	return nil
@@ -97,13 +120,6 @@ func StopsOnWarning(e *Env) bool { return e.Flags.stopOnWarning }
 
 // Stopped reports whether a warning has stopped the command.
 func Stopped(e *Env) bool { return e.stopped != nil }
-
-func (e *Env) stopsFor(stopping Stopping) bool {
-	if !e.Flags.stopOnWarning {
-		return false
-	}
-	return stopping == Stop || !isPreview(e.command)
-}
 
 // isPreview reports whether cmd only shows what a change would do.
 func isPreview(cmd *cobra.Command) bool { return IsSet(cmd, "dry-run") || CommandName(cmd) == "diff" }

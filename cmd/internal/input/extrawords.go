@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// warnOfExtraWords warns about a name that was probably meant for the flag before it, as in
+// warnOfExtraWords stops at a name that was probably meant for the flag before it, as in
 // "client create web --scope openid profile".
 func (in *Fields) warnOfExtraWords(names []string) error {
 	for _, typed := range cli.TypedFlags(in.Command, in.env.Args) {
@@ -22,7 +22,7 @@ func (in *Fields) warnOfExtraWords(names []string) error {
 		if advice == "" {
 			continue
 		}
-		err := cli.WarnOrStop(in.env, cli.Stop, cli.UnlessQuiet, "%q is taken as the name of a %s, not as a value of --%s; %s, or put all names before the flags",
+		err := cli.WarnOrStop(in.env, cli.Stop, cli.UnlessQuiet, "%q is taken as the name of a %s, not as a value of --%s\n%s, or put all names before the flags",
 			names[typed.Next], in.kind(), typed.Flag.Name, advice)
 		if err != nil {
 			return err

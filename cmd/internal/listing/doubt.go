@@ -23,11 +23,11 @@ func (l Layout) Doubt(c Condition) string {
 	case c.bare:
 		return ""
 	case c.pattern.isEmpty() && c.negated:
-		return fmt.Sprintf("%s!= has an empty value; check for an unset variable, or write %s to require a value", c.Name, present)
+		return fmt.Sprintf("%s!= has an empty value\ncheck for an unset variable, or write %s to require a value", c.Name, present)
 	case c.pattern.isEmpty():
-		return fmt.Sprintf("%s= has an empty value; check for an unset variable, or write %s to select objects without one", c.Name, missing)
+		return fmt.Sprintf("%s= has an empty value\ncheck for an unset variable, or write %s to select objects without one", c.Name, missing)
 	case !c.isList && slices.Equal(c.pattern, pattern{"", ""}):
-		return fmt.Sprintf("* also matches a missing value, so it selects every object; check for an unset variable, or write %s to require a value", present)
+		return fmt.Sprintf("* also matches a missing value, so it selects every object\ncheck for an unset variable, or write %s to require a value", present)
 	case c.Column.Count, c.Column.Rewrite != nil, c.Column.Format != nil: // the schema does not describe such a column
 		return ""
 	}
@@ -35,10 +35,10 @@ func (l Layout) Doubt(c Condition) string {
 	field, _ := fields.Lookup(l.Kind, c.Column.Field) // an unknown field has no limits
 	value, isLiteral := strings.Join(c.pattern, "*"), len(c.pattern) == 1
 	if field.Values != nil && !slices.ContainsFunc(field.Values, c.pattern.matches) {
-		return fmt.Sprintf("%s is never %q; its values are %s", c.Name, value, strings.Join(field.Values, ", "))
+		return fmt.Sprintf("%s is never %q\nits values are %s", c.Name, value, strings.Join(field.Values, ", "))
 	}
 	if field.Type == store.TypeString && field.Form != nil && isLiteral && !hasForm(value, field.Form) {
-		return fmt.Sprintf("%s is never %q; it must be %s", c.Name, value, field.Form.Words)
+		return fmt.Sprintf("%s is never %q\nit must be %s", c.Name, value, field.Form.Words)
 	}
 	return ""
 }

@@ -233,8 +233,9 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 }
 
 // Blank describes the places in the directories of -f where manifests may be missing, although [Read] accepts
-// them: files with only white space, empty directories, and links to directories that were checked out as text.
-func Blank(e *cli.Env, paths []string) (blank []string) {
+// them. files has those with only white space, and the links to directories that were checked out as text.
+// dirs has the empty directories.
+func Blank(e *cli.Env, paths []string) (files, dirs []string) {
 	for _, dir := range paths {
 		f := &folder{seen: map[string]bool{}}
 		if dir == "-" || !isDirectory(dir) || f.read(dir) != nil { // Read has already reported any error
@@ -242,19 +243,19 @@ func Blank(e *cli.Env, paths []string) (blank []string) {
 		}
 		for _, path := range f.files {
 			if b, err := e.ReadText(path, maxDocument); err == nil && len(bytes.TrimSpace(b)) == 0 {
-				blank = append(blank, path)
+				files = append(files, path)
 			}
 		}
 		for _, path := range f.empty {
-			blank = append(blank, path+string(filepath.Separator))
+			dirs = append(dirs, path+string(filepath.Separator))
 		}
 		for _, path := range f.others {
 			if target := linkTarget(path); target != nil && target.IsDir() && !isHidden(path) {
-				blank = append(blank, path+" (a link that Git checked out as text; clone with core.symlinks=true)")
+				files = append(files, path+" (a link that Git checked out as text; clone with core.symlinks=true)")
 			}
 		}
 	}
-	return blank
+	return files, dirs
 }
 
 // documentsOf parses an arbitrary file as a manifest and reports whether that succeeded.

@@ -16,24 +16,23 @@ import (
 
 // A pipeline that fails to resolve a reference, such as $(NAME), passes it on as text, and an incomplete checkout
 // leaves other content in a secret's file. As a client's secret, that text would give tokens to anyone who can read
-// the pipeline or the repository. Commands therefore refuse to make it the active secret. Otherwise they only warn,
-// because previews often run without secrets, and because a secret that is already stored must not block other
-// changes.
+// the pipeline or the repository. Commands therefore stop before they make it the active secret. A secret that is
+// already stored causes only a warning, because it must not block other changes.
 
 var (
 	// referenceForm matches the references of Azure Pipelines, shells, GitHub Actions, 1Password and SOPS.
 	referenceForm = lazy.Regexp(`^(?:\$\([\w.:-]+\)|\$\{[\w.:-]+\}|\$\{\{.+\}\}|op://.+|ENC\[.+\])$`)
 
-	// bareVariable matches $NAME, which could also be a password.
-	bareVariable = lazy.Regexp(`^\$[A-Z_][A-Z0-9_]*$`)
-
 	// placeholderForm matches other text that rarely is a password, also in quotes.
 	placeholderForm = lazy.Regexp(`^["']?(?:` + strings.Join([]string{
-		`\$\([^()]+\)`, `\$\{[^{}]+\}`, `\$\[.+\]`, `\$env:\w+`, `%[\w.]+%`, // shells and pipelines
+		`\$[A-Z_][A-Z0-9_]*`, `\$\([^()]+\)`, `\$\{[^{}]+\}`, `\$\[.+\]`, `\$env:\w+`, `%[\w.]+%`, // shells and pipelines
 		`\{\{.*[ :].*\}\}`, `#\{.+\}#?`, `\(\(.+\)\)`, `<.+>`, `__\w+__`, // templates
 		`(?:vault:|ref\+\w+://|arn:aws:).+`, `@Microsoft\.KeyVault\(.+\)`, // secret stores
 		`null`, `None`, `undefined`, `\*+`, `\[(?:MASKED|REDACTED)\]`, // missing and masked values
 	}, "|") + `)["']?$`)
+
+	// relativePathForm matches the text of a link, whose target may be missing from the checkout.
+	relativePathForm = lazy.Regexp(`^\.\.?/.+$`)
 
 	// conflictForm matches text with all three markers of a merge conflict.
 	conflictForm = lazy.Regexp(`(?ms)^<{7} .*^={7}\r?$.*^>{7} `)
@@ -57,8 +56,7 @@ type suspicionLevel int
 
 const (
 	mayBeIntended  suspicionLevel = iota // a warning, which survives --quiet if the secret is new
-	unusual                              // the warning can stop a command if the secret is new
-	likelyWrong                          // the warning always survives --quiet
+	likelyWrong                          // the warning always survives --quiet, and stops the command if the secret is new
 	certainlyWrong                       // it never becomes a client's active secret
 )
 
@@ -69,8 +67,7 @@ const (
 
 var (
 	suspectReference   = &Suspicion{unresolved, resolveAdvice, certainlyWrong}
-	suspectVariable    = &Suspicion{unresolved, resolveAdvice, likelyWrong}
-	suspectPlaceholder = &Suspicion{unresolved, resolveAdvice, unusual}
+	suspectPlaceholder = &Suspicion{unresolved, resolveAdvice, likelyWrong}
 	suspectLocked      = &Suspicion{"a file that git-crypt has not decrypted", "decrypt the checkout with: git-crypt unlock", certainlyWrong}
 	suspectPointer     = &Suspicion{"a Git LFS pointer", "fetch the file's content with: git lfs pull", likelyWrong}
 	suspectConflict    = &Suspicion{"a file with a merge conflict", "resolve the conflict", likelyWrong}
@@ -87,8 +84,6 @@ func Suspect(secret, file string) *Suspicion {
 		return suspectLocked
 	case referenceForm().MatchString(trimmed):
 		return suspectReference
-	case bareVariable().MatchString(trimmed):
-		return suspectVariable
 	case placeholderForm().MatchString(trimmed):
 		return suspectPlaceholder
 	case strings.HasPrefix(trimmed, lfsHeader):
@@ -97,6 +92,8 @@ func Suspect(secret, file string) *Suspicion {
 		return suspectConflict
 	case encryptedForm().MatchString(trimmed):
 		return suspectEncrypted
+	case relativePathForm().MatchString(trimmed):
+		return suspectLink
 	case isLinkToFile(file):
 		if !strings.ContainsAny(string(readRegular(file, maxLinkText)), "./") { // a password can be a word that also names a file
 			return suspectFileName
@@ -123,7 +120,7 @@ func (s *Suspicion) Refuses() bool { return s != nil && s.level == certainlyWron
 
 // CanStop reports whether the secret would end the command if it were a client's new secret. s may be nil.
 func (s *Suspicion) CanStop(e *cli.Env) bool {
-	return s.Refuses() || (s != nil && s.level >= unusual && cli.StopsOnWarning(e))
+	return s.Refuses() || (s != nil && s.level >= likelyWrong && cli.StopsOnWarning(e))
 }
 
 // Outweighs reports whether s is more serious than other.
@@ -137,15 +134,15 @@ func (s *Suspicion) Refusal(source string) *store.Error {
 // WarnOfSecret warns about a suspect secret. isNew says whether the command would make it the active secret.
 // Only then can the warning stop the command.
 func WarnOfSecret(e *cli.Env, source string, s *Suspicion, isNew bool) error {
-	const format = "%s: the secret looks like %s; %s"
-	if isNew && s.level >= unusual {
-		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, format, source, s.what, s.advice)
+	mistake := source + ": the secret looks like " + s.what
+	if isNew && s.level >= likelyWrong {
+		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, "%s\n%s", mistake, s.advice)
 	}
 	visibility := cli.UnlessQuiet
 	if isNew || s.level >= likelyWrong {
 		visibility = cli.EvenIfQuiet
 	}
-	cli.Warn(e, visibility, format, source, s.what, s.advice)
+	cli.Warn(e, visibility, "%s; %s", mistake, s.advice)
 	return nil
 }
 
@@ -158,7 +155,7 @@ func ExplainUnreadable(path string, err error) error {
 	return err
 }
 
-// SuspectSettings has the suspect secrets in one object's settings, by path. They are never refused, because a
+// SuspectSettings has the suspect secrets in one object's settings, by path. Each has an override, because a
 // server may resolve its own settings.
 type SuspectSettings map[string]*Suspicion
 

@@ -20,14 +20,14 @@ var doubtfulIfEmpty = []string{
 	"issuer", "request-id", "cluster-key-file",
 }
 
-// refusedIfEmpty lists, by flag, the commands in which an empty value does lasting harm. The others only
-// warn, because scripts may rely on it. Whether an empty --secret-out does harm depends on the client.
+// refusedIfEmpty lists, by flag, the commands in which an empty value does lasting harm. The others can be
+// overridden, because scripts may rely on it. Whether an empty --secret-out does harm depends on the client.
 var refusedIfEmpty = map[string][]string{
 	"tenant": {"restore", "snapshot restore", "token create", "trust create"},
 	"only":   {"restore", "snapshot restore"},
 }
 
-// CheckEmptyFlags refuses or warns about flags with an empty value.
+// CheckEmptyFlags stops at flags with an empty value.
 func CheckEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 	for _, name := range doubtfulIfEmpty {
 		removesDefault := name == "tenant" && cli.IsAmong(cmd, cli.ConfigCommands)
@@ -38,7 +38,7 @@ func CheckEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	if cli.IsSet(cmd, "offline") && cli.IsEmptyFlag(cmd, "data-dir") { // other commands warn when they connect
+	if cli.IsSet(cmd, "offline") && cli.IsEmptyFlag(cmd, "data-dir") { // other commands check it when they connect
 		if err := checkEmptyFlag(e, cmd, "data-dir"); err != nil {
 			return err
 		}
@@ -47,18 +47,18 @@ func CheckEmptyFlags(e *cli.Env, cmd *cobra.Command) error {
 }
 
 // emptyIssuerWarning is for a flag that sets a tenant's issuer to "".
-const emptyIssuerWarning = "%s is empty, so the tenant has no issuer; check for an unset variable, or pass --set issuer=null"
+const emptyIssuerWarning = "%s is empty, so the tenant would have no issuer\ncheck for an unset variable, or pass --set issuer=null"
 
-// checkEmptyPairs warns about the empty values of flags that take KEY=VALUE.
+// checkEmptyPairs stops at the empty values of flags that take KEY=VALUE.
 func checkEmptyPairs(e *cli.Env, cmd *cobra.Command) error {
 	if cli.IsAmong(cmd, []string{"tenant"}) && slices.Contains(flagValues(cmd, "set"), "issuer=") {
 		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, emptyIssuerWarning, "--set issuer=")
 	}
 	if label := emptyPair(cmd, "selector"); label != "" {
-		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "-l %s has an empty value; check for an unset variable", store.ShellWord(label))
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "-l %s has an empty value\ncheck for an unset variable", store.ShellWord(label))
 	}
 	if label := emptyPair(cmd, "label"); label != "" {
-		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--label %s has an empty value; check for an unset variable, or pass --set %s",
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--label %s has an empty value\ncheck for an unset variable, or pass --set %s",
 			store.ShellWord(label), store.ShellWord("labels."+label))
 	}
 	return nil
@@ -84,19 +84,19 @@ func flagValues(cmd *cobra.Command, name string) []string {
 	return nil
 }
 
-// checkEmptyFlag refuses or warns about one flag that is empty.
+// checkEmptyFlag stops at one flag that is empty.
 func checkEmptyFlag(e *cli.Env, cmd *cobra.Command, name string) error {
 	earlier := slices.DeleteFunc(slices.Clone(e.Flags.Tenants), func(slug string) bool { return slug == "" })
 	switch {
 	case name == "tenant" && len(earlier) > 0:
-		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q", earlier[len(earlier)-1])
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--tenant is empty, which cancels the earlier selection of tenant %q\ncheck for an unset variable", earlier[len(earlier)-1])
 	case cli.IsAmong(cmd, refusedIfEmpty[name]):
 		return cli.Usagef("--%s is empty; nothing was changed", name).
 			WithHint("check for an unset variable, or omit the flag if you do not want to limit the command")
 	case name == "issuer" && cli.IsAmong(cmd, []string{"tenant"}):
 		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, emptyIssuerWarning, "--issuer")
 	case name == "tenant" && cli.CommandName(cmd) == "undo":
-		return cli.WarnOrStop(e, cli.Stop, cli.EvenIfQuiet, "--tenant is empty, so the undo covers every tenant; check for an unset variable")
+		return cli.WarnOrStop(e, cli.Stop, cli.EvenIfQuiet, "--tenant is empty, so the undo would cover every tenant\ncheck for an unset variable, or pass -A instead")
 	}
-	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--%s is empty; check for an unset variable", name)
+	return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "--%s is empty\ncheck for an unset variable, or omit the flag", name)
 }

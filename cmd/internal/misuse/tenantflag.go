@@ -12,8 +12,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Every command accepts -t, so that a wrapper script can always pass it. A -t without effect is therefore
-// no error, but it gets a warning wherever a user could believe that it limits the command.
+// Every command accepts -t, so that a wrapper script can pass it. A -t without effect stops a command only
+// where a user could believe that it limits the command.
 
 // TenantEffect is what -t does for a command.
 type TenantEffect int
@@ -28,7 +28,7 @@ const (
 	// TenantLimits means that the command covers all tenants unless the flag is on the command line.
 	TenantLimits
 
-	// TenantIgnored means that the command covers other tenants despite the flag, and warns about it.
+	// TenantIgnored means that the command covers other tenants despite the flag, so the flag stops it.
 	TenantIgnored
 
 	// TenantIgnoredInView is like [TenantIgnored] for a command that only shows something. Working jobs pass
@@ -44,7 +44,7 @@ type TenantRule struct {
 	Effect   TenantEffect
 	Commands []string
 
-	// warning explains why the flag is ignored, and names an alternative if there is one. SLUG stands for the tenant.
+	// warning explains why the flag is ignored. A second line names an alternative, in which SLUG stands for the tenant.
 	warning string
 }
 
@@ -66,57 +66,57 @@ var TenantRules = []TenantRule{
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"snapshot save", "snapshot copy"},
-		warning:  "the archive contains all tenants; for one tenant's manifests, run: cpctl export -t SLUG",
+		warning:  "the archive contains all tenants\nfor one tenant's manifests, run: cpctl export -t SLUG",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"snapshot diff"},
-		warning:  "it compares all tenants; for one tenant's manifests in an archive, run: cpctl export -t SLUG --from FILE",
+		warning:  "it compares all tenants\nfor one tenant's manifests in an archive, run: cpctl export -t SLUG --from FILE",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"tenant list"},
-		warning:  "to see one tenant, run: cpctl tenant get SLUG",
+		warning:  "it lists all tenants\nto see one tenant, run: cpctl tenant get SLUG",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"cert list", "token list", "trust list"},
-		warning:  "the list covers all tenants, and shows the tenant of each entry",
+		warning:  "the list covers all tenants, and shows the tenant of each entry\nomit -t",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"cert revoke"},
-		warning:  "a name can match in any tenant; to name the tenant, write NAME@SLUG",
+		warning:  "a name can match in any tenant\nto name the tenant, write NAME@SLUG",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"token revoke", "trust delete"},
-		warning:  "it removes the access to every tenant that the token or trust covers",
+		warning:  "it removes the access to every tenant that the token or trust covers\nomit -t",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"cluster policy"},
-		warning:  "the policy applies to all tenants",
+		warning:  "the policy applies to all tenants\nomit -t",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"cluster export-key"},
-		warning:  "the cluster key decrypts the private keys of all tenants; for one tenant's signing keys, see: cpctl key export --help",
+		warning:  "the cluster key decrypts the private keys of all tenants\nfor one tenant's signing keys, see: cpctl key export --help",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"cluster dismiss"},
-		warning:  "it dismisses the mirrors and gates of any tenant; to see their tenants, run: cpctl cluster mirrors",
+		warning:  "it dismisses the mirrors and gates of any tenant\nto see their tenants, run: cpctl cluster mirrors",
 	},
 	{
 		Effect:   TenantIgnored,
 		Commands: []string{"context export"},
-		warning:  "the exported context keeps all its access; for access to one tenant, run: cpctl token create --role ROLE --name NAME -t SLUG",
+		warning:  "the exported context keeps all its access\nfor access to one tenant, run: cpctl token create --role ROLE --name NAME -t SLUG",
 	},
 	{
 		Effect:   TenantIgnoredInView,
 		Commands: []string{"snapshot inspect", "snapshot verify"},
-		warning:  "it covers the whole archive; for one tenant's manifests, run: cpctl export -t SLUG --from FILE",
+		warning:  "it covers the whole archive\nfor one tenant's manifests, run: cpctl export -t SLUG --from FILE",
 	},
 	{
 		Effect:   TenantIgnoredInView,
@@ -138,10 +138,10 @@ var TenantRules = []TenantRule{
 	}},
 }
 
-// WarnOfTenantFlag warns if a -t on the command line does less than it seems to.
+// WarnOfTenantFlag stops or warns if a -t on the command line does less than it seems to.
 func WarnOfTenantFlag(e *cli.Env, cmd *cobra.Command) (err error) {
 	name, slug := cli.CommandName(cmd), e.Flags.Tenant
-	if !e.Flags.TenantGiven || slug == "" { // CheckEmptyFlags handles an empty flag
+	if !e.Flags.TenantGiven || cli.IsEmptyFlag(cmd, "tenant") { // CheckEmptyFlags handles an empty flag
 		return nil
 	}
 	i := slices.IndexFunc(TenantRules, func(r TenantRule) bool { return slices.Contains(r.Commands, name) })
@@ -152,10 +152,12 @@ func WarnOfTenantFlag(e *cli.Env, cmd *cobra.Command) (err error) {
 	rule := TenantRules[i]
 	ignored := fmt.Sprintf("-t does not limit %q: %s", name, strings.ReplaceAll(rule.warning, "SLUG", store.ShellWord(slug)))
 	switch {
+	case rule.Effect == TenantLimits && cli.IsSet(cmd, cli.AllTenantsFlag):
+		return cli.Usagef("--tenant and --all-tenants cannot be used together")
 	case rule.Effect == TenantIgnored:
 		err = cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s", ignored)
 	case rule.Effect == TenantIgnoredInView:
-		cli.Warn(e, cli.UnlessQuiet, "%s", ignored)
+		cli.Warn(e, cli.UnlessQuiet, "%s", strings.ReplaceAll(ignored, "\n", "; "))
 	case rule.Effect != TenantUnrelated && !readsEveryTenantFlag(cmd):
 		err = warnOfReplacedTenants(e)
 	}
@@ -185,7 +187,8 @@ func warnOfReplacedTenants(e *cli.Env) error {
 		}
 	}
 	if len(replaced) > 0 {
-		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s", strings.Join(replaced, ", "), e.Flags.Tenant)
+		return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "this command takes one tenant, so the last -t replaces %s with %s\npass -t once, and run the command for each tenant",
+			strings.Join(replaced, ", "), e.Flags.Tenant)
 	}
 	return nil
 }

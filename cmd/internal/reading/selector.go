@@ -89,7 +89,7 @@ func (a *ListFlags) filter(e *cli.Env, objects []Listed) ([]Listed, error) {
 	return matching, nil
 }
 
-// warnOfMistakenID warns about a term such as name!=acme, which does not spare the tenant with that slug.
+// warnOfMistakenID stops at a term such as name!=acme, which does not spare the tenant with that slug.
 func (a *ListFlags) warnOfMistakenID(e *cli.Env, objects []Listed) error {
 	for _, c := range a.conditions {
 		if i := slices.IndexFunc(objects, func(o Listed) bool { return c.MistakesID(o.Document) }); i >= 0 {
@@ -97,13 +97,13 @@ func (a *ListFlags) warnOfMistakenID(e *cli.Env, objects []Listed) error {
 			if a.layout.Kind == kinds.Tenant {
 				column = "slug"
 			}
-			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s; use %s instead", c.Name, objects[i].Name, column)
+			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "%s is the display name, so it does not identify %s\nuse %s instead", c.Name, objects[i].Name, column)
 		}
 	}
 	return nil
 }
 
-// warnOfMisspelledLabel warns about a term such as labels.kep!=true, which spares no object.
+// warnOfMisspelledLabel stops at a term such as labels.kep!=true, which spares no object.
 func (a *ListFlags) warnOfMisspelledLabel(e *cli.Env, objects []Listed) error {
 	docs := make([]json.RawMessage, len(objects))
 	for i, o := range objects {
@@ -111,7 +111,7 @@ func (a *ListFlags) warnOfMisspelledLabel(e *cli.Env, objects []Listed) error {
 	}
 	for _, c := range a.conditions {
 		if near := c.SimilarLabel(docs); near != "" {
-			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "no object has %s, so that term selects all of them; did you mean labels.%s?", c.Name, near)
+			return cli.WarnOrStop(e, cli.Stop, cli.UnlessQuiet, "no object has %s, so that term selects all of them\ndid you mean labels.%s?", c.Name, near)
 		}
 	}
 	return nil

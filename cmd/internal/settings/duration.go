@@ -43,11 +43,16 @@ func (d ambiguousDuration) meaning() string {
 	return fmt.Sprintf("%s means %d %s", d.text, d.number, unit)
 }
 
+// doubt returns the meaning of d with the given advice.
+func (d ambiguousDuration) doubt(format string, args ...any) Doubt {
+	return Doubt{Problem: d.meaning(), Advice: fmt.Sprintf(format, args...)}
+}
+
 // doubtDuration reports a duration whose unit is probably wrong.
-func doubtDuration(v Value) string {
+func doubtDuration(v Value) Doubt {
 	d, ok := parseAmbiguous(v.Text)
 	if !ok {
-		return ""
+		return Doubt{}
 	}
 
 	isSmallNumber := d.unit == time.Second && d.number <= 99
@@ -58,42 +63,42 @@ func doubtDuration(v Value) string {
 		return doubtRetention(d)
 	case "backup-every": // less than a minute is refused
 		if isSmallNumber {
-			return fmt.Sprintf("%s; add a unit, as in %[2]dm, %[2]dh or %[2]dd", d.meaning(), d.number)
+			return d.doubt("add a unit, as in %[1]dm, %[1]dh or %[1]dd", d.number)
 		}
 	case "after", "expiring", "overlap", "since", "ttl", "until", "verify-until": // usually hours or days
 		if isSmallNumber {
-			return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
+			return d.doubt("add a unit, as in %[1]ds, %[1]dh or %[1]dd", d.number)
 		}
 	}
-	return ""
+	return Doubt{}
 }
 
 // doubtRetention checks a duration that is usually days or months.
-func doubtRetention(d ambiguousDuration) string {
+func doubtRetention(d ambiguousDuration) Doubt {
 	wholeHours := d.length()%time.Hour == 0 // whoever writes 3600 knows that it means seconds
 	if d.length() >= 24*time.Hour || wholeHours {
-		return ""
+		return Doubt{}
 	}
 	if d.unit == time.Minute {
-		return fmt.Sprintf("%s; for months, write %dd, and for minutes, %ds", d.meaning(), d.number*30, d.number*60)
+		return d.doubt("for months, write %dd, and for minutes, %ds", d.number*30, d.number*60)
 	}
-	return fmt.Sprintf("%s; add a unit, as in %[2]ds, %[2]dh or %[2]dd", d.meaning(), d.number)
+	return d.doubt("add a unit, as in %[1]ds, %[1]dh or %[1]dd", d.number)
 }
 
 // minAdvisedTimeout is the default heartbeat timeout. A lower number is probably etcd's interval between heartbeats.
 const minAdvisedTimeout = 500 * time.Millisecond
 
 // doubtRaftTimeout checks the flag name, which sets one of the two Raft timeouts.
-func doubtRaftTimeout(name string, d ambiguousDuration) string {
+func doubtRaftTimeout(name string, d ambiguousDuration) Doubt {
 	if d.length() <= failover.MaxTimeout {
-		return ""
+		return Doubt{}
 	}
 
 	problem := d.meaning() + ", so a failover can take up to three times as long"
 	intended := time.Duration(d.number) * time.Millisecond
 	plausible := intended >= minAdvisedTimeout && intended <= failover.MaxTimeout
 	if name == "heartbeat-timeout" && plausible { // an election timeout is refused if it is below the heartbeat timeout
-		return fmt.Sprintf("%s; for milliseconds, write %dms", problem, d.number)
+		return Doubt{Problem: problem, Advice: fmt.Sprintf("for milliseconds, write %dms", d.number)}
 	}
-	return problem + "; remove the setting to get the default"
+	return Doubt{Problem: problem, Advice: "remove the setting to get the default"}
 }

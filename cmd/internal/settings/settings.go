@@ -2,8 +2,8 @@
 // intended. It treats flags and variables alike, because a service is configured with variables. Start reading at
 // [Doubts].
 //
-// A doubt is only a warning, and no value is expanded or trimmed, so that a working server or job keeps its
-// meaning. A warning says what to write instead. It never repeats a path, URL or command, which can hold a secret.
+// A doubt stops a command, but a server only logs it, so that it still restarts. No value is expanded or trimmed,
+// so that none changes its meaning. A doubt says what to write instead. It never repeats a path, URL or command, which can hold a secret.
 //
 // The package does not import cli, so that cpctl-provider can use it.
 package settings
@@ -33,11 +33,21 @@ func (v Value) source() string {
 	return "--" + v.Flag.Name
 }
 
-// Doubts returns a warning for each value that is probably a mistake. The variables must come first in values,
+// Doubt is a reason to think that a value is a mistake.
+type Doubt struct {
+	Problem string
+	Advice  string
+	// Harmless is true if a command should only warn, because it still does what was asked.
+	Harmless bool
+}
+
+func (d Doubt) String() string { return d.Problem + "; " + d.Advice }
+
+// Doubts returns a doubt for each value that is probably a mistake. The variables must come first in values,
 // followed by the flags in the order of the command line.
-func Doubts(values []Value) (doubts []string) {
+func Doubts(values []Value) (doubts []Doubt) {
 	for i, v := range values {
-		var doubt string
+		var doubt Doubt
 		switch winner, replaced := replacement(v, values[i+1:]); {
 		case replaced:
 			doubt = doubtLostValue(v, winner)
@@ -48,8 +58,9 @@ func Doubts(values []Value) (doubts []string) {
 		default:
 			doubt = doubtDuration(v)
 		}
-		if doubt != "" {
-			doubts = append(doubts, v.source()+" "+doubt)
+		if doubt.Problem != "" {
+			doubt.Problem = v.source() + " " + doubt.Problem
+			doubts = append(doubts, doubt)
 		}
 	}
 	return slices.Compact(doubts)
@@ -58,7 +69,7 @@ func Doubts(values []Value) (doubts []string) {
 // LogDoubts logs the [Doubts] of a server.
 func LogDoubts(log *slog.Logger, values []Value) {
 	for _, doubt := range Doubts(values) {
-		log.Warn(doubt)
+		log.Warn(doubt.String())
 	}
 }
 
@@ -79,19 +90,27 @@ func replacement(v Value, later []Value) (_ Value, found bool) {
 var addressLists = []string{"join", "server", "public-proxy"}
 
 // doubtLostValue accepts most overrides, because wrappers, shells and the container image supply defaults.
-func doubtLostValue(lost, winner Value) string {
+func doubtLostValue(lost, winner Value) Doubt {
 	if lost.Text == "" || filepath.Clean(lost.Text) == filepath.Clean(winner.Text) {
-		return ""
+		return Doubt{}
 	}
 	if lost.Variable == "" && slices.Contains(addressLists, lost.Flag.Name) {
-		return "is repeated, but only the last value counts; pass it once, and separate the addresses with commas"
+		return Doubt{
+			Problem:  "is repeated, but only the last value counts",
+			Advice:   "pass it once, and separate the addresses with commas",
+			Harmless: true,
+		}
 	}
 
 	// systemd starts a service with a clean environment, so a variable there was written for that service.
 	setByUnit := slices.Contains(filepath.SplitList(os.Getenv("STATE_DIRECTORY")), winner.Text)
 	if lost.Variable != "" && lost.Flag.Name == "data-dir" && setByUnit {
-		return "is ignored, because the unit's --data-dir takes precedence; remove the variable. To use another disk, " +
-			"stop the service, move the files to the disk, and mount it at the unit's directory through /etc/fstab"
+		return Doubt{
+			Problem: "is ignored, because the unit's --data-dir takes precedence",
+			Advice: "remove the variable. To use another disk, stop the service, move the files to the disk, " +
+				"and mount it at the unit's directory through /etc/fstab",
+			Harmless: true,
+		}
 	}
-	return ""
+	return Doubt{}
 }

@@ -39,17 +39,46 @@ func TestApplyAdoptsASecretFileThatAppearsAfterItsCheck(t *testing.T) {
 	require.NoError(t, os.Symlink("acme", "out/globex"))
 	j.writeManifests("all.yaml", "acme/a", "globex/a", "globex/b")
 
-	r := j.run("apply -f all.yaml --secrets-out out --stop-on-warning", nil)
-	require.Equal(t, 8, r.Code, r.Err)
-	assert.NoFileExists(t, "out/globex/b.secret", "a further file would stop the other job too")
-
-	require.NoError(t, os.Remove("out/acme/a.secret"))
-	r = j.run("apply -f all.yaml --secrets-out out", nil)
-	require.Zero(t, r.Code, r.Err)
-	assert.Contains(t, r.Err, "reusing 1 existing secret, starting with out/globex/a.secret")
+	j.must("apply -f all.yaml --secrets-out out")
 	for _, client := range []string{"acme/a", "globex/a", "globex/b"} {
 		assert.True(t, j.works(client), "the file of %s has its secret", client)
 	}
+}
+
+func TestSecretsOutIsReusedOnlyForItsOwnCluster(t *testing.T) {
+	production, staging := newJobs(t), newJobs(t) // both use the second directory
+	staging.writeManifests("a.yaml", "acme/a")
+	staging.writeManifests("b.yaml", "acme/b")
+
+	// The first run fails after it has written the secret.
+	r := staging.run("apply -f a.yaml --secrets-out out", func() {
+		staging.must("client create acme/a --public --redirect-uri https://a.example/cb")
+	})
+	require.NotZero(t, r.Code)
+	secret := staging.read("out/acme/a.secret")
+
+	for _, line := range []string{"apply -f a.yaml", "apply -f b.yaml", "diff -f a.yaml", "apply --dry-run -f a.yaml"} {
+		r := production.run(line+" --secrets-out out", nil)
+		assert.Equal(t, 8, r.Code, line)
+		assert.Contains(t, r.Err, "out has the secrets of another cluster", line)
+	}
+	assert.Empty(t, production.run("client list -t acme -o name", nil).Out)
+
+	staging.must("client delete acme/a --yes")
+	r = staging.run("apply -f a.yaml --secrets-out out", nil)
+	require.Zero(t, r.Code, r.Err)
+	assert.NotContains(t, r.Err, "warning")
+	assert.Equal(t, secret, staging.read("out/acme/a.secret"))
+	assert.True(t, staging.works("acme/a"))
+
+	// Once its secrets have been delivered and removed, the directory may serve another cluster.
+	require.NoError(t, os.Remove("out/acme/a.secret"))
+	production.must("apply -f b.yaml --secrets-out out")
+	assert.Equal(t, 8, staging.run("apply -f b.yaml --secrets-out out", nil).Code)
+
+	// Earlier versions did not record the cluster.
+	require.NoError(t, os.Remove("out/.cpctl-cluster"))
+	assert.Contains(t, staging.run("apply -f b.yaml --secrets-out out", nil).Err, "may be another cluster's secret; nothing was changed")
 }
 
 func TestApplyThatLosesNamesOnlyItsWrongSecretFiles(t *testing.T) {
@@ -88,7 +117,7 @@ func TestApplyThatLosesAdvisesCheckingAFileThatItCannotCompare(t *testing.T) {
 	require.NoError(t, os.MkdirAll("out/acme", 0o700))
 	require.NoError(t, os.WriteFile("out/acme/a.secret", []byte("short-secret"), 0o600))
 
-	r := j.run("apply -f all.yaml --secrets-out out", func() {
+	r := j.run("apply -f all.yaml --secrets-out out --stop-on-warning=false", func() {
 		j.must("client create acme/a --grant-type client_credentials --secret-file out/acme/a.secret")
 	})
 	require.Equal(t, 5, r.Code, r.Err)

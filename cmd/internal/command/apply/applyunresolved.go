@@ -33,16 +33,6 @@ func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *mani
 		return err
 	}
 
-	var refusals []manifest.Refusal
-	for _, o := range preview.Objects {
-		if suspicion := m.suspectSecrets[o.Name]; suspicion.Refuses() && getsNewSecret(o) {
-			err := suspicion.Refusal(m.secrets[o.Name].String())
-			refusals = append(refusals, manifest.Refusal{Object: o.Name, Document: m.documents[o.Name], Err: err})
-		}
-	}
-	if len(refusals) > 0 {
-		return manifest.LocateAll(refusals)
-	}
 	return m.warnUnresolved(a.env, preview)
 }
 
@@ -51,11 +41,22 @@ func getsNewSecret(client plan.Object) bool {
 	return client.Action == plan.Create || slices.ContainsFunc(client.Fields, func(f plan.Field) bool { return f.Path == "client_secret" })
 }
 
-// warnUnresolved warns about the suspect secrets. preview shows which of them are new, and may be nil.
+// warnUnresolved stops at the suspect secrets that are new, and warns about the others. preview may be nil.
 func (m *manifests) warnUnresolved(e *cli.Env, preview *cluster.Applied) error {
 	var changed []plan.Object
-	if preview != nil {
+	if preview != nil && !m.againstArchive {
 		changed = preview.Objects
+	}
+
+	var refusals []manifest.Refusal
+	for _, o := range changed {
+		if suspicion := m.suspectSecrets[o.Name]; suspicion.Refuses() && getsNewSecret(o) {
+			err := suspicion.Refusal(m.secrets[o.Name].String())
+			refusals = append(refusals, manifest.Refusal{Object: o.Name, Document: m.documents[o.Name], Err: err})
+		}
+	}
+	if len(refusals) > 0 {
+		return cli.FailAfterPreview(e, manifest.LocateAll(refusals))
 	}
 	if err := m.warnOfClientSecrets(e, changed); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPruneNamesWhatTheCheckoutMayLack(t *testing.T) {
+func TestPruneStopsIfTheCheckoutMayLackManifests(t *testing.T) {
 	remove := func(j jobs) { require.NoError(j.t, os.RemoveAll("config/team")) }
 	blank := func(j jobs) { j.write("config/team/a.yaml", "\n") }
 	emptyDirectory := func(j jobs) { require.NoError(j.t, os.Remove("config/team/a.yaml")) }
@@ -29,16 +29,17 @@ func TestPruneNamesWhatTheCheckoutMayLack(t *testing.T) {
 	for _, tt := range []struct {
 		name, manifest string
 		damage         func(jobs)
-		want           string // the pattern of the warning; empty if there is none
+		want           string // the pattern of the error; empty if there is none
 	}{
-		{"blank file", webClient, blank, `deletes 1 object;.* nothing in config/team/a.yaml`},
-		{"empty directory", webClient, emptyDirectory, `deletes 1 object;.* nothing in config/team/`},
-		{"link as text", webClient, linkText, `deletes 1 object;.* config/team \(a link`},
+		{"blank file", webClient, blank, `deletes 1 object,.* nothing in config/team/a.yaml`},
+		{"directory without its last manifest", webClient, emptyDirectory, ""},
+		{"empty directory", webClient + "---\n" + emailScope, emptyDirectory, `deletes 1 object and resets 1 built-in scope,.* nothing in config/team/`},
+		{"all clients", webClient + "---\n" + strings.Replace(webClient, "id: web", "id: spa", 1), remove, `"acme", for which the manifests have no client;`},
+		{"link as text", webClient, linkText, `deletes 1 object,.* config/team \(a link`},
 		{"removed directory", webClient, remove, ""},
 		{"other files", webClient, otherFiles, ""},
-		{"blank file of a built-in scope", emailScope, blank, `resets 1 built-in scope;.* nothing in config/team/a.yaml`},
-		{"blank file of a narrowed scope", "{kind: scope, tenant: acme, name: email, claims: [email]}", blank, `resets 1 built-in scope;.* nothing in`},
-		{"empty directory of a built-in scope", emailScope, emptyDirectory, `resets 1 built-in scope;.* nothing in config/team/`},
+		{"blank file of a built-in scope", emailScope, blank, `resets 1 built-in scope,.* nothing in config/team/a.yaml`},
+		{"blank file of a narrowed scope", "{kind: scope, tenant: acme, name: email, claims: [email]}", blank, `resets 1 built-in scope,.* nothing in`},
 		{"renamed file of a built-in scope", emailScope, rename, `resets scope/acme/email, .* config/team/a.off`},
 		{"removed file of a built-in scope", emailScope, remove, ""},
 		{"updated scope beside a blank file", emailScope, func(j jobs) {
@@ -54,18 +55,70 @@ func TestPruneNamesWhatTheCheckoutMayLack(t *testing.T) {
 			tt.damage(j)
 
 			for _, command := range []string{"diff", "apply --yes"} {
-				r := j.run(command+" -f config --prune --stop-on-warning --quiet", nil)
-				require.Zero(t, r.Code, r.Err)
+				r := j.run(command+" -f config --prune --quiet", nil)
 				if tt.want == "" {
+					require.Zero(t, r.Code, r.Err)
 					assert.Empty(t, r.Err, command)
 					continue
 				}
+				assert.Equal(t, 8, r.Code, command)
 				assert.Regexp(t, tt.want, r.Err, command)
-				assert.Equal(t, 1, strings.Count(r.Err, "warning:"), r.Err)
+				assert.Equal(t, 1, strings.Count(r.Err, "cpctl:"), r.Err)
+			}
+			if tt.want != "" {
+				assert.Equal(t, 20, j.run("diff -f config --prune --exit-code", nil).Code, "nothing was pruned")
+				j.must("apply --yes -f config --prune --stop-on-warning=false")
 			}
 			j.must("diff -f config --prune --exit-code")
 		})
 	}
+}
+
+// newPrunableJobs returns jobs in which a prune with only tenant.yaml would delete two objects.
+func newPrunableJobs(t *testing.T) jobs {
+	j := newJobs(t)
+	j.write("tenant.yaml", "{kind: tenant, slug: acme}")
+	j.write("web.yaml", webClient)
+	j.write("orders.yaml", ordersScope)
+	j.must("apply -f tenant.yaml -f web.yaml -f orders.yaml")
+	return j
+}
+
+func TestPruneWithOnlyTheTenantsFileDeletesAtMostTheLastObject(t *testing.T) {
+	j := newPrunableJobs(t)
+	r := j.run("apply -f tenant.yaml --prune --yes", nil)
+	assert.Equal(t, 8, r.Code, r.Err)
+	j.must("client get acme/web")
+
+	j.must("apply -f tenant.yaml -f web.yaml --prune --yes")
+	j.must("apply -f tenant.yaml --prune --yes")
+	assert.Equal(t, 3, j.run("client get acme/web", nil).Code)
+}
+
+func TestPreviewPrintsItsResultAndThenFailsLikeTheApply(t *testing.T) {
+	j := newPrunableJobs(t)
+	j.must("scope create by-hand -t acme")
+	const mistake = "the manifests have no client or scope"
+	for _, tt := range []struct {
+		line string
+		code int
+		want string // in stdout, beside the diff
+	}{
+		{"diff", 8, "2 to delete"},
+		{"apply --dry-run", 8, "2 to delete"},
+		{"diff -o markdown", 8, mistake},
+		{"diff -o json", 8, mistake},
+		{"diff --out plan.json", 8, "2 to delete"},
+		{"diff --exit-code", 20, "2 to delete"},
+		{"diff --exit-code --strict", 20, "scope/acme/by-hand"},
+	} {
+		r := j.run(tt.line+" -f tenant.yaml --prune", nil)
+		assert.Equal(t, tt.code, r.Code, tt.line)
+		assert.Contains(t, r.Out, "client/acme/web", tt.line)
+		assert.Contains(t, r.Out, tt.want, tt.line)
+		assert.Equal(t, 1, strings.Count(r.Err, mistake), "%s: %s", tt.line, r.Err)
+	}
+	assert.NoFileExists(t, "plan.json")
 }
 
 func TestPruneOfABuiltInScopeNamesItsWithheldClaimsWithoutStopping(t *testing.T) {
@@ -74,7 +127,7 @@ func TestPruneOfABuiltInScopeNamesItsWithheldClaimsWithoutStopping(t *testing.T)
 	j.write("email.yaml", "{kind: scope, tenant: acme, name: email, claims: [email, upn]}")
 	j.must("apply -f orders.yaml -f email.yaml --guard-access")
 
-	r := j.run("apply -f orders.yaml --prune --guard-access --stop-on-warning", nil)
+	r := j.run("apply -f orders.yaml --prune --guard-access", nil)
 	require.Zero(t, r.Code, r.Err)
 	assert.Regexp(t, `warning: scope/acme/email: .* withheld .*: email_verified\n`, r.Err)
 	assert.Regexp(t, `"claims": \[\s*"email"\s*\]`, j.run("scope get email -t acme -o json", nil).Out)
@@ -86,7 +139,7 @@ func TestSchemaInADirectoryIsSkipped(t *testing.T) {
 	j.write("config/client.schema.json", j.run("schema client", nil).Out)
 	j.write("config/all.schema.json", j.run("schema", nil).Out)
 	for _, command := range []string{"lint", "client create --dry-run", "diff", "apply --prune"} {
-		j.must(command + " -f config --stop-on-warning")
+		j.must(command + " -f config")
 	}
 	j.must("client get acme/web")
 

@@ -72,7 +72,7 @@ func TestFieldFlagsAcceptUnambiguousValues(t *testing.T) {
 // Wrapper scripts put defaults before their caller's arguments: cpctl -t acme "$@".
 func TestRepeatedFlagUsesTheLastValue(t *testing.T) {
 	w := clitest.NewWorld()
-	r := w.Run(strings.Fields("-t acme --timeout 9s client create web -t other --public")...)
+	r := w.Run(strings.Fields("-t acme --timeout 9s client create web -t other --public --stop-on-warning=false")...)
 	if len(w.Requests) != 1 || w.Requests[0].Tenant != "other" {
 		t.Errorf("%+v, sent %v, want client/other/web", r, w.Written())
 	}

@@ -42,7 +42,7 @@ func TestCommandsSendTheExpectedWrites(t *testing.T) {
 			`{"id":"r.1","op":"tenant.update","tenant":"acme","name":"acme","patch":{"issuer":"x"},"if_revision":0}`},
 		{"tenant update acme --set token_policy.access_token_ttl=10m --set quotas={\"max_clients\":5} --add contacts=a=b --remove contacts=\"c\"",
 			`{"op":"tenant.update","tenant":"acme","name":"acme","set":[{"path":"token_policy.access_token_ttl","value":"10m"},{"path":"quotas","value":{"max_clients":5}}],"add":[{"path":"contacts","value":"a=b"}],"remove":[{"path":"contacts","value":"c"}]}`},
-		{"tenant update acme --set oauth_policy.require_pkce=false --set issuer=", `{"op":"tenant.update","tenant":"acme","name":"acme","set":[{"path":"oauth_policy.require_pkce","value":false},{"path":"issuer","value":""}]}`},
+		{"tenant update acme --set oauth_policy.require_pkce=false --set display_name=", `{"op":"tenant.update","tenant":"acme","name":"acme","set":[{"path":"oauth_policy.require_pkce","value":false},{"path":"display_name","value":""}]}`},
 		{"tenant delete acme -y --ignore-not-found", `{"op":"tenant.delete","tenant":"acme","name":"acme","ignore_not_found":true}`},
 		{"client create -t acme", `{"op":"client.create","tenant":"acme"}`},
 		{"client create client/acme/web --public", `{"op":"client.create","tenant":"acme","name":"web","patch":{"token_endpoint_auth_method":"none"}}`},

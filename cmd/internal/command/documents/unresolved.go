@@ -104,8 +104,8 @@ func secretFileOf(obj *input.Object, flags *secretFlags) string {
 
 // checkSuspectSecret refuses or warns about the secret of req.
 func checkSuspectSecret(e *cli.Env, req *mutation.Request, suspicion *manifest.Suspicion, isNew bool) error {
-	if isNew && !req.DryRun && suspicion.Refuses() {
-		return suspicion.Refusal(clientName(req))
+	if isNew && suspicion.Refuses() {
+		return cli.FailAfterPreview(e, suspicion.Refusal(clientName(req)))
 	}
 	return manifest.WarnOfSecret(e, clientName(req), suspicion, isNew)
 }

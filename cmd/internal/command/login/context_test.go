@@ -102,15 +102,6 @@ func TestLoginHintNamesTheContext(t *testing.T) {
 	}
 }
 
-func TestRestoreIgnoresTheContextTenant(t *testing.T) {
-	prod := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Now, clitest.Quarter)
-	prod.Tenant = "acme"
-	w := clitest.NewWorld().At(t, prod)
-	if r := w.Run("restore", "none.tgz", "--yes"); r.Code != 2 || strings.Contains(r.Err, "tenant") {
-		t.Errorf("restore takes the tenant of the context for one of its own: %s", r.Err)
-	}
-}
-
 func TestOfflineCommandsDoNotReadTheConfigFile(t *testing.T) {
 	w := clitest.NewWorld().At(t, config.Context{Name: "prod"})
 	if err := os.Chmod(w.Config(), 0o644); err != nil {

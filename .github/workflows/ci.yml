@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {fetch-depth: 0} # some tests build earlier versions
+        with: {fetch-depth: 0} # some tests build the previous release
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "${{ matrix.go }}", check-latest: true} # the newest patch, which go.mod does not name
       - run: bash .ci/run "$STEP"

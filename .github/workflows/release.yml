@@ -38,18 +38,6 @@ jobs:
           subject-digest: ${{ env.DIGEST }}
           push-to-registry: true
           create-storage-record: false
-      - name: tag the aliases # Go finds the versions of a nested module by tags that start with its directory
-        env: {GH_TOKEN: "${{ github.token }}"}
-        run: |
-          required=$(awk '$1 == "github.com/cpctl/cpctl" { print $2 }' adapter/zitadel/go.mod)
-          if [[ $required != "$GITHUB_REF_NAME" ]]; then
-            echo "not tagging adapter/zitadel, which requires cpctl $required"
-            [[ $GITHUB_REF_NAME == *-* ]] # expected for a prerelease, and an error otherwise
-            exit
-          fi
-          ref=tags/adapter/zitadel/$GITHUB_REF_NAME
-          tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/$ref" --jq .object.sha 2>/dev/null) || true # set if the job is rerun
-          [[ $tagged == "$GITHUB_SHA" ]] || gh api "repos/$GITHUB_REPOSITORY/git/refs" -f "ref=refs/$ref" -f "sha=$GITHUB_SHA"
       - name: publish the release
         env: {GH_TOKEN: "${{ github.token }}"}
         run: |

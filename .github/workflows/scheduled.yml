@@ -11,12 +11,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mistakes, fuzz, releases, peers, swarm, years, shuffle] # the parts of "bash .ci/run scheduled"
+        step: [mistakes, fuzz, peers, swarm, years, shuffle] # the parts of "bash .ci/run scheduled"
     runs-on: ubuntu-24.04 # the step peers needs the conda of this image
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false, fetch-depth: 0} # the step releases builds earlier versions
+        with: {persist-credentials: false, fetch-depth: 0} # some tests build the previous release
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true}
       - if: matrix.step == 'peers' # the runner has Maven, Python, npm and Chromium

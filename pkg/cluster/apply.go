@@ -41,11 +41,6 @@ type ApplyRequest struct {
 	// reject such a request, instead of ignoring the field.
 	GuardAccess bool `json:"guard_access,omitempty"`
 
-	// OmitUpgradeWarnings turns off the warnings about earlier versions of cpctl-provider.
-	//
-	// Deprecated: Only leaders up to version 1.0.0 return such warnings.
-	OmitUpgradeWarnings bool `json:"omit_upgrade_warnings,omitempty"`
-
 	plan.Options
 
 	// MaxDeletes limits the number of deleted objects, including the contents of deleted tenants. A
@@ -82,7 +77,7 @@ type Applied struct {
 
 	Fingerprint string `json:"fingerprint,omitempty"` // identifies this diff; see [ApplyRequest.Fingerprint]
 
-	Checked bool         `json:"checked,omitempty"` // [ApplyRequest.Check] was honored; earlier versions ignore it
+	Checked bool         `json:"checked,omitempty"` // [ApplyRequest.Check] was honored
 	Refused *store.Error `json:"refused,omitempty"` // why a real apply would be rejected
 
 	// Left lists the owner's objects that are missing from the manifests but were not deleted, with
@@ -94,7 +89,7 @@ type Applied struct {
 	// clears records of changes by hand or raises the cluster level.
 	Unsettled bool `json:"unsettled,omitempty"`
 
-	// Drift is nil if it was not requested, or if an earlier version ignored the request.
+	// Drift is nil if it was not requested.
 	Drift *drift.Report `json:"drift,omitempty"`
 
 	SideEffects

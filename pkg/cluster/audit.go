@@ -15,7 +15,7 @@ type AuditRequest struct {
 	End    bool         `json:"end,omitempty"`  // return only the position of the end of the log
 	WaitMS int64        `json:"wait_ms,omitempty"`
 
-	// Find selects the audit records to return. Earlier versions ignore it.
+	// Find selects the audit records to return.
 	Find *auditlines.Filter `json:"find,omitempty"`
 
 	// Holder is set if the Node field names a former member. It is the ID of a current member that has
@@ -79,7 +79,7 @@ type FormerMember struct {
 	// member has a copy.
 	Holder *MemberName `json:"holder,omitempty"`
 
-	// Last is the sequence number of the last record in Holder's copy. Earlier versions omit it.
+	// Last is the sequence number of the last record in Holder's copy.
 	Last uint64 `json:"last,omitempty"`
 
 	// MissingAfter is set if the copy of the node's audit log is incomplete. It is the time of the

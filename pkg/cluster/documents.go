@@ -12,11 +12,11 @@ type ReadOptions struct {
 	MinIndex uint64 `json:"min_index,omitempty"` // wait until the node has applied this index; implies Stale
 
 	// Brief lets a node omit the tenants of mirror tokens, which can make a list of tokens too long to
-	// read within the timeout. Other reads and earlier versions ignore it.
+	// read within the timeout. Other reads ignore it.
 	Brief bool `json:"brief,omitempty"`
 
 	// SecretOrigins adds the field "origin" to each secret of a client: "generated" if the secret is
-	// random, and otherwise "chosen". Only Get and State use it, and earlier versions ignore it.
+	// random, and otherwise "chosen". Only Get and State use it.
 	SecretOrigins bool `json:"secret_origins,omitempty"`
 }
 
@@ -24,7 +24,7 @@ type ReadOptions struct {
 type ReadInfo struct {
 	Index    uint64 `json:"index"`
 	Revision uint64 `json:"revision"`
-	Cursor   string `json:"cursor,omitempty"` // position from which to watch for later changes; earlier versions omit it
+	Cursor   string `json:"cursor,omitempty"` // position from which to watch for later changes
 	Node     string `json:"node"`
 	AgeMS    int64  `json:"age_ms"` // for a stale read, time since the last contact with a leader; -1 if never
 }
@@ -63,8 +63,7 @@ type ListRequest struct {
 	Read     ReadOptions       `json:"read"`
 
 	// NamesOnly requests [ListAnswer.Names] instead of documents. Prefix selects the names that start
-	// with it, and SimilarTo only the name that store.Suggest would choose. Earlier versions ignore
-	// all three and return documents, so the caller must filter too.
+	// with it, and SimilarTo only the name that store.Suggest would choose.
 	NamesOnly bool   `json:"names_only,omitempty"`
 	Prefix    string `json:"prefix,omitempty"`
 	SimilarTo string `json:"similar_to,omitempty"`
@@ -85,7 +84,7 @@ type StateRequest struct {
 	Read    ReadOptions `json:"read"`
 
 	// Labels selects the documents that have all of these labels, and Limit the first of those; 0 means
-	// all. Earlier versions ignore both, so the caller must apply them too.
+	// all.
 	Labels map[string]string `json:"labels,omitempty"`
 	Limit  int               `json:"limit,omitempty"`
 }

@@ -58,7 +58,7 @@ type MirrorList struct {
 	Items    []Mirror `json:"items"`
 	Continue string   `json:"continue,omitempty"` // set if there is another page
 
-	// Stopped confirms [MirrorsRequest.Stopped], which versions before 1.1.0 ignore.
+	// Stopped confirms [MirrorsRequest.Stopped].
 	Stopped bool `json:"stopped,omitempty"`
 
 	// Unknown lists the members that did not respond, whose mirrors are missing from Items.
@@ -134,8 +134,8 @@ type WaitAnswer struct {
 	// AllMirrored is set if a member is unreachable and each of the tenants has a mirror token.
 	AllMirrored bool `json:"all_mirrored,omitempty"`
 
-	// MirrorsRemembered is set unless a member may have forgotten a mirror of the tenants, as versions
-	// before 0.7.0 do after ten minutes and when they restart.
+	// MirrorsRemembered is set unless a member may have forgotten a mirror of the tenants, which only
+	// versions that are no longer supported do.
 	MirrorsRemembered bool `json:"mirrors_remembered,omitempty"`
 
 	// Unmirrored names up to 100 of the tenants that have a login, but no mirror that has confirmed

@@ -26,7 +26,7 @@ type PolicyAnswer struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 	Index   uint64 `json:"index"`
 
-	// RaisedLevel is the new cluster level if the request raises it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, which only a leader of 1.12.0 does.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 }
 

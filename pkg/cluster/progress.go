@@ -58,24 +58,21 @@ type Progress struct {
 	Trusts   string // pki.BundleID of the CAs that the member trusts
 	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty if the certificate is valid
 
-	// Level is the highest cluster level that the member is ready to run. Version 0.1.0 omits
-	// it.
+	// Level is the highest cluster level that the member is ready to run.
 	Level uint32 `json:",omitempty"`
 
-	// KnownLevel is the highest cluster level that the member's cpctl version supports. Versions
-	// before 0.3.0 omit it.
+	// KnownLevel is the highest cluster level that the member's cpctl version supports.
 	KnownLevel uint32 `json:",omitempty"`
 
 	// AheadMS is how far the timestamp of the cluster's latest command is ahead of the members'
-	// clocks, in milliseconds. It is 0 if the difference is less than a minute. Versions before 0.3.0
-	// omit it.
+	// clocks, in milliseconds. It is 0 if the difference is less than a minute.
 	AheadMS int64 `json:",omitempty"`
 
 	History bool `json:",omitempty"` // the member keeps a change history that other members can request
 
 	LastBackup store.Time `json:",omitempty"` // time of the last automatic backup, or 0
 
-	// MakesBackups reports that the member runs with automatic backups. Earlier versions omit it.
+	// MakesBackups reports that the member runs with automatic backups.
 	MakesBackups bool `json:",omitempty"`
 
 	Drifted bool // the member's state differs from the majority's, so it serves no reads

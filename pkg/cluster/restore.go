@@ -102,7 +102,7 @@ type Breakdown struct {
 	TenantsTotal int                `json:"tenants_total"`   // total number of affected tenants
 	Gone         []string           `json:"gone"`            // names of deleted objects, tenants first; at most MaxGone
 	GoneTotal    int                `json:"gone_total"`      // length of Gone before truncation
-	Partial      bool               `json:"tenants_partial"` // set if the leader runs an older version, which does not report individual keys
+	Partial      bool               `json:"tenants_partial"` // always false; scripts may read it
 }
 
 // TenantDifference counts the documents that a restore changes in one tenant.

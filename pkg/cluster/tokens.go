@@ -39,7 +39,7 @@ type TokenAnswer struct {
 	// Mirror is set instead of Record for a mirror token.
 	Mirror *mutation.MirrorRecord `json:",omitempty"`
 
-	// RaisedLevel is the new cluster level if the request raised it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, which only a leader of 1.12.0 does.
 	RaisedLevel uint32 `json:",omitempty"`
 }
 
@@ -73,7 +73,7 @@ type ChangedToken struct {
 	Index uint64 `json:"index"`
 	CA    string `json:"ca"` // PEM certificate of the CA
 
-	// RaisedLevel is the new cluster level if the request raised it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, which only a leader of 1.12.0 does.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 }
 

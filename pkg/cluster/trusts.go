@@ -20,7 +20,7 @@ type ChangedTrust struct {
 	Trust        *mutation.TrustRecord `json:"trust,omitempty"`
 	Fingerprints []string              `json:"fingerprints,omitempty"`
 
-	// RaisedLevel is the new cluster level if the request raised it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, which only a leader of 1.12.0 does.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 }
 
@@ -75,7 +75,6 @@ type LoginRequest struct {
 
 	// ServedTrust is the ID of the trust with which a mirror received the files that it serves. If that
 	// trust was deleted, the login fails with CodeNotFound even if another trust has taken its name.
-	// Earlier versions ignore this field.
 	ServedTrust string `json:"served_trust,omitempty"`
 }
 

@@ -46,7 +46,7 @@ type Request struct {
 	Differ bool   `json:"differ,omitempty"` // include a field-by-field diff in the response
 
 	// SeedKey replaces Seed for a caller that cannot send the same seed with each retry. The leader
-	// derives the seed from it, and never stores it. Earlier versions ignore it and use Seed.
+	// derives the seed from it, and never stores it.
 	SeedKey string `json:"seed_key,omitempty"`
 
 	Op     Op     `json:"op"`
@@ -60,7 +60,7 @@ type Request struct {
 	Remove []store.Element `json:"remove,omitempty"` // elements to remove from lists
 
 	IfRevision *uint64 `json:"if_revision,omitempty"`
-	// IfUID is the uid that the object must have, with IfRevision. Earlier versions ignore it.
+	// IfUID is the uid that the object must have, with IfRevision.
 	IfUID          string `json:"if_uid,omitempty"`
 	IfNotExists    bool   `json:"if_not_exists,omitempty"`    // create: do nothing if the object already exists
 	IgnoreNotFound bool   `json:"ignore_not_found,omitempty"` // delete: do nothing if the object does not exist
@@ -178,7 +178,7 @@ type Answer struct {
 	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key starts signing
 
 	// Saved is the location of the archive that was written before a tenant.delete. If no archive
-	// could be written, NotSaved gives the reason. Earlier versions set neither field.
+	// could be written, NotSaved gives the reason.
 	Saved    *Saved `json:"saved,omitempty"`
 	NotSaved string `json:"not_saved,omitempty"`
 }

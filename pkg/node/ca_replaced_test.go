@@ -29,7 +29,7 @@ func TestRemovedNodeReportsAReplacedCA(t *testing.T) {
 		if _, err := c.rotate(cluster.RotateRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		c.phase(CASwitched)
+		c.phase(cluster.CASwitched)
 		c.until("retirement of the old CA", func() error {
 			_, err := c.rotate(cluster.RotateRequest{Retire: true})
 			return err

@@ -64,7 +64,7 @@ func TestSingleNodeReplacesACAFromAWrongClock(t *testing.T) {
 						if err := n.checkCredentials(); err != nil {
 							return err
 						}
-						if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Phase != CAOne {
+						if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Phase != cluster.CAOne {
 							return fmt.Errorf("the roll-over is not over: %+v, %v", a, err)
 						}
 						return nil
@@ -107,7 +107,7 @@ func TestClusterReportsAnExpiredCAUntilItIsRotated(t *testing.T) {
 		assert.Contains(t, e.Hint, "cpctl cluster rotate-ca")
 		assert.Contains(t, e.Hint, "--offline")
 
-		before := c.phase(CAOne).Signs
+		before := c.phase(cluster.CAOne).Signs
 		if _, err := c.leader().Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}

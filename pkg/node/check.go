@@ -15,9 +15,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// StateFault is the path reported for a problem in the state itself rather than in a file.
-const StateFault = check.StateFault
-
 // Check verifies every file of this node. With repair, it rewrites the damaged files that it can
 // rebuild from its other data.
 func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -187,7 +188,7 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := c.transfer(TransferRequest{Name: full.Name()})
+		_, err := c.transfer(cluster.TransferRequest{Name: full.Name()})
 		assert.ErrorIs(t, err, store.ErrRefused, "transferring leadership to the full node")
 		assert.ErrorContains(t, err, "too little disk space", "transferring leadership to the full node")
 	})

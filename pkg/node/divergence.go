@@ -25,10 +25,6 @@ func (n *Node) checkNotDiverged() error {
 	return nil
 }
 
-// RepairDrift replaces a diverged state with the majority's. It returns after success or the first
-// failure. The node keeps retrying in the background.
-func (n *Node) RepairDrift(ctx context.Context) error { return n.divergence.Repair(ctx) }
-
 // DigestAt waits until this node has applied a log index and returns its state digest at that
 // index. The parameter theirs is the requesting node's digest at the same index, or "".
 func (n *Node) DigestAt(ctx context.Context, index uint64, theirs string) (string, error) {

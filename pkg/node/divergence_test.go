@@ -74,7 +74,7 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 		self := n3.Check(context.Background(), false)
 		assert.NotNil(t, self.Drift, "Drift")
 		require.Len(t, self.Faults, 1)
-		assert.Equal(t, StateFault, self.Faults[0].Path)
+		assert.Equal(t, check.StateFault, self.Faults[0].Path)
 		assert.False(t, self.Faults[0].Repaired, "Repaired")
 		assert.Empty(t, self.Hint)
 
@@ -105,7 +105,7 @@ func repaired(c *trio, name string) {
 		self := n.Check(context.Background(), true)
 		for _, f := range self.Faults { // empty if a failed attempt has since succeeded in the background
 			done := n.Drifted() == nil
-			assert.Equal(c.t, StateFault, f.Path, name)
+			assert.Equal(c.t, check.StateFault, f.Path, name)
 			assert.Equal(c.t, done, f.Repaired, "Repaired of %s", name)
 			assert.Equal(c.t, done, self.Drift == nil, "whether %s reports no drift: %+v", name, self)
 			c.t.Logf("%s: %s", name, f.Problem)
@@ -181,7 +181,7 @@ func TestDivergenceWithoutAMajorityIsOnlyReported(t *testing.T) {
 			if err := n.Readable(); err != nil || marked(c.dirs[n.Name()]) {
 				t.Errorf("%s: %v, marked %v", n.Name(), err, marked(c.dirs[n.Name()]))
 			}
-			assert.NoError(t, n.RepairDrift(context.Background()), "%s: a repair without a majority", n.Name())
+			assert.NoError(t, n.divergence.Repair(context.Background()), "%s: a repair without a majority", n.Name())
 			want := map[string]string{"n1": "Sunday", "n2": "Monday"}[n.Name()]
 			assert.Equal(t, want, shownName(n), "%s after a repair without a majority", n.Name())
 		}
@@ -239,7 +239,7 @@ func TestRepairOfADivergedNodeWaitsForAMajority(t *testing.T) {
 		c.causeDrift("n3", "n1")
 		c.close("n2")
 		n3 := c.node("n3")
-		err := n3.RepairDrift(context.Background())
+		err := n3.divergence.Repair(context.Background())
 		assert.ErrorIs(t, err, store.ErrUnavailable, "with one other voter")
 		assert.ErrorContains(t, err, "of 3 voters confirmed the fetched state", "with one other voter")
 		silent(t, n3)

@@ -184,12 +184,6 @@ func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (
 	}, by)
 }
 
-// MinAutoremove is the shortest delay before an unresponsive member is removed automatically.
-const MinAutoremove = members.MinAutoremove
-
-// Autoremove returns the setting for removing lost members, or nil if it is off.
-func (n *Node) Autoremove() *mutation.Autoremove { return n.members.Autoremove() }
-
 // SetAutoremove changes the autoremove setting to the value a. A zero delay turns automatic removal
 // off. The parameter seen is the setting that the caller last read, or nil. If it is not nil, the
 // call fails unless the current setting equals *seen or already has the new value. SetAutoremove

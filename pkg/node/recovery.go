@@ -11,14 +11,11 @@ import (
 // These types are for recovering a cluster from its surviving data directories, and for creating a
 // cluster from an archive. Package recovery implements both.
 type (
-	Survivor  = recovery.Survivor
-	Outlook   = recovery.Outlook
-	Answer    = recovery.Answer
-	Loss      = recovery.Loss
-	Recovered = recovery.Recovered
-
-	Offline     = recovery.Offline
-	FoundedFrom = recovery.FoundedFrom
+	Survivor = recovery.Survivor
+	Outlook  = recovery.Outlook
+	Answer   = recovery.Answer
+	Loss     = recovery.Loss
+	Offline  = recovery.Offline
 )
 
 // Survey reads the data directory of a stopped node and locks it until the Survivor is closed.

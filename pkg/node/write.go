@@ -7,19 +7,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
 	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/plan"
-	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// DefaultOverlap is how long a client's old secret stays valid after a rotation, by default.
-const DefaultOverlap = store.DefaultOverlap
-
-// SealLabel returns the label that binds an encrypted private key to its tenant, key ID and
-// algorithm. Decryption fails with any other label.
-func SealLabel(slug, kid, alg string) []string { return complete.SigningKeyLabel(slug, kid, alg) }
 
 // Write authorizes and executes a request from an authenticated actor. It returns once the change
 // is committed and applied on this node. Followers return [ErrNotLeader].
@@ -47,6 +38,9 @@ func (n *Node) Apply(
 ) (*cluster.Applied, error) {
 	return n.manifests.Apply(ctx, req, wanted, by)
 }
+
+// RestoreRequest holds the options of a restore. The archive is passed separately.
+type RestoreRequest = restore.Request
 
 // Restore atomically replaces tenants/ and keys/ with the contents of an archive, and leaves system/
 // unchanged. It runs only on the leader.

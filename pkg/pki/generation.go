@@ -75,11 +75,6 @@ func (e *OtherGeneration) Later() bool {
 	return e.Peer.Generation > e.Own.Generation && e.Peer.Recovery != ""
 }
 
-// Earlier reports whether the cluster was recovered without the peer.
-func (e *OtherGeneration) Earlier() bool {
-	return (&OtherGeneration{Own: e.Peer, Peer: e.Own}).Later()
-}
-
 // Error implements error.
 func (e *OtherGeneration) Error() string { return e.refusal().Error() }
 

@@ -17,7 +17,6 @@ const SecretPrefix = "cps_"
 const (
 	secretSeedBytes = 32
 	labelSecret     = "cpctl client secret 1\x00" // followed by the request ID
-	labelSalt       = "cpctl client salt 1\x00"   // followed by the request ID
 	sha256Prefix    = "sha256$"
 )
 
@@ -25,32 +24,17 @@ const (
 // request ID and a 32-byte random seed. The caller reuses the seed for retries, so every attempt
 // yields the same secret and the cluster does not need to store it.
 func DeriveSecret(seed []byte, requestID string) (string, error) {
-	raw, err := deriveFromSeed(seed, labelSecret, requestID, 32)
+	if len(seed) != secretSeedBytes {
+		return "", fmt.Errorf("invalid secret seed: got %d bytes, expected %d", len(seed), secretSeedBytes)
+	}
+	if requestID == "" {
+		return "", fmt.Errorf("a request ID is required to derive a secret")
+	}
+	raw, err := hkdf.Key(sha256.New, seed, nil, labelSecret+requestID, 32)
 	if err != nil {
 		return "", err
 	}
 	return SecretPrefix + base64.RawURLEncoding.EncodeToString(raw), nil
-}
-
-// DeriveSalt returns the salt for hashing the secret that [DeriveSecret] derives from the same
-// arguments. The salt is public and reveals nothing about the seed.
-func DeriveSalt(seed []byte, requestID string) ([16]byte, error) {
-	raw, err := deriveFromSeed(seed, labelSalt, requestID, 16)
-	if err != nil {
-		return [16]byte{}, err
-	}
-	return [16]byte(raw), nil
-}
-
-// deriveFromSeed derives n bytes for a request.
-func deriveFromSeed(seed []byte, label, requestID string, n int) ([]byte, error) {
-	if len(seed) != secretSeedBytes {
-		return nil, fmt.Errorf("invalid secret seed: got %d bytes, expected %d", len(seed), secretSeedBytes)
-	}
-	if requestID == "" {
-		return nil, fmt.Errorf("a request ID is required to derive a secret")
-	}
-	return hkdf.Key(sha256.New, seed, nil, label+requestID, n)
 }
 
 // HashSecret returns the stored form of a generated secret: sha256$<salt>$<digest>,

@@ -2,7 +2,6 @@ package pki
 
 import (
 	"bytes"
-	"encoding/hex"
 	"strings"
 	"testing"
 )
@@ -16,14 +15,13 @@ func countingBytes(n int) []byte {
 }
 
 func TestDerivedSecretIsTheSameForARetry(t *testing.T) {
-	// These values come from another HKDF implementation. Different releases in one
+	// This value comes from another HKDF implementation. Different releases in one
 	// cluster must derive the same secret for a retry.
-	const want, wantSalt = "cps_wY4IpKpl4k9EEs_xbZIDtEjeZB-He5qVbyeKQNYCdyY", "896b027aaa92b1250e2947dae2e46168"
+	const want = "cps_wY4IpKpl4k9EEs_xbZIDtEjeZB-He5qVbyeKQNYCdyY"
 	seed := countingBytes(32)
 	for range 2 {
-		salt := must[[16]byte](t)(DeriveSalt(seed, "req-1"))
-		if got := must[string](t)(DeriveSecret(seed, "req-1")); got != want || hex.EncodeToString(salt[:]) != wantSalt {
-			t.Errorf("secret %s, salt %x, want %s, %s", got, salt, want, wantSalt)
+		if got := must[string](t)(DeriveSecret(seed, "req-1")); got != want {
+			t.Errorf("secret %s, want %s", got, want)
 		}
 	}
 	if got := must[string](t)(DeriveSecret(seed, "req-2")); got == want {
@@ -47,9 +45,6 @@ func TestDeriveRejectsInvalidInput(t *testing.T) {
 		t.Run(c.fact, func(t *testing.T) {
 			if s, err := DeriveSecret(c.seed, c.id); err == nil || s != "" {
 				t.Errorf("secret %q, error %v", s, err)
-			}
-			if s, err := DeriveSalt(c.seed, c.id); err == nil || s != [16]byte{} {
-				t.Errorf("salt %x, error %v", s, err)
 			}
 		})
 	}

@@ -37,7 +37,7 @@ type Wanted struct {
 	SecretFollows bool `json:"secret_follows,omitempty"`
 
 	// Expect makes the plan fail with a conflict if the name now belongs to a different object, or
-	// the slug to a different tenant. Earlier versions ignore it.
+	// the slug to a different tenant.
 	Expect *Identity `json:"expect,omitempty"`
 }
 
@@ -149,11 +149,6 @@ type Plan struct {
 
 	// Warnings describes consequences of the plan that its objects do not show.
 	Warnings []string
-
-	// UpgradeWarnings held warnings about earlier versions of cpctl-provider.
-	//
-	// Deprecated: It is always empty. Use Warnings.
-	UpgradeWarnings []string
 
 	// change and findings are the input and the result of [loginreview.Compare].
 	change   loginreview.Change

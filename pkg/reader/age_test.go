@@ -67,13 +67,9 @@ func TestLookupsFailOnceTheFilesExceedMaxAge(t *testing.T) {
 	r := w.reader()
 	r.MaxAge = time.Hour
 	cache := reader.NewCache(r)
-	loads := 0
-	loaded := reader.Load(r, func(v *reader.View) ([]string, error) { loads++; return v.Tenants() })
 
 	w.confirm(0, "")
 	cachedClient, _, err := cache.Usable("acme", "web")
-	w.fatal(err)
-	_, err = loaded.Get()
 	w.fatal(err)
 
 	// From here on, nothing confirms that the files are current, as if the node had
@@ -90,16 +86,9 @@ func TestLookupsFailOnceTheFilesExceedMaxAge(t *testing.T) {
 		}
 		return stale
 	})
-	poll.Until(t, patience, "Get fails", func() bool {
-		_, err := loaded.Get()
-		return errors.Is(err, reader.ErrStale)
-	})
 
 	w.confirm(0, "")
 	if client, _, err := cache.Usable("acme", "web"); err != nil || client != cachedClient {
 		t.Errorf("the client was not served from the cache: %v", err)
-	}
-	if _, err := loaded.Get(); err != nil || loads != 1 {
-		t.Errorf("%d loads, %v; want 1", loads, err)
 	}
 }

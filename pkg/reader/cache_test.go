@@ -295,56 +295,6 @@ func TestIssuerLookupFindsTheTenantByHostAndPath(t *testing.T) {
 	}
 }
 
-func TestLoadReloadsOnlyAfterAChange(t *testing.T) {
-	w := newWorld(t)
-	w.acme()
-	w.start("")
-	loads := 0
-	names := reader.Load(w.reader(), func(v *reader.View) (string, error) {
-		loads++
-		ids, err := v.Clients("acme")
-		return strings.Join(ids, " "), err
-	})
-	get := func(want string, wantLoads int) {
-		t.Helper()
-		got, err := names.Get()
-		assert.NoError(t, err)
-		assert.Equal(t, want, got)
-		assert.Equal(t, wantLoads, loads, "the number of loads")
-	}
-
-	get("Legacy~1 web", 1)
-	get("Legacy~1 web", 1)
-	w.files.Idle(1000) // the index advances, but no document changes
-	w.wait(1000)
-	get("Legacy~1 web", 1)
-	w.client("acme", "new", 2)
-	w.index = 1000
-	w.publish()
-	get("Legacy~1 new web", 2)
-}
-
-func TestLoadDoesNotReloadWhileAChangeIsStuck(t *testing.T) {
-	w := newWorld(t)
-	w.acme()
-	w.start("")
-	w.stop()
-	w.mark(map[string]string{"state": `"intent"`})
-
-	loads := 0
-	tenants := reader.Load(w.reader(), func(v *reader.View) ([]string, error) { loads++; return v.Tenants() })
-	for range 3 {
-		got, err := tenants.Get()
-		w.fatal(err)
-		if len(got) != 1 {
-			t.Errorf("got %q, want exactly one", got)
-		}
-	}
-	if loads > 5 { // one View call makes at most five attempts
-		t.Errorf("loaded %d times", loads)
-	}
-}
-
 func TestLookupsOfUnknownNamesDoNotReadTheDisk(t *testing.T) {
 	w := newWorld(t)
 	w.acme()

@@ -43,7 +43,7 @@ type Reader struct {
 	Interval time.Duration
 
 	// MaxAge, if positive, makes reads fail with [ErrStale] while [Reader.Age] exceeds it or is
-	// unknown. This includes reads through a [Cache] or [Load]. MaxAge limits how long a revoked
+	// unknown. This includes reads through a [Cache]. MaxAge limits how long a revoked
 	// secret is accepted. The drawback is that a cluster outage longer than MaxAge also stops the
 	// authorization server. It should be at least 10 seconds, to allow for elections. Set it before
 	// the first call.

@@ -251,14 +251,6 @@ func TestFormatMatchesTheFirstRelease(t *testing.T) {
 	}
 }
 
-func TestSourceWriteToReturnsTheByteCount(t *testing.T) {
-	var b bytes.Buffer
-	n, err := Source{small(t), testCluster}.WriteTo(&b)
-	require.NoError(t, err)
-	assert.Equal(t, int64(b.Len()), n, "bytes written")
-	assert.NotZero(t, n, "bytes written")
-}
-
 // A node verifies a snapshot against documents that may have changed since it was taken.
 func TestReadSharesOnlyUnchangedDocuments(t *testing.T) {
 	current := build(t,

@@ -11,19 +11,6 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// Source is a state that can be written as an archive.
-type Source struct {
-	Image     *store.Image
-	ClusterID string
-}
-
-// WriteTo implements [io.WriterTo] by calling [Write].
-func (s Source) WriteTo(w io.Writer) (int64, error) {
-	c := &countingWriter{w: w}
-	err := Write(c, s.Image, s.ClusterID)
-	return c.n, err
-}
-
 // countingWriter counts the bytes that are written to w.
 type countingWriter struct {
 	w io.Writer
@@ -206,8 +193,3 @@ func writeLines(w io.Writer, lines iter.Seq[[]byte]) error {
 	}
 	return nil
 }
-
-// Paced returns w.
-//
-// Deprecated: Pass the writer to [Write] directly.
-func Paced(w io.Writer, index func() uint64) io.Writer { return w }

@@ -209,7 +209,7 @@ func TestSecretsNeverAppearInPlaintext(t *testing.T) {
 	for i, p := range taps {
 		place := fmt.Sprintf("what was heard in front of node n%d", i+1)
 		can.places[place] = p.all()
-		can.known[place] = rpc.ProtocolRPC // ALPN is sent in plaintext
+		can.known[place] = live.ProtocolRPC // ALPN is sent in plaintext
 	}
 	for _, n := range c.Nodes {
 		c.files(t, can, n)

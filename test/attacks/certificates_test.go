@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // The TLS port rejects certificates that are from another CA, outside their validity period,
@@ -62,7 +63,7 @@ func TestInvalidCertificatesAreRejected(t *testing.T) {
 		}
 	}
 	// As a control, the same frame gets a response with a valid certificate.
-	if err := c.probe(t, certify(t, c.ca, ana, now), rpc.ProtocolRPC); err != nil {
+	if err := c.probe(t, certify(t, c.ca, ana, now), live.ProtocolRPC); err != nil {
 		t.Errorf("a good certificate: %v", err)
 	}
 	// The cluster has no record of issuing that certificate, so its holder can neither read nor
@@ -84,7 +85,7 @@ func TestInvalidCertificatesAreRejected(t *testing.T) {
 
 var (
 	raft   = []string{"cpctl-raft/1"}
-	people = []string{rpc.ProtocolRPC, rpc.ProtocolStream}
+	people = []string{live.ProtocolRPC, live.ProtocolStream}
 	all    = append(people, raft...)
 )
 

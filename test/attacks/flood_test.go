@@ -14,7 +14,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -92,7 +91,7 @@ func TestConnectionsAreLimitedPerIdentity(t *testing.T) {
 	health := args(t, struct{}{}, nil)
 	served, refused := 0, 0
 	for i := range 100 {
-		w := c.dial(t, who[i%2], 0, rpc.ProtocolRPC)
+		w := c.dial(t, who[i%2], 0, live.ProtocolRPC)
 		a, err := w.call("Cluster.Health", health)
 		switch {
 		case err == nil && a.Err == nil && a.Value != nil:

@@ -21,6 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // An oversized frame closes the connection. Memory is allocated for the bytes
@@ -35,12 +36,12 @@ func TestOversizedFrameClosesConnection(t *testing.T) {
 	for range 20 {
 		for what, try := range map[string]func() io.ReadWriteCloser{
 			"a frame": func() io.ReadWriteCloser {
-				w := c.dial(t, ana, 0, rpc.ProtocolRPC)
+				w := c.dial(t, ana, 0, live.ProtocolRPC)
 				w.Write(append(gib, make([]byte, 4096)...))
 				return w
 			},
 			"what a stream is for": func() io.ReadWriteCloser {
-				w := c.dial(t, ana, 0, rpc.ProtocolStream)
+				w := c.dial(t, ana, 0, live.ProtocolStream)
 				w.Write(append(gib, make([]byte, 4096)...))
 				return w
 			},
@@ -53,13 +54,13 @@ func TestOversizedFrameClosesConnection(t *testing.T) {
 		}
 	}
 	// An oversized archive chunk also ends the stream.
-	w := c.dial(t, ada, 0, rpc.ProtocolStream)
+	w := c.dial(t, ada, 0, live.ProtocolStream)
 	w.Write(append(chunk([]byte(`{"op":"restore","restore":{"request_id":"gib"}}`)), gib...))
 	wantEnd(t, "a chunk of an archive", w, 20*time.Second)
 	// Frames that declare 1 MiB but send a few bytes use little memory.
 	var claims []*wire
 	for range 60 {
-		w := c.dial(t, ana, 0, rpc.ProtocolRPC)
+		w := c.dial(t, ana, 0, live.ProtocolRPC)
 		w.Write([]byte{0, 0x0f, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 13})
 		w.Write([]byte("Cluster.Write"))
 		claims = append(claims, w)
@@ -109,7 +110,7 @@ func TestMalformedRPCBodiesAreRejected(t *testing.T) {
 	}
 	const nearly = 1_000_000
 	const list, get, write_ = "Cluster.List", "Cluster.Get", "Cluster.Write"
-	w := c.dial(t, c.user(access.Operator, "ana", ""), 0, rpc.ProtocolRPC)
+	w := c.dial(t, c.user(access.Operator, "ana", ""), 0, live.ProtocolRPC)
 	for _, tt := range []struct {
 		name   string
 		method string
@@ -197,7 +198,7 @@ func TestUnreadResponsesUseBoundedMemory(t *testing.T) {
 	var greedy sync.WaitGroup
 	var conns []*wire
 	for range 20 {
-		w := c.dial(t, ci, 0, rpc.ProtocolRPC)
+		w := c.dial(t, ci, 0, live.ProtocolRPC)
 		conns = append(conns, w)
 		greedy.Go(func() {
 			w.SetDeadline(time.Now().Add(5 * time.Second))

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -100,7 +99,7 @@ func goroutinesOf(t *testing.T, n *live.Node) []string {
 func TestLeakCheckFindsAnOpenConnection(t *testing.T) {
 	t.Parallel()
 	c := found(t, 1)
-	w := c.dial(t, c.user(access.Operator, "ana", ""), 0, rpc.ProtocolRPC)
+	w := c.dial(t, c.user(access.Operator, "ana", ""), 0, live.ProtocolRPC)
 	if _, err := w.call("Cluster.Health", []byte(`{"timeout_ms":20000,"args":{}}`)); err != nil {
 		t.Fatal(err)
 	}

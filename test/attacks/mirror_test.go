@@ -59,9 +59,9 @@ func TestMirrorCertificateAllowsOnlyTheMirrorProtocol(t *testing.T) {
 	}
 	snapshot := `{"op":"snapshot"}`
 	for _, try := range []struct{ alpn, request string }{
-		{rpc.ProtocolRPC, string(framed(1, "Cluster.Health", args(t, struct{}{}, nil)))},
-		{rpc.ProtocolRPC, string(framed(1, "Cluster.Renew", args(t, map[string][]byte{"CSR": csr}, nil)))},
-		{rpc.ProtocolStream, "\x00\x00\x00" + string(rune(len(snapshot))) + snapshot},
+		{live.ProtocolRPC, string(framed(1, "Cluster.Health", args(t, struct{}{}, nil)))},
+		{live.ProtocolRPC, string(framed(1, "Cluster.Renew", args(t, map[string][]byte{"CSR": csr}, nil)))},
+		{live.ProtocolStream, "\x00\x00\x00" + string(rune(len(snapshot))) + snapshot},
 		{"http/1.1", "GET /v1/tenants HTTP/1.1\r\nHost: n1\r\n\r\n"},
 		{"", "GET /v1/tenants HTTP/1.1\r\nHost: n1\r\n\r\n"},
 	} {

@@ -18,7 +18,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -41,7 +40,7 @@ func TestNamesCannotTraversePaths(t *testing.T) {
 	c.Must(server, "client", "create", "web", "-t", "acme", "--redirect-uri", "https://app.example/cb")
 	c.Settled()
 	before, outside := live.Tree(t, c.Nodes[0].Data()), names(t, c.Dir)
-	w := c.dial(t, c.user(access.Admin, "ada", ""), 0, rpc.ProtocolRPC)
+	w := c.dial(t, c.user(access.Admin, "ada", ""), 0, live.ProtocolRPC)
 	socket := c.socket(t, 0)
 	number := 0
 	write := func(r mutation.Request) attempt {

@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // measureFor is the environment variable with the time for which each flood is
@@ -67,7 +67,7 @@ func TestWritesDuringFloodsSucceed(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{rpc.ProtocolRPC},
+			cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{live.ProtocolRPC},
 				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }}
 			address := c.leading()
 			crowd(stop, 8, func() {
@@ -89,7 +89,7 @@ func TestWritesDuringFloodsSucceed(t *testing.T) {
 			}
 			var all sync.WaitGroup
 			for range 64 { // one identity may have at most 64 connections
-				w, err := c.tryDial(reader, node, rpc.ProtocolRPC)
+				w, err := c.tryDial(reader, node, live.ProtocolRPC)
 				if err != nil {
 					t.Error(err)
 					break

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // The leader rate-limits the writes of one identity across all nodes. Other
@@ -33,7 +34,7 @@ func TestWritesAreRateLimitedPerIdentity(t *testing.T) {
 	defer stop()
 	var all sync.WaitGroup
 	for i := range 16 {
-		w := c.dial(t, cert, i%2, rpc.ProtocolRPC)
+		w := c.dial(t, cert, i%2, live.ProtocolRPC)
 		all.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
 				body := fmt.Sprintf(`{"timeout_ms":20000,"from":{"role":"admin","name":"0","source":"unix"},"args":{"id":"no id of a request: %d-%d","no_time":true,"dry_run":true,"op":"tenant.update",`+

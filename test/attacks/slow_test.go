@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // A peer that sends one byte per second is disconnected: after a few seconds
@@ -41,7 +41,7 @@ func TestSlowPeerIsDisconnected(t *testing.T) {
 		}
 		return conn
 	}
-	inChunk := c.dial(t, ada, 0, rpc.ProtocolStream)
+	inChunk := c.dial(t, ada, 0, live.ProtocolStream)
 	if _, err := inChunk.Write(chunk([]byte(`{"op":"restore","restore":{"request_id":"slow"}}`))); err != nil {
 		t.Fatal(err)
 	}
@@ -58,12 +58,12 @@ func TestSlowPeerIsDisconnected(t *testing.T) {
 		{"in a TLS record", plain(), append([]byte{22, 3, 1, 2, 0, 1, 0, 1, 252}, make([]byte, 500)...), 5 * time.Second},
 		{"saying nothing at all", plain(), nil, 5 * time.Second},
 		{"in the first line at the socket", socket(""), []byte("cpctl-rpc/1\n"), 5 * time.Second},
-		{"in a frame", c.dial(t, ci, 0, rpc.ProtocolRPC), frame, 30 * time.Second},
+		{"in a frame", c.dial(t, ci, 0, live.ProtocolRPC), frame, 30 * time.Second},
 		{"in a frame at the socket", socket("cpctl-rpc/1\n"), frame, 30 * time.Second},
 		{"in a request of HTTP", c.dial(t, ci, 0, "http/1.1"), []byte("GET /v1/tenants HTTP/1.1"), 5 * time.Second},
 		{"in a request of HTTP at the socket", socket("GET /v1/"), []byte("tenants HTTP/1.1"), 5 * time.Second},
 		{"in its body", socket("POST /v1/apply HTTP/1.1\r\nHost: node\r\nContent-Length: 1000\r\n\r\n"), make([]byte, 1000), 30 * time.Second},
-		{"in what a stream is for", c.dial(t, ci, 0, rpc.ProtocolStream), piece, 5 * time.Second},
+		{"in what a stream is for", c.dial(t, ci, 0, live.ProtocolStream), piece, 5 * time.Second},
 		{"in an archive", inChunk, piece, 30 * time.Second},
 	} {
 		all.Go(func() {

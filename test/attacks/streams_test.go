@@ -13,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
 )
 
 // Readers, operators and auditors can neither save nor restore an archive on
@@ -42,7 +43,7 @@ func TestArchivesAreDeniedToUnprivilegedRoles(t *testing.T) {
 			}
 			honest.Close()
 			for _, op := range []string{"snapshot", "restore", "", "recover", "../restore"} {
-				w := c.dial(t, cert, node, rpc.ProtocolStream)
+				w := c.dial(t, cert, node, live.ProtocolStream)
 				head, err := json.Marshal(map[string]any{"op": op, "from": access.Local("0"), "timeout_ms": 20000, "restore": map[string]any{"request_id": "forged", "no_time": true}})
 				if err != nil {
 					t.Fatal(err)

@@ -27,7 +27,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/plan"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -59,7 +58,7 @@ func costlyRequests(t *testing.T) (all []costlyRequest) {
 	call := func(roles []access.Role, conns int, method string, v any) {
 		body := args(t, v, nil)
 		next := func() []byte { return bytes.Replace(body, []byte(uuid.Nil.String()), []byte(uuid.NewString()), 1) }
-		all = append(all, costlyRequest{rpc.ProtocolRPC, "Cluster." + method, next, roles, conns})
+		all = append(all, costlyRequest{live.ProtocolRPC, "Cluster." + method, next, roles, conns})
 	}
 	write := func(conns int, r mutation.Request) {
 		r.Tenant = "acme"
@@ -73,7 +72,7 @@ func costlyRequests(t *testing.T) (all []costlyRequest) {
 			}
 			b = append(b, chunk(nil)...)
 		}
-		all = append(all, costlyRequest{rpc.ProtocolStream, "", func() []byte { return b }, roles, conns})
+		all = append(all, costlyRequest{live.ProtocolStream, "", func() []byte { return b }, roles, conns})
 	}
 	web := func(roles []access.Role, request string) {
 		b := []byte(strings.Replace(request, "Host: node", "Host: node\r\nConnection: close", 1))
@@ -157,7 +156,7 @@ func (r costlyRequest) repeat(ctx context.Context, c *target, who pki.Credential
 func TestCostlyRequestsCoverEveryAllowedCall(t *testing.T) {
 	t.Parallel()
 	c := found(t, 1)
-	w := c.dial(t, c.user(access.Operator, "eve", "acme"), 0, rpc.ProtocolRPC)
+	w := c.dial(t, c.user(access.Operator, "eve", "acme"), 0, live.ProtocolRPC)
 	messages, err := os.ReadFile("../../pkg/rpc/testdata/messages.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
 
 	"crypto/tls"
 )
@@ -93,7 +94,7 @@ func TestEnrollmentSurvivesSlowAndIdleConnections(t *testing.T) {
 	before := usageOf(t, c.Nodes[0])
 	token := c.token(t, access.Reader, "ci")
 	enter := func() net.Conn {
-		conn, err := tls.Dial("tcp", c.at(0), pki.NewcomerTLS(token.CA, rpc.ProtocolEnrol))
+		conn, err := tls.Dial("tcp", c.at(0), pki.NewcomerTLS(token.CA, live.ProtocolEnrol))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -69,7 +68,7 @@ func (c *target) socket(t *testing.T, n int) *wire {
 	}
 	t.Cleanup(func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(live.Patience))
-	if _, err := io.WriteString(conn, rpc.ProtocolRPC+"\n"); err != nil {
+	if _, err := io.WriteString(conn, live.ProtocolRPC+"\n"); err != nil {
 		t.Fatal(err)
 	}
 	return &wire{Conn: conn, r: bufio.NewReader(conn)}
@@ -112,7 +111,7 @@ func (w *wire) readResponse() (a answer, err error) {
 		return a, err
 	}
 	n := binary.BigEndian.Uint32(head[:])
-	if n < 9 || n > rpc.MaxFrame || 9+uint32(head[12]) > n {
+	if n < 9 || n > live.MaxFrame || 9+uint32(head[12]) > n {
 		return a, fmt.Errorf("a frame of %d bytes", n)
 	}
 	rest := make([]byte, n-9)

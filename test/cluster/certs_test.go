@@ -103,7 +103,7 @@ func TestNodeCertificatesRenewUnderLoad(t *testing.T) {
 			}
 		}
 		old := first[n.Name]
-		err := probe(t, c.address(c.Leader()), &tls.Config{NextProtos: []string{rpc.ProtocolRPC}, InsecureSkipVerify: true,
+		err := probe(t, c.address(c.Leader()), &tls.Config{NextProtos: []string{live.ProtocolRPC}, InsecureSkipVerify: true,
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &old, nil }}, mustFrame(t, "Peer.Progress"))
 		if assert.Error(t, err, "the first certificate of %s, twelve seconds long, has expired", n.Name) {
 			assert.Regexp(t, "expired certificate|reset", err.Error(), "the first certificate of %s", n.Name)
@@ -252,10 +252,10 @@ func TestRevocationClosesConnectionsWithinASecond(t *testing.T) {
 	ana, bob := c.login("admin", "ana"), c.login("admin", "bob")
 	var theirs, others []*tls.Conn
 	for _, n := range c.Nodes {
-		for _, protocol := range []string{rpc.ProtocolRPC, rpc.ProtocolStream} {
+		for _, protocol := range []string{live.ProtocolRPC, live.ProtocolStream} {
 			theirs = append(theirs, c.open(ana, n, protocol))
 		}
-		others = append(others, c.open(bob, n, rpc.ProtocolRPC))
+		others = append(others, c.open(bob, n, live.ProtocolRPC))
 	}
 	id, err := ana.Identity()
 	if err != nil {

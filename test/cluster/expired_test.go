@@ -34,14 +34,14 @@ func TestCertRevokeEndsConnectionsWhoseCertificateHasExpired(t *testing.T) {
 	const ttl = 21 * time.Second
 	c := found(t, 1, "--cert-ttl", ttl.String())
 	n := c.Nodes[0]
-	kim, bob := c.open(c.login("admin", "kim"), n, rpc.ProtocolRPC), c.open(c.login("admin", "bob"), n, rpc.ProtocolRPC)
+	kim, bob := c.open(c.login("admin", "kim"), n, live.ProtocolRPC), c.open(c.login("admin", "bob"), n, live.ProtocolRPC)
 	expiry := time.Now().Add(ttl)
 	poll.Until(t, 2*ttl, "the certificates have expired", func() bool { return time.Now().After(expiry) })
 	if closesWithin(kim, 50*time.Millisecond) {
 		t.Fatal("the connection has ended with its certificate")
 	}
 
-	kimAgain := c.open(c.login("admin", "kim"), n, rpc.ProtocolRPC)
+	kimAgain := c.open(c.login("admin", "kim"), n, live.ProtocolRPC)
 	c.Must(n.Server(), "cert", "revoke", "kim", "--yes")
 	if !closesWithin(kim, 30*time.Second) || !closesWithin(kimAgain, 30*time.Second) {
 		t.Error("a connection of the revoked holder is still open")
@@ -109,7 +109,7 @@ func TestExpiredCertificateWithoutARecordEndsItsConnectionsButNotARenewedWatch(t
 	})
 	renewed := renew(short)
 	save(renewed)
-	expired, valid := c.openAt(short, address, rpc.ProtocolRPC), c.openAt(renewed, address, rpc.ProtocolRPC)
+	expired, valid := c.openAt(short, address, live.ProtocolRPC), c.openAt(renewed, address, live.ProtocolRPC)
 
 	ahead.Store(int64(26 * time.Hour))
 	renew(renewed)

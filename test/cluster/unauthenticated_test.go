@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -63,13 +62,13 @@ func TestPortRejectsUnauthenticatedPeers(t *testing.T) {
 	}{
 		{"plain HTTP", nil, []byte("GET / HTTP/1.1\r\nHost: cpctl\r\n\r\n"), badRequest},
 		{"write without TLS", nil, write, ""},
-		{"Unix socket protocol", nil, append([]byte(rpc.ProtocolRPC+"\n"), write...), ""},
+		{"Unix socket protocol", nil, append([]byte(live.ProtocolRPC+"\n"), write...), ""},
 		{"zero bytes", nil, make([]byte, 64<<10), ""},
-		{"TLS 1.2, with a certificate of the cluster", with(&own, tls12, rpc.ProtocolRPC), write, "protocol version not supported"},
-		{"TLS 1.2, with a certificate of another", with(&foreign, tls12, rpc.ProtocolRPC), write, "protocol version not supported"},
-		{"without a certificate", with(nil, 0, rpc.ProtocolRPC), write, "certificate required"},
-		{"a node of another cluster, for rpc", with(&foreign, 0, rpc.ProtocolRPC), write, "unknown certificate authority"},
-		{"a node of another cluster, for a stream", with(&foreign, 0, rpc.ProtocolStream), write, "unknown certificate authority"},
+		{"TLS 1.2, with a certificate of the cluster", with(&own, tls12, live.ProtocolRPC), write, "protocol version not supported"},
+		{"TLS 1.2, with a certificate of another", with(&foreign, tls12, live.ProtocolRPC), write, "protocol version not supported"},
+		{"without a certificate", with(nil, 0, live.ProtocolRPC), write, "certificate required"},
+		{"a node of another cluster, for rpc", with(&foreign, 0, live.ProtocolRPC), write, "unknown certificate authority"},
+		{"a node of another cluster, for a stream", with(&foreign, 0, live.ProtocolStream), write, "unknown certificate authority"},
 		{"a node of another cluster, for raft", with(&foreign, 0, raft), write, "unknown certificate authority"},
 		{"a certificate of the cluster, for no protocol", with(&own, 0), write, badRequest}, // no ALPN means HTTP
 		{"a certificate of the cluster, for an unknown protocol", with(&own, 0, "h2"), write, "no application protocol"},
@@ -87,7 +86,7 @@ func TestPortRejectsUnauthenticatedPeers(t *testing.T) {
 	}
 
 	// As a control, a frame with a member's certificate gets a response.
-	if err := probe(t, address, with(&own, 0, rpc.ProtocolRPC), mustFrame(t, "Peer.Progress")); err != nil {
+	if err := probe(t, address, with(&own, 0, live.ProtocolRPC), mustFrame(t, "Peer.Progress")); err != nil {
 		t.Errorf("a member was refused: %v", err)
 	}
 
@@ -99,7 +98,7 @@ func TestPortRejectsUnauthenticatedPeers(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	if err := probe(t, address, with(&own, 0, rpc.ProtocolRPC), mustFrame(t, "Peer.Progress")); err != nil {
+	if err := probe(t, address, with(&own, 0, live.ProtocolRPC), mustFrame(t, "Peer.Progress")); err != nil {
 		t.Errorf("a member was kept out: %v", err)
 	}
 

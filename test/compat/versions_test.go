@@ -5,10 +5,8 @@ package compat
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,8 +15,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/earlier"
 )
 
-// version is a cpctl binary: the current one, or one built from an earlier
-// commit.
+// version is a cpctl binary: the current one, or that of the previous release.
 type version struct {
 	name string
 	path string // "" means the test binary
@@ -26,7 +23,10 @@ type version struct {
 
 var today = version{name: "today"}
 
-// levels has the highest feature level that each recorded version supports.
+// atLevel1 is the recording of a release that was held at level 1.
+const atLevel1 = "103ccc4c-level1"
+
+// levels has the level of each recording. Except in [atLevel1], that is the highest level of its version.
 var levels = map[string]uint32{
 	"d98ca37": 1, "2a085bf": 2, "f6ae4c1f": 3, "4c198ec5": 4, "0e2f2dfd": 5,
 	"2fc8e3a5": 6, "f61a4bb0": 7, "f86dd696": 8, "157f87c5": 8, "3f833729": 8, "d909d66f": 8,
@@ -40,43 +40,25 @@ var levels = map[string]uint32{
 	"22070033": 8,
 	"141201a0": 8,
 	"8964b011": 8,
-	"103ccc4c": 8,
+	"103ccc4c": 8, atLevel1: 1,
 }
 
-// A release that is recorded, but not marked as the previous one, would be tested only in the scheduled run.
+// A release that is recorded, but not marked as the previous one, would never run beside this version.
 func TestPreviousReleaseIsTheLastRecordedOne(t *testing.T) {
 	formats, err := os.ReadFile("../../docs/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	releases := regexp.MustCompile(`(?m)^\| [\d.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(string(formats), -1)
-	if len(releases) != len(levels) || releases[len(releases)-1][1] != earlier.Previous {
-		t.Errorf("docs/formats.md lists %q, but %d releases are recorded, and the previous one is %s", releases, len(levels), earlier.Previous)
+	if len(releases) != len(levels)-1 || releases[len(releases)-1][1] != earlier.Previous {
+		t.Errorf("docs/formats.md lists %q, but %d releases are recorded, and the previous one is %s", releases, len(levels)-1, earlier.Previous)
 	}
 }
 
-// earlierVersions builds the recorded versions that this run selects. Each is named after its commit.
-func earlierVersions(t *testing.T) []version { return versionsBelow(t, math.MaxUint32) }
-
-// versionsBelow is like earlierVersions for those that do not support a feature level.
-func versionsBelow(t *testing.T, level uint32) (all []version) {
+// previous returns the previous release, and compiles it on first use.
+func previous(t *testing.T) version {
 	t.Helper()
-	archives, err := filepath.Glob("testdata/*.tgz")
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("no data of earlier versions: %v", err)
-	}
-	for _, archive := range archives {
-		if name := strings.TrimSuffix(filepath.Base(archive), ".tgz"); levels[name] < level && earlier.Selected(name) {
-			all = append(all, build(t, name))
-		}
-	}
-	return all
-}
-
-// build returns the version of a commit, and compiles it on first use.
-func build(t *testing.T, commit string) version {
-	t.Helper()
-	return version{commit, earlier.Cpctl(t, commit)}
+	return version{earlier.Previous, earlier.Cpctl(t)}
 }
 
 // runs makes a node use this version from its next start.

@@ -77,7 +77,7 @@ const (
 // diff rejects whatever apply rejects, with the same message and exit code.
 func TestDiffFailsLikeApply(t *testing.T) {
 	t.Parallel()
-	c := live.Found(t, 1, "--max-level", "2")
+	c := live.Found(t, 1)
 	root := socketUser(t, c)
 	root.writes(acme + globex + three)
 	root.runs(0, "apply", "-f", root.dir)
@@ -107,7 +107,6 @@ func TestDiffFailsLikeApply(t *testing.T) {
 		{"a quota", root, acme + three + strings.NewReplacer("client_id: ", "client_id: more-").Replace(three), nil, 8, "max_clients"},
 		{"a protected tenant", root, acme + three, []string{"--prune-tenants"}, 8, "protected"},
 		{"too many deletions", root, acme, []string{"--prune", "--max-deletes", "2"}, 8, "3 objects would be deleted, but the limit is 2"},
-		{"a level", root, acme + batch + "client_secret: {file: secret}\nbackchannel_logout_uri: http://app.internal/logout\n", nil, 8, "requires cluster level 3"},
 		{"another owner", root, acme, []string{"--owner", "portal"}, 2, `"default"`},
 		{"an unknown scope", root, acme + three + "scopes: [ordres]\n", nil, 2, "ordres"},
 	} {

@@ -16,7 +16,7 @@ import (
 
 var (
 	// fileName matches a repository path in running text: `docs/architecture.md`.
-	fileName = regexp.MustCompile("`((?:docs|examples|adapter|pkg|cmd|test|tools|man|completions|\\.ci)/[A-Za-z0-9_./-]*|[A-Z]+\\.md|LICENSE)`")
+	fileName = regexp.MustCompile("`((?:docs|examples|pkg|cmd|test|tools|man|completions|\\.ci)/[A-Za-z0-9_./-]*|[A-Z]+\\.md|LICENSE)`")
 
 	// link matches a relative Markdown link and captures its path and anchor.
 	link = regexp.MustCompile(`\]\(([^):#]*)(?:#([^):]*))?\)`)

@@ -97,11 +97,11 @@ func (w *world) makeAppConfidential() string {
 	return strings.TrimSpace(readFile(w.t, secretFile))
 }
 
-// BenchmarkRecheckNotDue compares the CPU time of a refresh with that in 0.6.0, which had no rechecks. Each
+// BenchmarkRecheckNotDue compares the CPU time of a refresh with that in the previous release. Each
 // session has the SSO's refresh token and has been rechecked once. The providers take turns, so that both
 // see the same load on the machine, and one iteration refreshes all sessions of both.
 func BenchmarkRecheckNotDue(b *testing.B) {
-	released := earlier.Build(b, "2fc8e3a5", "cmd/cpctl-provider")
+	released := earlier.Build(b, "cmd/cpctl-provider")
 	w := newWorld(b, 1)
 	secret, mirror := w.makeAppConfidential(), w.newMirror()
 	login := person("ana", "finance", "sre", "staff", "on-call", "berlin", "platform", "vpn", "wiki-editors", "all-hands")
@@ -110,16 +110,14 @@ func BenchmarkRecheckNotDue(b *testing.B) {
 	for _, store := range []string{"redis", "state-dir"} {
 		b.Run(store, func(b *testing.B) {
 			// prepare returns a provider with sessions, and a function that refreshes them all.
-			prepare := func(program string, rechecks bool) (p *replica, refreshAll func()) {
+			prepare := func(program string) (p *replica, refreshAll func()) {
 				flags := []string{"--state-dir", b.TempDir()}
 				if store == "redis" {
 					flags = w.redisFlags(redistest.Start(b).URL + "?")
 				}
 				start := func(recheck string) {
-					if w.writeUpstreams("tenants: [acme]"); rechecks {
-						w.writeRecheck(recheck)
-					}
-					upstreams := writeFile(b, w.Dir, fmt.Sprint("upstreams-", rechecks), readFile(b, w.upstreams))
+					w.writeRecheck(recheck)
+					upstreams := writeFile(b, w.Dir, "upstreams-"+filepath.Base(program), readFile(b, w.upstreams))
 					p = startProgram(b, program, slices.Concat(mirror, flags, []string{"--login-rate", "0", "--upstreams", upstreams})...)
 					p.transport = &http.Transport{MaxIdleConnsPerHost: callers}
 				}
@@ -153,8 +151,8 @@ func BenchmarkRecheckNotDue(b *testing.B) {
 				return p, refreshAll
 			}
 			w.sso.refreshes.Store(0)
-			old, refreshOld := prepare(released, false)
-			current, refreshCurrent := prepare(live.Self(), true)
+			old, refreshOld := prepare(released)
+			current, refreshCurrent := prepare(live.Self())
 
 			const cpu = "process_cpu_seconds_total"
 			rechecks, oldBefore, currentBefore := w.sso.refreshes.Load(), old.metric(b, cpu), current.metric(b, cpu)

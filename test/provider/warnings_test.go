@@ -88,9 +88,6 @@ func TestNativeApplicationMayCallFromItsOwnScheme(t *testing.T) {
 	w := newWorld(t, 1)
 	const origin = "capacitor://localhost"
 	w.Must(w.Servers(0), "client", "update", "app", "-t", "acme", "--set", "application_type=native", "--add", "allowed_cors_origins="+origin)
-	if level := w.Settled().Level; level != 6 {
-		t.Errorf("the cluster level is %d, want 6, because a 0.5.0 node would reject the client", level)
-	}
 	p := startReplica(t, w.newMirror()...)
 	u := newUser(t, p)
 	tokens := u.logIn(w.sso, ssoLogin{})

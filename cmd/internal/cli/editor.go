@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"os"
 	"runtime"
 	"strings"
@@ -14,24 +13,6 @@ import (
 // minEditTime is the shortest plausible edit. An editor that exits sooner has probably opened a window
 // in the background.
 const minEditTime = 2 * time.Second
-
-// OpenEditor opens a file in the user's editor. It takes either a path, as in version 0.3.0, or a
-// context and a path, as in version 0.4.0.
-//
-// Deprecated: OpenEditor was exported by accident. Run the editor with package os/exec instead.
-func (e *Env) OpenEditor(args ...any) error {
-	if len(args) == 1 {
-		args = []any{context.Background(), args[0]}
-	}
-	if len(args) == 2 {
-		ctx, isContext := args[0].(context.Context)
-		path, isPath := args[1].(string)
-		if isContext && isPath {
-			return EditFile(ctx, e, path)
-		}
-	}
-	return errors.New("OpenEditor takes a path, or a context and a path")
-}
 
 // EditFile opens a file in the user's editor and waits for the editor to exit. $VISUAL and
 // $EDITOR may include arguments, such as "code --wait".

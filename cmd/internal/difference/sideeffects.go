@@ -8,8 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// QuietLevel is the highest cluster level that commands raise without a note on standard error. Every
-// version since 0.8.0 supports it, and needless notes would teach people to skip the one for a later level.
+// QuietLevel is the highest cluster level that gets no note on standard error if a request has raised it.
+// Only a leader of 1.12.0 does that, and every supported version knows this level.
 const QuietLevel = 8
 
 // SideEffects returns one line for each side effect of an apply or a restore.

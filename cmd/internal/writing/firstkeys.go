@@ -143,6 +143,6 @@ func waitForKeys(ctx context.Context, e *cli.Env, c cli.Cluster, slugs []string)
 			return err
 		}
 	}
-	keys := Wait{Optional: true, changes: changeSet{any: true, latest: true, tenants: rotating, allTenants: len(rotating) > maxWaitTenants}}
+	keys := Wait{changes: changeSet{any: true, latest: true, tenants: rotating, allTenants: len(rotating) > maxWaitTenants}}
 	return keys.Confirm(ctx, c)
 }

@@ -38,15 +38,15 @@ type Hello struct {
 	// Host, but neither lists the other's process. Version 0.4.0 sends no Runs.
 	Runs []string `json:"runs,omitempty"`
 
-	// UptimeMS is the age of the process. Versions before 0.7.0 do not send it.
+	// UptimeMS is the age of the process.
 	UptimeMS int64 `json:"uptime_ms,omitempty"`
 
 	// MaxAgeMS is the age of its files at which a gate refuses all requests, and aborts those in progress.
-	// It is 0 if there is no such limit, and before version 0.8.0.
+	// It is 0 if there is no such limit.
 	MaxAgeMS int64 `json:"max_age_ms,omitempty"`
 
 	// Goodbye is set if the mirror connects only to report its shutdown. The node saves that, and responds
-	// with a goodbye for the same reason. Nodes before 0.8.0 open a stream as usual.
+	// with a goodbye for the same reason.
 	Goodbye Reason `json:"goodbye,omitempty"`
 
 	// ClusterID, Generation and Index identify the mirror's state. They are zero if it has none. A
@@ -78,7 +78,7 @@ type Welcome struct {
 	Tenants     []string `json:"tenants"`      // sorted slugs of the tenants that exist as of the first update
 	SigningKeys bool     `json:"signing_keys"` // updates include private keys
 
-	// ReadsGoodbye is set if the mirror may end the stream with a goodbye. Version 0.4.0 rejects that.
+	// ReadsGoodbye is always set, because a mirror of 1.12.0 otherwise stops without a goodbye.
 	ReadsGoodbye bool `json:"reads_goodbye,omitempty"`
 }
 
@@ -173,7 +173,7 @@ const (
 	Invalid      Reason = "invalid"       // the mirror violated the protocol
 )
 
-// A mirror sends a goodbye only when it shuts down. Nodes before 0.7.0 take any reason for Stopped.
+// A mirror sends a goodbye only when it shuts down.
 const (
 	Stopped Reason = "stopped" // its files stay in place, and a server may still use them
 	Left    Reason = "left"    // it has withdrawn its files, and serves nothing until it connects again

@@ -55,7 +55,7 @@ func newSentinelDialer(timeout time.Duration, config *tls.Config) dialer {
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 
 // checkable lets the pool discard broken connections before it sends a command on them. Retrying the
-// command instead would not be safe; see [New].
+// command instead would not be safe; see openServer.
 //
 // The pool checks a connection through its socket, which TLS would hide. Connections can also die silently, and
 // usually all together, as when a firewall restarts. After a timeout, the others to the same address therefore

@@ -24,24 +24,13 @@ type CallbackResult struct {
 }
 
 func (s *Server) usesOtherProvider() bool {
-	return s.options.HandleCallback != nil || s.options.Callback != nil
+	return s.options.HandleCallback != nil
 }
 
 // callback handles a user who returns from another provider.
 func (s *Server) callback(w http.ResponseWriter, r *http.Request) error {
 	result, err := s.options.HandleCallback(r, s.provider.Tenant(r))
 	s.continueLogin(w, r, result, err)
-	return nil
-}
-
-// deprecatedCallback is like callback for [Options.Callback].
-func (s *Server) deprecatedCallback(w http.ResponseWriter, r *http.Request) error {
-	id, session, err := s.options.Callback(w, r, s.provider.Tenant(r))
-	hasResult := session != nil || err != nil
-	redirected := w.Header().Get("Location") != ""
-	if hasResult || !redirected {
-		s.continueLogin(w, r, CallbackResult{LoginID: id, Client: r.Form.Get("client"), Session: session}, err)
-	}
 	return nil
 }
 

@@ -75,12 +75,6 @@ type Options struct {
 	// that a restriction refuses, and if the login has a kc_action.
 	HandleCallback func(r *http.Request, tenant *reader.Tenant) (CallbackResult, error)
 
-	// Callback is like HandleCallback, but returns only the LoginID and Session of the result. If it has written
-	// a redirect, it returns no session and no error.
-	//
-	// Deprecated: Use HandleCallback.
-	Callback func(w http.ResponseWriter, r *http.Request, tenant *reader.Tenant) (loginID string, s *Session, err error)
-
 	// Register, if set, handles ISSUER/register and the paths below it. URL.Path is relative to the issuer.
 	Register http.Handler
 

@@ -1,5 +1,5 @@
-// Package earlier builds the programs of earlier versions from the repository's history. It skips the
-// test if the history lacks the commit, or if the run has not [Selected] it.
+// Package earlier builds the programs of the previous release from the repository's history. It skips the
+// test if the history lacks the commit.
 package earlier
 
 import (
@@ -10,24 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// These are the commits of the releases that every change is tested against.
-const (
-	Oldest   = "d98ca37"
-	Previous = "103ccc4c"
-)
-
-// allVariable is the environment variable that selects every release if it is not empty.
-const allVariable = "CPCTL_TEST_ALL_RELEASES"
-
-// Selected reports whether this run builds a commit. Each build takes up to a minute, so the releases between
-// [Oldest] and [Previous] are built only in the scheduled run, and for tests that are named with -run.
-func Selected(commit string) bool {
-	return commit == Oldest || commit == Previous || os.Getenv(allVariable) != "" || long.Named()
-}
+// Previous is the commit of the release that this version must run beside.
+const Previous = "103ccc4c"
 
 var (
 	// buildMu guards programs, and makes parallel tests wait for one build instead of repeating it.
@@ -36,23 +22,20 @@ var (
 	programs string
 )
 
-// Cpctl returns the path of a commit's cpctl, and compiles it on first use.
-func Cpctl(t testing.TB, commit string) string {
+// Cpctl returns the path of the previous release's cpctl, and compiles it on first use.
+func Cpctl(t testing.TB) string {
 	t.Helper()
-	return build(t, commit, "cpctl", ".")
+	return build(t, "cpctl", ".")
 }
 
-// Build is like [Cpctl] for the program in a directory, which may belong to a nested module.
-func Build(t testing.TB, commit, dir string) string {
+// Build is like [Cpctl] for the program in a directory.
+func Build(t testing.TB, dir string) string {
 	t.Helper()
-	return build(t, commit, filepath.Base(dir), dir)
+	return build(t, filepath.Base(dir), dir)
 }
 
-func build(t testing.TB, commit, name, dir string) string {
+func build(t testing.TB, name, dir string) string {
 	t.Helper()
-	if !Selected(commit) {
-		t.Skipf("it builds %s, and runs with %s=1 or if it is named", commit, allVariable)
-	}
 	buildMu.Lock()
 	defer buildMu.Unlock()
 	if programs == "" {
@@ -61,13 +44,13 @@ func build(t testing.TB, commit, name, dir string) string {
 			t.Fatal(err)
 		}
 	}
-	path := filepath.Join(programs, name+"-"+commit)
+	path := filepath.Join(programs, name+"-"+Previous)
 	if _, err := os.Stat(path); err != nil {
 		args := []string{"go", "build", "-trimpath", "-race=false", "-o", path}
 		if _, isBenchmark := t.(*testing.B); !isBenchmark {
 			args = append(args, "-gcflags=github.com/cpctl/cpctl/...=-l -dwarf=false") // compiles about 30% faster
 		}
-		Run(t, filepath.Join(CheckOut(t, commit), dir), args...)
+		Run(t, filepath.Join(CheckOut(t), dir), args...)
 	}
 	return path
 }
@@ -80,18 +63,18 @@ func Wrap(path string) []string {
 	return []string{"sh", "-c", `exec "` + path + `" "$@"`} // drops $0, which is the test binary
 }
 
-// CheckOut returns a temporary directory with the files of a commit.
-func CheckOut(t testing.TB, commit string) string {
+// CheckOut returns a temporary directory with the files of the previous release.
+func CheckOut(t testing.TB) string {
 	t.Helper()
-	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		t.Skipf("the history has no commit %s: this is a shallow clone, or none. See: git fetch --unshallow", commit)
+	if err := exec.Command("git", "cat-file", "-e", Previous+"^{commit}").Run(); err != nil {
+		t.Skipf("the history has no commit %s: this is a shallow clone, or none. See: git fetch --unshallow", Previous)
 	}
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	archive, dir := filepath.Join(t.TempDir(), "source.zip"), t.TempDir()
-	Run(t, strings.TrimSpace(string(top)), "git", "archive", "-0", "--output", archive, commit)
+	Run(t, strings.TrimSpace(string(top)), "git", "archive", "-0", "--output", archive, Previous)
 	files, err := zip.OpenReader(archive)
 	if err != nil {
 		t.Fatal(err)

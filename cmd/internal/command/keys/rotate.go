@@ -47,7 +47,7 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
 	fs.StringVar(&f.reason, "reason", "", "record `TEXT` in the audit log (requires --emergency)")
 	f.write = writing.NewFlags(cmd, false)
-	f.write.Wait.Terse, f.write.Wait.Optional = true, true
+	f.write.Wait.Terse = true
 	fs.Lookup("wait").Usage = "wait until the rotation has taken effect on all reachable nodes and connected mirrors and gates"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) }
 	return cmd

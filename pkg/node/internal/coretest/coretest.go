@@ -102,6 +102,17 @@ func (l *Leader) PutSystem(path string, value any) {
 	l.image.Store(img)
 }
 
+// SetLevel sets the cluster level directly, because no command lowers it.
+func (l *Leader) SetLevel(level uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	counters := l.tx.Counters()
+	counters.Level = level
+	l.tx.SetCounters(counters)
+	img, _ := l.tx.Freeze(l.Image().Index+1, 1)
+	l.image.Store(img)
+}
+
 // PutRecord applies one mutation of a kind.
 func (l *Leader) PutRecord(kind mutation.Kind, value any) {
 	l.t.Helper()

@@ -106,8 +106,7 @@ func (t *Transport) respondToPing(call raft.RPC) bool {
 	return true
 }
 
-// ping sends a request of term 0. Versions up to 1.0.0 pass it to Raft, which rejects it as outdated
-// without changing any state.
+// ping sends a request of term 0, which changes no state.
 func (t *Transport) ping(voter raft.Server) error {
 	return retryOnDisconnect(func() error {
 		return t.NetworkTransport.AppendEntries(voter.ID, voter.Address, &raft.AppendEntriesRequest{RPCHeader: t.self}, new(raft.AppendEntriesResponse))

@@ -36,8 +36,7 @@ func (r *request) sendAs(seq uint64) error {
 	return nil
 }
 
-// cancel asks the server to cancel a call. Earlier versions reject the request and keep working
-// until the call times out.
+// cancel asks the server to cancel a call.
 func (c *Conn) cancel(service string, r *request) {
 	if r.state.CompareAndSwap(notSent, cancelled) || service != "Peer" {
 		return

@@ -32,7 +32,7 @@ type EnrolRequest struct {
 
 // LoginReply is the response to a login with a trust. Mirrors read it as an admission.
 type LoginReply struct {
-	// Trusts is always true. An earlier version ignores [EnrolRequest.Login] and does not set it.
+	// Trusts is always true. Without it, a client of 1.12.0 rejects the response.
 	Trusts bool `json:"trusts"`
 
 	Enrolment *cluster.Enrolment `json:"value,omitempty"`

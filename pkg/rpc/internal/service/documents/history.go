@@ -163,14 +163,7 @@ func (s *Service) FillHistoryGaps() {
 				continue
 			}
 			ask := func(ctx context.Context, q history.Query) (*history.Page, error) {
-				page, err := local.Call(ctx, s, m, PeerHistory, nil, q)
-				if err == nil {
-					// Earlier versions send no tenant UIDs. Changes from a node that has not been
-					// upgraded are attributed to the tenants that currently have the slugs.
-					var none *history.Baseline
-					none.Attribute(s.Node.Image(), page.Changes)
-				}
-				return page, err
+				return local.Call(ctx, s, m, PeerHistory, nil, q)
 			}
 			for filled := true; filled; {
 				var err error

@@ -70,7 +70,7 @@ func (m *Report) supersedes(other *Report) bool {
 		return m.final()
 	case m.Confirmed != other.Confirmed:
 		return m.Confirmed
-	case m.Retired && other.Retired && m.Lapsed != other.Lapsed: // versions before 1.0.0 do not report Lapsed
+	case m.Retired && other.Retired && m.Lapsed != other.Lapsed: // the members may disagree
 		return m.Lapsed
 	case m.final() && m.Revision != other.Revision: // all members learn of the exit, but only one was streaming
 		return m.Revision > other.Revision
@@ -85,7 +85,7 @@ func (m *Report) supersedes(other *Report) bool {
 // but each of its clones counts separately.
 func mergeMirrors(reports []Report) []Report {
 	later := map[string][]*Report{} // by the key of an earlier process
-	ambiguous := map[string]bool{}  // by family; version 0.4.0 of a mirror or member reports no runs
+	ambiguous := map[string]bool{}  // by family; a saved entry or an old mirror may have no runs
 	for i := range reports {
 		m := &reports[i]
 		if len(m.Runs) == 0 {

@@ -21,7 +21,8 @@ func (p *Plan) CheckAccess(img *store.Image) error {
 	return cmp.Or(err, loginreview.Guard(findings))
 }
 
-// reviewAccess adds the warnings about access, and checks that each new restriction has a target.
+// reviewAccess adds the warnings about access, and checks that each new restriction has a target, and each new
+// setting an effect.
 //
 // A missing target is only a warning for a restore, an undo and a new tenant. These bring back a state
 // that has existed, in which the target may have been deleted or may be a self-registered client.
@@ -38,8 +39,9 @@ func (p *planner) reviewAccess(restore bool) error {
 
 	var warnings []string
 	for _, f := range findings {
-		needsTarget := !restore && !p.undo && p.img.Get(f.Object.Path()) != nil
-		if f.Kind == loginreview.MissingTarget && needsTarget {
+		isNew := !restore && !p.undo
+		lacksTarget := f.Kind == loginreview.MissingTarget && p.img.Get(f.Object.Path()) != nil
+		if isNew && (lacksTarget || f.Kind == loginreview.IneffectiveSetting) {
 			p.addError(f.Object, f.Path, "%s", f.Message)
 		} else {
 			warnings = append(warnings, f.String())

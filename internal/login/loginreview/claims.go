@@ -27,9 +27,8 @@ func IsPattern(rule loginrules.Rule) bool {
 	return false
 }
 
-// TextMismatch is [Mismatch] without the comparison to other rules. It is for lint, which must keep passing
-// for a tenant whose SSO sends groups both with and without a path.
-func TextMismatch(login *store.Login, rule loginrules.Rule) string {
+// Mismatch returns why a deny rule or a session revocation probably matches nobody, or "".
+func Mismatch(login *store.Login, rule loginrules.Rule) string {
 	// Some SSOs have a "|" in their own IDs, so this is only a guess.
 	if sub, prefix := rule["sub"], subjectPrefix(login); strings.Contains(sub, "|") && prefix != "" && upstreamOf(login) != "" && userID(login, sub) == sub {
 		return "the tenant's subjects start with " + prefix
@@ -38,22 +37,6 @@ func TextMismatch(login *store.Login, rule loginrules.Rule) string {
 		if reason := claimError(name, rule[name]); reason != "" {
 			return reason
 		}
-	}
-	return ""
-}
-
-// Mismatch returns why a deny rule or a session revocation probably matches nobody, or "".
-func Mismatch(login *store.Login, rule loginrules.Rule) string {
-	if reason := TextMismatch(login, rule); reason != "" {
-		return reason
-	}
-	others := slices.Concat(login.Allow, login.Deny)
-	for _, r := range login.Restrict {
-		others = append(others, r.Allow...)
-	}
-	hasPath := func(r loginrules.Rule) bool { return strings.HasPrefix(r["groups"], "/") }
-	if rule["groups"] != "" && !hasPath(rule) && slices.ContainsFunc(others, hasPath) {
-		return "the groups in other rules start with a slash; use the full path, such as /" + rule["groups"]
 	}
 	return ""
 }

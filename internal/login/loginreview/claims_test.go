@@ -3,7 +3,6 @@ package loginreview
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -53,21 +52,6 @@ func TestCheckRevocationAcceptsAddressesAndFreeText(t *testing.T) {
 		claims := loginrules.Rule{c.name: c.value}
 		if err := CheckRevocation("acme", claims); err != nil || (Mismatch(new(store.Login), claims) != "") != c.warns {
 			t.Errorf("%q: got %v and the warning %q", claims, err, Mismatch(new(store.Login), claims))
-		}
-	}
-}
-
-func TestGroupWithoutItsSlashIsReportedOnlyWhenWritten(t *testing.T) {
-	for _, c := range []struct {
-		allowed, denied string
-		warns           bool
-	}{{"/eng", "temps", true}, {"/eng", "/temps", false}, {"eng", "temps", false}, {"acme/eng", "temps", false}} {
-		login, rule := &store.Login{Allow: []loginrules.Rule{{"groups": c.allowed}}}, loginrules.Rule{"groups": c.denied}
-		if got := Mismatch(login, rule); strings.Contains(got, "/temps") != c.warns {
-			t.Errorf("%+v: got %q", c, got)
-		}
-		if got := TextMismatch(login, rule); got != "" {
-			t.Errorf("%+v: lint --strict would fail with %q", c, got)
 		}
 	}
 }

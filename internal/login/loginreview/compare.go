@@ -34,8 +34,9 @@ type Change struct {
 type Kind int
 
 const (
-	GuardRemoved  Kind = iota // ends a lockout or a restriction, or takes a tenant or its APIs offline; see [Guard]
-	MissingTarget             // a new restriction would restrict nothing
+	GuardRemoved       Kind = iota // ends a lockout or a restriction, or takes a tenant or its APIs offline; see [Guard]
+	MissingTarget                  // a new restriction would restrict nothing
+	IneffectiveSetting             // a new setting of a client would not have its intended effect
 	Advice
 	Notice // says when a change takes effect
 )
@@ -44,7 +45,7 @@ const (
 type Finding struct {
 	Kind    Kind
 	Object  store.Ref
-	Path    string // the field, for a MissingTarget
+	Path    string // the field, for a MissingTarget or an IneffectiveSetting
 	Message string
 }
 

@@ -9,19 +9,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Findings about settings are only warnings. Refusing these changes would break existing guarded pipelines.
-
 func (c *comparison) compareTenantSettings() {
 	for _, mistake := range loginrules.TenantSettingMistakes(c.after.Settings) {
 		c.add(Advice, "%s", mistake)
 	}
 	if inKeycloakMode(c.before) && !inKeycloakMode(c.after) {
 		c.add(Advice, "leaves Keycloak mode, so Keycloak's endpoints stop working, and people must log in again")
-	}
-	hadAZP := inKeycloakMode(c.before) && loginrules.IsOn(c.before.Settings, loginrules.AZPSetting)
-	if hadAZP && !loginrules.IsOn(c.after.Settings, loginrules.AZPSetting) {
-		c.add(Advice, "drops the setting %s, so an API that checks azp only if it is present accepts other clients' tokens",
-			loginrules.AZPSetting)
 	}
 }
 
@@ -31,18 +24,23 @@ func inKeycloakMode(t *store.Tenant) bool {
 
 func (c *comparison) compareClientSettings(ref store.Ref, next []byte) {
 	settings := field[loginrules.Settings](next, "settings")
-	messages := loginrules.ClientSettingMistakes(settings, c.hasScope)
+	stored := field[loginrules.Settings](c.stored(ref), "settings")
+	for _, mistake := range loginrules.ClientSettingMistakes(settings, c.hasScope) {
+		f := Finding{Kind: IneffectiveSetting, Object: ref, Path: "settings", Message: mistake}
+		if slices.Contains(loginrules.ClientSettingMistakes(stored, c.hasScope), mistake) {
+			f.Kind, f.Path = Advice, "" // a stored mistake must not block other changes, such as a revocation
+		}
+		c.findings = append(c.findings, f)
+	}
 
-	old, _ := loginrules.ParseService(field[loginrules.Settings](c.stored(ref), "settings")) // an invalid one allowed no tokens at all
+	old, _ := loginrules.ParseService(stored) // an invalid one allowed no tokens at all
 	service, err := loginrules.ParseService(settings)
 	for _, scope := range old.WithheldScopes {
 		getsTokens := err == nil && slices.Contains(field[[]string](next, "grant_types"), store.GrantClientCredentials)
 		if getsTokens && !service.Withholds(scope) && slices.Contains(field[[]string](next, "scopes"), scope) {
-			messages = append(messages, fmt.Sprintf("the scope %s is no longer withheld, so the client's own tokens can have it", scope))
+			message := fmt.Sprintf("the scope %s is no longer withheld, so the client's own tokens can have it", scope)
+			c.findings = append(c.findings, Finding{Kind: Advice, Object: ref, Message: message})
 		}
-	}
-	for _, message := range messages {
-		c.findings = append(c.findings, Finding{Kind: Advice, Object: ref, Message: message})
 	}
 }
 

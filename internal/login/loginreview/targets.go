@@ -164,10 +164,6 @@ func (t *Targets) OpenNames() (open []string) {
 			if c == nil || t.isRestricted(store.Restriction{Client: id}) {
 				continue
 			}
-			if audience := (store.Restriction{Resource: id}); t.Has(audience) && !t.isRestricted(audience) {
-				open = append(open, fmt.Sprintf("the restriction of %s does not cover the audience %s, because that introspection_client also serves other resources; "+
-					"use the resources' URLs as audiences", Name(r), id))
-			}
 			// Without an audience, a client is already refused if its ID is the restricted one.
 			isRefused := id == r.Resource && len(c.Audience) == 0
 			if loginrules.LogsInPeople(c.GrantTypes) && !isRefused {

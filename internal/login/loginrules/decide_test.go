@@ -41,6 +41,13 @@ func TestDecideAppliesAllowAndDeny(t *testing.T) {
 		{`"allow": [{"roles": "admin"}]`, `"roles": {"admin": false}`, "no rule of login.allow"},
 		{allow + `"deny": [{"groups": "/temps"}]`, `"groups": ["/temps/design"]`, "rule 1 of login.deny"},
 		{allow + `"deny": [{"groups": "/temps"}]`, `"groups": ["/tempsoft"]`, ""},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": ["/temps/design"]`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "/temps"}]`, `"groups": ["temps"]`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"user_groups": "temps"}]`, `"user_groups": ["/temps"]`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "/sales/temps"}]`, `"groups": ["/eng/temps", "temps"]`, ""},
+		{allow + `"deny": [{"sub": "/u1"}]`, `"groups": []`, ""},
+		{`"allow": [{"groups": "eng"}]`, `"groups": ["/eng"]`, "no rule of login.allow"},
+		{`"allow": [{"groups": "/eng"}]`, `"groups": ["eng"]`, "no rule of login.allow"},
 		{allow + `"deny": [{"roles": "suspended"}]`, `"roles": {"suspended": {"1001": "acme.example"}}`, "rule 1 of login.deny"},
 		{allow + `"deny": [{"roles": "suspended"}]`, `"roles": [{"name": "suspended"}]`, "rule 1 of login.deny"},
 		{allow + `"deny": [{"roles": "suspended"}]`, `"roles": {"eng": null}`, ""},
@@ -129,7 +136,7 @@ func TestDecideCoversEachNameOfAnApplication(t *testing.T) {
 		`"client": "ledger"`:                       "https://LEDGER.example/mcp/ ledger",
 		`"client": "kube"`:                         "kube",
 		`"client": "gateway"`:                      "https://a.example https://b.example gateway",
-		`"resource": "https://a.example"`:          "https://a.example", // the gateway also serves an open resource
+		`"resource": "https://a.example"`:          "https://a.example gateway", // the other resource stays open under its URL
 		`"scope": "kube"`:                          "",
 	} {
 		login := parseLogin(t, `"allow": [{"sub": "u1"}], "restrict": [{`+target+`, "allow": [{"groups": "sre"}]}]`)
@@ -264,5 +271,13 @@ func TestMissingClaim(t *testing.T) {
 		if got := parseUser(t, user).MissingClaim([]Rule{{"sub": "u2"}, {"groups": "eng"}}); got != want {
 			t.Errorf("MissingClaim(%s) = %q, want %q", user, got, want)
 		}
+	}
+}
+
+func TestRevocationMatchesAGroupWithOrWithoutItsSlash(t *testing.T) {
+	for revoked, sent := range map[string]string{"temps": "/temps", "/temps": "temps"} {
+		login := &reader.Login{Revocations: []reader.SessionRevocation{{ID: "r1", Claims: Rule{"groups": revoked}}}}
+		assert.NotNil(t, RevokedBy(login, parseUser(t, `"groups": ["`+sent+`"]`), nil), "a revocation of %s, for %s", revoked, sent)
+		assert.Nil(t, RevokedBy(login, parseUser(t, `"groups": ["`+sent+`oft"]`), nil), "a revocation of %s, for another group", revoked)
 	}
 }

@@ -145,9 +145,24 @@ func (s subject) hasClaims(rule Rule) bool {
 	return len(rule) > 0
 }
 
+// isNamed reports whether a claim of a deny rule or a revocation matches. A group matches with or without its leading
+// slash, because a setting at the SSO decides which of the two it sends.
+func (s subject) isNamed(name, want string) bool {
+	if s.mentions(name, want) {
+		return true
+	}
+	if !strings.Contains(name, "group") {
+		return false
+	}
+	if bare, hasSlash := strings.CutPrefix(want, "/"); hasSlash {
+		return bare != "" && s.mentions(name, bare)
+	}
+	return s.mentions(name, "/"+want)
+}
+
 func (s subject) isDeniedBy(rule Rule) bool {
 	for name, want := range rule {
-		if !s.mentions(name, want) {
+		if !s.isNamed(name, want) {
 			return false
 		}
 	}
@@ -157,7 +172,7 @@ func (s subject) isDeniedBy(rule Rule) bool {
 // isRevokedBy matches as a deny rule does. A truncated or unknown claim may have any value, so it matches too.
 func (s subject) isRevokedBy(r reader.SessionRevocation) bool {
 	for name, want := range r.Claims {
-		if s.mentions(name, want) {
+		if s.isNamed(name, want) {
 			continue
 		}
 		mayHaveAnyValue := s.isTruncated(name) || s.isUnknown(name)

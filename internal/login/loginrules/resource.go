@@ -10,20 +10,16 @@ import (
 )
 
 // AudienceNames returns an item of an audience, followed by the other names of the API that accepts it: the
-// introspection client of a resource, or the only resource of an introspection client. A client that
-// introspects for several resources is a name of each, but it is unclear which of them it stands for.
+// introspection client of a resource, or the resources of an introspection client. A token for such a client's ID
+// works at all of its resources, so it needs the restrictions of all.
 func AudienceNames(audience string, resources []reader.Resource) []string {
 	names := []string{audience}
-	var served []string
 	for _, r := range resources {
 		if r.IntrospectionClient == audience {
-			served = append(served, r.URI)
+			names = append(names, r.URI)
 		} else if r.IntrospectionClient != "" && sameResource(r.URI, audience) {
 			names = append(names, r.IntrospectionClient)
 		}
-	}
-	if len(served) == 1 {
-		names = append(names, served[0])
 	}
 	return names
 }

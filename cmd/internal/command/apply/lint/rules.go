@@ -345,7 +345,7 @@ func denyMismatches(c *check) {
 			continue
 		}
 		for _, rule := range t.Login.Deny {
-			if reason := loginreview.TextMismatch(t.Login, rule); reason != "" && !loginreview.IsPattern(rule) {
+			if reason := loginreview.Mismatch(t.Login, rule); reason != "" && !loginreview.IsPattern(rule) {
 				c.add(tenantRef(t), fmt.Sprintf("Check the rule %s of login.deny, which may match nobody, because %s.", loginreview.Rules(rule), reason))
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -29,7 +30,10 @@ func TestMain(m *testing.M) {
 	long.TempInMemory()
 	flag.Set("test.parallel", "8") // scripts mostly wait for elections; -parallel overrides this
 	testscript.Main(m, map[string]func(){
-		"cpctl":      func() { ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:])) },
+		"cpctl": func() {
+			dropUnsetVariables()
+			ctrlc.Exit(cmd.Main(cmd.System(), os.Args[1:]))
+		},
 		"cpctl-host": func() { os.Exit(cmd.Main(cmd.System(), os.Args[1:])) }, // another program with cpctl's commands
 	})
 }
@@ -86,4 +90,24 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"completes":   completes,
 	"voters":      voters,
 	"examples":    examples,
+	"unset":       unset,
+}
+
+// unsetValue marks a variable that cpctl must not see. A script cannot remove a variable, and cpctl stops at an
+// empty one that selects the cluster.
+const unsetValue = "<unset>"
+
+// unset implements "unset NAME...".
+func unset(ts *testscript.TestScript, _ bool, names []string) {
+	for _, name := range names {
+		ts.Setenv(name, unsetValue)
+	}
+}
+
+func dropUnsetVariables() {
+	for _, entry := range os.Environ() {
+		if name, found := strings.CutSuffix(entry, "="+unsetValue); found {
+			os.Unsetenv(name)
+		}
+	}
 }

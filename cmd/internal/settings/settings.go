@@ -53,6 +53,7 @@ func Doubts(values []Value) (doubts []Doubt) {
 			doubt = doubtLostValue(v, winner)
 		case isPath(v.Flag):
 			doubt = doubtPath(v)
+			doubt.Harmless = isNodeDir(v)
 		case v.Flag.Name == "backup-exec": // the other hooks show their stderr
 			doubt = doubtBackupCommand(v.Text)
 		default:
@@ -71,6 +72,15 @@ func LogDoubts(log *slog.Logger, values []Value) {
 	for _, doubt := range Doubts(values) {
 		log.Warn(doubt.String())
 	}
+}
+
+// isNodeDir reports whether v is the data directory of an existing node, which commands must reach whatever its name.
+func isNodeDir(v Value) bool {
+	if v.Flag.Name != "data-dir" {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(v.Text, "node.json"))
+	return err == nil
 }
 
 // replacement returns the one of the later values that counts instead of v, if there is one.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/credential"
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
@@ -54,6 +55,7 @@ const (
 )
 
 // appendLine appends an encoded line, including the newline, to b and also returns the line's hash.
+// It hides credentials in the fields that can quote the caller, because a line can never be changed.
 func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev string) ([]byte, string) {
 	start := len(b)
 	text := func(name, s string, maxLen int) {
@@ -74,12 +76,12 @@ func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev s
 	b = at.UTC().AppendFormat(b, timeFormat)
 	b = append(b, '"')
 	text("node", node, maxShort)
-	text("actor", e.Actor, maxActor)
+	text("actor", credential.Hide(e.Actor), maxActor)
 	text("serial", e.Serial, maxShort)
 	text("source", e.Source, maxShort)
-	text("request_id", e.RequestID, maxShort)
+	text("request_id", credential.Hide(e.RequestID), maxShort)
 	text("type", e.Type, maxShort)
-	text("target", e.Target, maxTarget)
+	text("target", credential.Hide(e.Target), maxTarget)
 	number("index", e.Index)
 	number("revision", e.Revision)
 	text("result", e.Result, maxShort)
@@ -87,7 +89,7 @@ func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev s
 	if e.Source == sourceLog {
 		longest = maxNames
 	}
-	text("message", e.Message, longest)
+	text("message", credential.Hide(e.Message), longest)
 	if e.TenantUID != "" {
 		text("tenant_uid", e.TenantUID, maxShort)
 	}

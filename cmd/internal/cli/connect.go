@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -97,7 +98,7 @@ func (e *Env) log() *slog.Logger {
 	if !e.Flags.verbose {
 		return nil
 	}
-	return slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	return logbuffer.NewLogger(e.Err, "text", slog.LevelDebug)
 }
 
 // dial returns a client for real nodes.

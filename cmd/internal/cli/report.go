@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/credential"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -110,7 +111,7 @@ func (e *Env) text(before string, p problem, width int) string {
 // writeLine writes an indented line. If the line exceeds width, it is wrapped and the continuation
 // lines are indented by two more spaces.
 func writeLine(w io.Writer, width, indent int, text string) {
-	text = strings.Repeat(" ", indent) + output.ShortenTimes(output.Clean(text))
+	text = strings.Repeat(" ", indent) + output.ShortenTimes(output.Clean(credential.Hide(text)))
 	fmt.Fprintln(w, output.Indented(text, width, indent+2))
 }
 
@@ -159,27 +160,37 @@ func problemOf(err error) problem {
 		p.rest = located.Rest
 	}
 
-	p.Message = shorten(strings.TrimSpace(strings.ReplaceAll(p.Message, "\n", " ")))
+	if credential.In(p.Message) {
+		p.Hint = strings.TrimSuffix(misplacedCredentialHint+"\n"+p.Hint, "\n")
+	}
+	p.Message = printable(strings.TrimSpace(strings.ReplaceAll(p.Message, "\n", " ")))
+	p.Hint, p.excerpt = credential.Hide(p.Hint), credential.Hide(p.excerpt)
 	p.Fields = slices.Clone(p.Fields)
 	for i := range p.Fields {
-		p.Fields[i].Path = shorten(p.Fields[i].Path)
-		p.Fields[i].Message = shorten(p.Fields[i].Message)
+		p.Fields[i].Path = printable(p.Fields[i].Path)
+		p.Fields[i].Message = printable(p.Fields[i].Message)
+		p.Fields[i].Object = credential.Hide(p.Fields[i].Object)
+		p.Fields[i].File = credential.Hide(p.Fields[i].File)
+		p.Fields[i].Hint = credential.Hide(p.Fields[i].Hint)
 	}
 	if errors.As(err, new(*FaultList)) {
 		p.located = p.Fields
 	}
 	p.rest = slices.Clone(p.rest)
 	for i := range p.rest {
-		p.rest[i].Path = shorten(p.rest[i].Path)
-		p.rest[i].Message = shorten(p.rest[i].Message)
+		p.rest[i].Path = printable(p.rest[i].Path)
+		p.rest[i].Message = printable(p.rest[i].Message)
 	}
 	p.Retryable = p.Code == store.CodeUnavailable || p.Code == store.CodeUnknown
 	return p
 }
 
-// shorten removes the middle of a long message. Messages can be long because they quote input.
-func shorten(message string) string {
+const misplacedCredentialHint = "a credential was given where a file name, an ID or another value is expected"
+
+// printable prepares a message that may quote input. It hides credentials, and removes the middle of a long message.
+func printable(message string) string {
 	const head, tail = 600, 200 // bytes
+	message = credential.Hide(message)
 	if len(message) <= head+tail {
 		return message
 	}
@@ -311,7 +322,7 @@ func (f Fault) excerpt() string {
 	if f.Excerpt == nil {
 		return ""
 	}
-	return f.Excerpt()
+	return credential.Hide(f.Excerpt())
 }
 
 func (f Fault) String() string {

@@ -28,6 +28,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/scratch"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
@@ -76,7 +77,7 @@ func (p *platform) start(ctx context.Context, env *cli.Env, m manifests, users u
 	if env.GivenFlag("verbose").Value == "true" {
 		level = slog.LevelInfo
 	}
-	p.log = slog.New(slog.NewTextHandler(log.Writer(), &slog.HandlerOptions{Level: level}))
+	p.log = logbuffer.NewLogger(log.Writer(), "text", level)
 	if env.FollowMemoryLimit != nil { // before the node and the provider decide how many slow hashes to run
 		env.FollowMemoryLimit(p.ctx, p.log)
 	}

@@ -76,7 +76,7 @@ func TestPastExpirySaysAgoOnlyOnATerminal(t *testing.T) {
 }
 
 func TestClusterStatusExplainsAReasonOnceInEveryTable(t *testing.T) {
-	const help = "its scheduled backups are failing"
+	const help = "its backups or their uploads are failing"
 	w := clitest.NewWorld()
 	w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: []cluster.NodeStatus{{Name: "n1", Role: "leader", State: "alive", Reason: "backup"}}}
 

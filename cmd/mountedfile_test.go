@@ -94,7 +94,7 @@ func TestMountedFileIsRefusedBeforeACredentialIsLost(t *testing.T) {
 	// Commands that replace no mounted file still work.
 	must(rotation) // only a replay
 	must(create + "acme/batch --if-not-exists --secret-out DIR/secret")
-	must("client create acme/web --public --redirect-uri https://a.example --secret-out DIR/secret")
+	must("client create acme/web --public --redirect-uri https://a.example --secret-out DIR/config")
 	must("client secret rotate acme/batch --dry-run --secret-out DIR/secret")
 	must("client secret rotate acme/batch --secret-out DIR/null")
 	clitest.WantFile(t, dir+"/secret", string(deployed))

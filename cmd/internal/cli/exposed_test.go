@@ -38,7 +38,7 @@ func TestPrivateFileThatOthersCanReadCausesOneWarning(t *testing.T) {
 				if c.shared {
 					out.Group = max(os.Getgid(), 1) // 0 means no group, but root may choose any
 				}
-				require.NoError(t, out.BeginFile(e))
+				require.NoError(t, out.BeginFile(e, nil))
 				require.NoError(t, out.File.Chmod(c.mode))
 				require.NoError(t, out.Write([]byte("key")))
 			}

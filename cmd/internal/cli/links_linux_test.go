@@ -25,7 +25,7 @@ func inheritedPipe(t *testing.T) (r, w *os.File) {
 
 // writeTo writes text to a descriptor by its path.
 func writeTo(t *testing.T, descriptor *os.File, text string) {
-	f, err := BeginFile(new(Env), fmt.Sprintf("/dev/fd/%d", descriptor.Fd()))
+	f, err := BeginFile(new(Env), fmt.Sprintf("/dev/fd/%d", descriptor.Fd()), nil)
 	require.NoError(t, err)
 	_, err = f.WriteString(text)
 	require.NoError(t, err)

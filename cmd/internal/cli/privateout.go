@@ -15,24 +15,20 @@ type PrivateOut struct {
 	Path, FD string
 	Group    int // ID of a group that may also read the file; 0 for none
 
-	// KeepsOld is set by a command that keeps a copy of the replaced file by a rule of its own.
-	KeepsOld bool
-
 	File *PendingFile
 }
 
 // BeginFile opens the destination and checks that it does not expose the key to other users.
-func (o *PrivateOut) BeginFile(e *Env) (err error) {
+func (o *PrivateOut) BeginFile(e *Env, recognize Recognizer) (err error) {
 	switch {
 	case o.Path == "" && o.FD == "":
 		return Usagef("no destination specified for the private key").WithHint("pass --out FILE, or --fd N for an open file descriptor")
 	case o.FD != "":
 		o.File, err = useDescriptor(o.FD)
 	default:
-		if o.File, err = beginPrivateFile(e, o.Path); err != nil {
+		if o.File, err = beginPrivateFile(e, o.Path, recognize); err != nil {
 			return err
 		}
-		o.File.keepsOld = o.KeepsOld
 		if o.Group != 0 {
 			o.File.perm = sharedMode
 			err = ShareFile(o.File.Name(), o.Group)
@@ -88,8 +84,8 @@ func GroupID(flag, group string) (int, error) {
 }
 
 // beginPrivateFile is like [BeginFile], but for a file that only its owner may read. If path already
-// exists, it must be a regular file, which is then replaced.
-func beginPrivateFile(e *Env, path string) (*PendingFile, error) {
+// exists, it must be a regular file, even with --force.
+func beginPrivateFile(e *Env, path string, recognize Recognizer) (*PendingFile, error) {
 	if path == "-" {
 		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdout").
 			WithHint("pass --out FILE, or --fd N with a descriptor of 3 or higher")
@@ -115,7 +111,7 @@ func beginPrivateFile(e *Env, path string) (*PendingFile, error) {
 		return nil, store.Errorf(store.CodeRefused, "%s is not a regular file", path).WithHint("for a pipe, open it and pass --fd N")
 	}
 
-	return beginReplacement(e, path)
+	return beginReplacement(e, path, recognize)
 }
 
 // Write writes the key and commits the file.

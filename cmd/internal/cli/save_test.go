@@ -17,7 +17,7 @@ import (
 
 func TestSaveFileReplacesWithAPrivateFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "plan.json")
-	if err := ReplaceFile(path, []byte("old")); err != nil {
+	if err := ReplaceFile(path, []byte("old"), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	if err := SaveFile(path, []byte("new")); err != nil {
@@ -35,23 +35,22 @@ func TestSaveFileReplacesWithAPrivateFile(t *testing.T) {
 	}
 }
 
-func TestSaveNewOutputReplacesOnlyADanglingLink(t *testing.T) {
+func TestSaveNewOutputReplacesNothing(t *testing.T) {
 	e := &Env{Err: io.Discard}
 	dir := t.TempDir()
-	require.NoError(t, os.Symlink("missing", filepath.Join(dir, "link")))
+	path, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
+	require.NoError(t, os.Symlink("missing", link))
 
-	for _, name := range []string{"file", "link"} {
-		path := filepath.Join(dir, name)
-		require.NoError(t, SaveNewOutput(e, path, []byte("first")), name)
-		assert.ErrorIs(t, SaveNewOutput(e, path, []byte("second")), fs.ErrExist, name)
+	require.NoError(t, SaveNewOutput(e, path, []byte("first")))
+	assert.ErrorIs(t, SaveNewOutput(e, path, []byte("second")), fs.ErrExist)
+	assert.ErrorIs(t, SaveNewOutput(e, link, []byte("second")), errLink)
 
-		got, err := os.ReadFile(path)
-		require.NoError(t, err)
-		assert.Equal(t, "first", string(got), name)
-		st, err := os.Lstat(path)
-		require.NoError(t, err)
-		assert.Equal(t, fs.FileMode(0o600), st.Mode(), name)
-	}
+	got, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, "first", string(got))
+	st, err := os.Lstat(path)
+	require.NoError(t, err)
+	assert.Equal(t, fs.FileMode(0o600), st.Mode())
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Len(t, entries, 2, "no temporary file remains")

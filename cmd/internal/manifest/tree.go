@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -149,6 +151,9 @@ func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte
 		return nil, cli.Usagef("%s", cli.FileReason(path, err))
 	}
 	if IsSameText(old, text) {
+		if hasHashes(text) && othersCanRead(path) {
+			return &Change{Path: path, text: text, members: members}, nil // writing it again makes it private
+		}
 		t.recordFile(path, text, members)
 		return nil, nil
 	}
@@ -235,13 +240,29 @@ func (t *Tree) copyIfInherited(path string, text []byte) error {
 	return keepCopy(path, text)
 }
 
-// replaceFile writes a file atomically.
+// hashesField matches the secret hashes in a client's manifest, as cpctl formats it.
+var hashesField = lazy.Regexp(`(?m)^` + secretMember + `:[\s{]*hashes:`)
+
+// hasHashes reports whether a file has secret hashes. Only admins may read those, and a chosen secret can be
+// guessed from its hash.
+func hasHashes(text []byte) bool { return hashesField().Match(text) }
+
+func othersCanRead(path string) bool {
+	st, err := os.Stat(path)
+	return err == nil && st.Mode()&0o044 != 0 && runtime.GOOS != "windows" // modes do not control access on Windows
+}
+
+// replaceFile writes a file atomically. If it has secret hashes, only its owner can read it.
 func replaceFile(path string, text []byte) error {
 	if err := cli.CheckOutput(path); err != nil {
 		return err
 	}
 
-	if err := cli.ReplaceFile(path, text); err != nil {
+	var perm fs.FileMode = 0o666
+	if hasHashes(text) {
+		perm = 0o600
+	}
+	if err := cli.ReplaceFile(path, text, perm); err != nil {
 		return fmt.Errorf("write %s", cli.FileReason(path, err))
 	}
 	return nil

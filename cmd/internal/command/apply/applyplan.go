@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -94,6 +95,17 @@ func warnOfUnknownCluster(e *cli.Env, err error) error {
 	return nil
 }
 
+// planStart matches the start of a [planFile].
+var planStart = lazy.Regexp(`^\s*\{\s*(?:"format_version":\s*"[^"]*",\s*)?"kind":\s*"plan"`)
+
+// recognizePlan accepts any plan, because diff can compute it again.
+func recognizePlan(start []byte) (string, error) {
+	if planStart().Match(start) {
+		return "", nil
+	}
+	return "is not a plan", nil
+}
+
 // savePlan writes a plan to path, which may be stdout.
 func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) error {
 	wanted := slices.Clone(m.wanted)
@@ -127,14 +139,7 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 		return err
 	}
 
-	if !cli.IsStream(path) { // unlike BeginFile, this also replaces a link to a directory
-		if err := cli.SaveOutput(f.env, path, b); err != nil {
-			return cli.Usagef("%s", cli.FileReason(path, err))
-		}
-		return nil
-	}
-
-	file, err := cli.BeginFile(f.env, path)
+	file, err := cli.BeginFile(f.env, path, recognizePlan)
 	if err != nil {
 		return err
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 func newSnapshotCopy(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "copy SOURCE DEST", Short: "Copy an archive into or out of a container",
-		Long: "Verify an archive's checksums and copy it to DEST (mode 0600), replacing any existing file.\n" +
-			"If DEST holds a key, a secret or a manifest, the old file is kept as DEST.old.\n\n" +
+		Long: "Verify an archive's checksums and copy it to DEST (mode 0600). Without --force, it replaces\n" +
+			"only an archive of the same cluster.\n\n" +
 			"Use - for stdin or stdout. If DEST is a regular file, -o json describes the copy and its \"source\".\n\n" +
 			"If SOURCE is a directory, the archive with the latest change is copied.\n" + directoryHelp + "\n\n" +
 			"The command needs no server. It is meant for the container image, which has no cat or tar.",
@@ -38,7 +38,7 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("%s: %w", cli.InputName(source), err)
 				}
-				if err := copyFile(env, path, dest); err != nil {
+				if err := copyFile(env, path, dest, info.ClusterID); err != nil {
 					return err
 				}
 				env.Note("%s copied: revision %d of cluster %s, from %s", cli.InputName(source), info.Revision, info.ClusterID, info.CreatedAt)
@@ -50,6 +50,8 @@ func newSnapshotCopy(env *cli.Env) *cobra.Command {
 			})
 		},
 	}
+	cli.AddForce(cmd, "")
+	return cmd
 }
 
 // copiedArchive is the JSON output of "snapshot copy".
@@ -58,8 +60,8 @@ type copiedArchive struct {
 	Source string `json:"source"` // the file that was copied, or - for stdin
 }
 
-// copyFile copies the file at path to dest, which may be stdout.
-func copyFile(e *cli.Env, path, dest string) error {
+// copyFile copies the given cluster's archive at path to dest, which may be stdout.
+func copyFile(e *cli.Env, path, dest, clusterID string) error {
 	from, err := os.Open(path)
 	if err != nil {
 		return err
@@ -73,7 +75,7 @@ func copyFile(e *cli.Env, path, dest string) error {
 		return err
 	}
 
-	to, err := cli.BeginFile(e, dest)
+	to, err := cli.BeginFile(e, dest, archiveOf(dest, clusterID))
 	if err != nil {
 		return err
 	}

@@ -33,8 +33,9 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 			"you time to deploy the new one. With --overlap 0s, the old secret is revoked immediately.\n" +
 			"A secret that is still retiring from an earlier rotation stays valid until it expires.\n\n" +
 			"The new secret is shown only once: on stdout, as client_secret with -o json, or in the\n" +
-			"--secret-out file. A client has at most two valid secrets, so if the new one is lost, revoke\n" +
-			"it before you rotate again.",
+			"--secret-out file. Without --force, that file may hold only an earlier secret of this client.\n" +
+			"A client has at most two valid secrets, so if the new one is lost, revoke it before you rotate\n" +
+			"again.",
 		Example: "  cpctl client secret rotate web -t acme --overlap 24h --secret-out web.secret",
 		Args:    cli.ExactArgs("ID"), ValidArgsFunction: cli.CompleteNames(env, kinds.Client, 1),
 	}
@@ -63,7 +64,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			out, err := secret.prepare(ctx, env, c, req)
 			if err != nil {
-				return err
+				return reading.Suggest(ctx, c, ref, err)
 			}
 			defer out.discard()
 			if err := checkImportedSecret(ctx, env, c, req, secret.in); err != nil {
@@ -233,6 +234,10 @@ type secretItem struct {
 	Origin    string     `json:"origin,omitempty"` // see [cluster.ReadOptions.SecretOrigins]
 }
 
+func (s *secretItem) isValid() bool {
+	return s.State == store.SecretActive || s.State == store.SecretRetiring
+}
+
 // listedSecret is an item of "client secret list".
 type listedSecret struct {
 	secretItem
@@ -353,6 +358,11 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		if err := w.Check(1); err != nil {
 			return err
 		}
+		if len(args[1]) > maxSecretID {
+			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				return reading.Suggest(ctx, c, ref, refuseSecretAsID(ctx, c, ref, args[1]))
+			})
+		}
 
 		// The warning belongs before the prompt, if there is one.
 		prompts := !w.Yes && !w.DryRun && env.CanConfirm(false, "") == nil
@@ -383,4 +393,23 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// maxSecretID is more than the length of any ID such as s12. A longer argument is taken as the secret itself.
+const maxSecretID = 10
+
+// refuseSecretAsID returns the error for a secret that was passed in place of its ID. The secret must not get into
+// a request to revoke it, because the audit log cannot recognize a chosen one.
+func refuseSecretAsID(ctx context.Context, c cli.Cluster, ref store.Ref, secret string) error {
+	refusal := cli.Usagef("expected the ID of a secret, such as s1, and not the secret itself; nothing was revoked")
+	own, err := findSecret(ctx, c, ref, secret)
+	switch {
+	case err != nil:
+		return err
+	case own == nil:
+		return refusal.WithHint("it is not a secret of %s; to find its client, pass it on stdin to: cpctl client secret identify", ref)
+	case !own.isValid():
+		return refusal.WithHint("it is secret %s, which is already %s", own.ID, own.State)
+	}
+	return refusal.WithHint("to revoke it: cpctl client secret revoke %s %s -t %s", store.ShellWord(ref.Name), store.ShellWord(own.ID), store.ShellWord(ref.Tenant))
 }

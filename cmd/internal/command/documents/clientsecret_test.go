@@ -55,8 +55,8 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 		assert.Empty(t, r.Err)
 	})
 	t.Run("not as a name", func(t *testing.T) {
-		withSecret().Run(append(create, "-o", "name", "-q")...).Want(t, 0, "client/acme/web\n",
-			"warning: client/acme/web: the secret was not shown; to replace it:\ncpctl client secret rotate client/acme/web\n")
+		withSecret().Run(append(create, "-o", "name", "-q")...).Want(t, 2, "",
+			"cpctl: -o name would not show the new secret; nothing was changed\n  pass --secret-out FILE, or omit -o name\n")
 	})
 	t.Run("alone on stdout", func(t *testing.T) {
 		withSecret().Run(append(create, "--secret-out", "-")...).Want(t, 0, "cps_SECRET\n", "client/acme/web created\n")
@@ -66,7 +66,7 @@ func TestGeneratedSecretIsOutputExactlyOnce(t *testing.T) {
 		if err := os.WriteFile(path, []byte("old, longer than the new one"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		r := withSecret().Run(append(create, "-o", "json", "--secret-out", path)...)
+		r := withSecret().Run(append(create, "-o", "json", "--secret-out", path, "--force")...)
 		assert.Equal(t, 0, r.Code, r.Err)
 		assert.NotContains(t, r.Out+r.Err, "SECRET")
 		clitest.WantFile(t, path, "cps_SECRET\n")

@@ -25,8 +25,7 @@ func withholdsSecret(req *mutation.Request, ans *mutation.Answer) bool {
 	return ans.Replayed && ans.Secret == "" && req.Secret == nil && ans.Outcome != mutation.Unchanged
 }
 
-// checkReplay returns an error if the secret of a replayed request was not delivered, and warns if it may
-// not have been.
+// checkReplay returns an error if the secret of a replayed request is not in the file.
 func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, ans *mutation.Answer) error {
 	generated, current, err := replayedSecrets(ctx, c, ans)
 	if err != nil || generated.Hint == "" { // the client got no secret, or has been deleted
@@ -40,19 +39,15 @@ func (o *secretOut) checkReplay(ctx context.Context, e *cli.Env, c cli.Cluster, 
 		return nil
 	}
 
-	commands := o.replacement(ans.Name, generated.ID, current)
-	lost := func(why string) error {
-		return store.Errorf(store.CodeInternal, "%s %s, but its new secret cannot be shown again, and %s", ans.Name, ans.Outcome, why).
-			WithHint("if nobody has the new secret, replace it:\n%s", commands)
-	}
+	why := "only the first run could output it"
 	switch {
 	case stored != "":
-		return lost(o.flags.out + " holds another secret")
-	case !o.flags.cmd.Flags().Changed("request-id") && !o.hidesSecret(e): // no other process has sent this request
-		return lost("the response that had it was lost")
+		why = o.flags.out + " holds another secret"
+	case !o.flags.cmd.Flags().Changed("request-id"): // no other process has sent this request
+		why = "the response that had it was lost"
 	}
-	cli.Warn(e, cli.EvenIfQuiet, "%s: a repeated request cannot show its secret again; if it never arrived, replace it:\n%s", ans.Name, commands)
-	return nil
+	return store.Errorf(store.CodeInternal, "%s %s, but its new secret cannot be shown again, and %s", ans.Name, ans.Outcome, why).
+		WithHint("if nobody has the new secret, replace it:\n%s", o.replacement(ans.Name, generated.ID, current))
 }
 
 // replayedSecrets returns the secret that a replayed request has generated, and the client's current secrets.
@@ -109,10 +104,10 @@ func (o *secretOut) storedHint(e *cli.Env) string {
 // storedSecret returns the secret that the destination already holds, or "" unless the destination is a readable
 // regular file with a secret.
 func (o *secretOut) storedSecret(e *cli.Env) string {
-	if o.file == nil || o.file.Direct {
+	if o.flags.out == "" || cli.IsStdout(o.flags.out) || cli.IsStream(o.flags.out) {
 		return ""
 	}
-	text, _ := readSecretText(e, o.file.Path)
+	text, _ := readSecretText(e, o.flags.out)
 	secret, err := manifest.OneSecret(text, "")
 	if err != nil {
 		return ""
@@ -141,11 +136,6 @@ func (o *secretOut) replacement(name, lostID string, current []secretItem) strin
 	return fmt.Sprintf("cpctl client secret revoke %s %s\n%s", store.ShellWord(name), store.ShellWord(lostID), rotate)
 }
 
-// replacementOfNew is [secretOut.replacement] for the secret in ans.
-func (o *secretOut) replacementOfNew(ans *mutation.Answer) string {
-	return o.replacement(ans.Name, newestSecret(ans.Document).ID, secretsOf(ans.Document))
-}
-
 // unwritten returns the error for a generated secret that could not be written, or nil if err is nil.
 func (o *secretOut) unwritten(ans *mutation.Answer, err error) error {
 	if err == nil {
@@ -155,5 +145,5 @@ func (o *secretOut) unwritten(ans *mutation.Answer, err error) error {
 		err = unprinted.Err
 	}
 	return store.Errorf(store.CodeInternal, "%s %s, but its secret could not be written and is lost: %v", ans.Name, ans.Outcome, err).
-		WithHint("to replace it:\n%s", o.replacementOfNew(ans))
+		WithHint("to replace it:\n%s", o.replacement(ans.Name, newestSecret(ans.Document).ID, secretsOf(ans.Document)))
 }

@@ -3,7 +3,6 @@ package documents
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,7 +26,7 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 		Long: "Read a secret from stdin and report which of the client's secrets it matches. Use --from to\n" +
 			"check against an archive.\n\n" +
 			"The command exits with 3 if no secret matches, the secret has expired, the tenant is suspended\n" +
-			"or the client is disabled. For a disabled client, an admin gets the result with a note instead.\n\n" +
+			"or the client is disabled. To test a disabled client's secret, use \"cpctl client secret identify\".\n\n" +
 			"An admin's check downloads the cluster's state, and is audited as snapshot.save. For other\n" +
 			"roles, the node checks the secret.",
 		Example:           "  cpctl client verify-secret batch -t acme < batch.secret",
@@ -127,11 +126,7 @@ func verifySecret(e *cli.Env, s *offlinesource.State, ref store.Ref, secret stri
 		if !secrethash.Verify(known.Hash, []byte(secret)) {
 			continue
 		}
-		err := c.CheckSecretUsable(tenant, &known, s.Now)
-		switch {
-		case errors.Is(err, store.ErrClientDisabled):
-			e.Note("%s is disabled; this secret will not work until the client is enabled", ref)
-		case err != nil:
+		if err := c.CheckSecretUsable(tenant, &known, s.Now); err != nil {
 			missing = store.Errorf(store.CodeNotFound, "%s: the input matches secret %s, which is not valid: %v", ref, known.ID, err)
 			continue
 		}

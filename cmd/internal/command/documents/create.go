@@ -130,15 +130,15 @@ func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error 
 // the requested file.
 func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, obj *input.Object, secret *secretFlags) error {
 	req := obj.Request
-	out, err := secret.prepare(ctx, e, c, req)
-	if err != nil {
-		return err
-	}
-	defer out.discard()
-
 	annotate := func(err error) error {
 		return obj.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
 	}
+	out, err := secret.prepare(ctx, e, c, req)
+	if err != nil {
+		return annotate(err)
+	}
+	defer out.discard()
+
 	if err := checkImportedSecret(ctx, e, c, req, secretFileOf(obj, secret)); err != nil {
 		return annotate(err)
 	}

@@ -164,11 +164,6 @@ func readReferencedSecret(e *cli.Env, obj *input.Object) error {
 	if obj.Document == nil || obj.Document.Secret == nil {
 		return nil
 	}
-	if obj.Request.Op != mutation.OpClientCreate {
-		e.Note("%s: client_secret is ignored for an existing client; to change the secret, rotate it, and deploy the new one within 24 hours: cpctl client secret rotate", obj.Document.Where())
-		return nil
-	}
-
 	secret, err := obj.Document.Secret.Read(e)
 	if err != nil {
 		return err

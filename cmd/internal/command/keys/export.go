@@ -1,9 +1,12 @@
 package keys
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -52,6 +55,7 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs.StringVar(&f.command, "exec", "", "with --follow, run `COMMAND` in a shell after the keys change; it cannot prompt, as for a password")
 	fs.StringVar(&f.alg, "alg", "", "export the active key for `ALG`, if the tenant uses several algorithms (more_key_algs)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
+	cli.AddForce(cmd, "out")
 	for _, pair := range [][]string{{"out", "fd"}, {"alg", "kid"}, {"follow", "fd"}, {"follow", "kid"}, {"group", "fd"},
 		{"all", "out"}, {"all", "fd"}, {"all", "kid"}, {"all", "alg"}} {
 		cmd.MarkFlagsMutuallyExclusive(pair...)
@@ -109,7 +113,7 @@ func (f *keyExportFlags) run(ctx context.Context) (err error) {
 
 func (f *keyExportFlags) exportOne(ctx context.Context, ref store.Ref) error {
 	to := f.to
-	if err := to.BeginFile(f.env); err != nil { // do not export a key that cannot be written
+	if err := to.BeginFile(f.env, keyOf(ctx, f.env, ref.Tenant)); err != nil { // do not export a key that cannot be written
 		return err
 	}
 	defer to.Discard()
@@ -188,6 +192,36 @@ func readKeysetToExport(ctx context.Context, c cli.Cluster, tenant string) ([]It
 		return readKeyset(ctx, c, tenant, cluster.ReadOptions{})
 	}
 	return keys, info, err
+}
+
+// exportStart is the start of every exported key. Other programs order and indent the fields differently.
+const exportStart = "{\n  \"use\": \"sig\",\n"
+
+// keyOf accepts an exported key unless it belongs to another tenant. It cannot require the key to be in the tenant's
+// keyset, from which retired keys are dropped.
+func keyOf(ctx context.Context, e *cli.Env, tenant string) cli.Recognizer {
+	return func(start []byte) (mismatch string, err error) {
+		var old struct{ KID, D string }
+		if !bytes.HasPrefix(start, []byte(exportStart)) || json.Unmarshal(start, &old) != nil || old.D == "" {
+			return "is not an exported signing key", nil
+		}
+		isOld := func(k Item) bool { return k.KID == old.KID }
+		read := cluster.ReadOptions{Stale: true} // an export may work without a leader
+		err = e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+			if own, _, _ := readKeyset(ctx, c, tenant, read); slices.ContainsFunc(own, isOld) {
+				return nil
+			}
+			all, _, err := readAllKeys(ctx, c, &reading.Flags{ReadOptions: read})
+			if i := slices.IndexFunc(all, isOld); i >= 0 && all[i].Tenant != tenant {
+				mismatch = fmt.Sprintf("has a key of %q", all[i].Tenant)
+			}
+			if errors.Is(err, store.ErrDenied) { // the caller is bound to its tenant
+				return nil
+			}
+			return err
+		})
+		return mismatch, err
+	}
 }
 
 // keyExport is the JSON output of "key export". It does not include the key.

@@ -41,7 +41,7 @@ func TestKeyExportWritesAPrivateFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := clitest.NewWorld()
-	if r := w.Run("key", "export", "-t", "acme", "--out", file); r.Code != 0 || r.Out != "key/acme/k1 exported\n" {
+	if r := w.Run("key", "export", "-t", "acme", "--out", file, "--force"); r.Code != 0 || r.Out != "key/acme/k1 exported\n" {
 		t.Errorf("replacing a file: %+v", r)
 	}
 	b, err := os.ReadFile(file)

@@ -130,7 +130,7 @@ func (d *keyDir) export(ctx context.Context, missing []keydir.File) (modified bo
 		if !down {
 			err = d.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 				to := cli.PrivateOut{Path: filepath.Join(d.files.Path, file.Name), Group: d.files.Group}
-				return exportToFile(ctx, d.env, c, cluster.ExportRequest{Tenant: k.Tenant, KID: k.KID}, to)
+				return exportToFile(ctx, d.env, c, cluster.ExportRequest{Tenant: k.Tenant, KID: k.KID}, to, managedFile)
 			})
 			if err == nil {
 				modified = true

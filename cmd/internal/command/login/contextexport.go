@@ -1,6 +1,8 @@
 package login
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -8,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -15,7 +18,7 @@ func newContextExport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export [NAME]", Short: "Export a context's key and certificates to a PEM file",
 		Long: "Write a context's private key, certificate and CA certificate to one PEM file (mode 0600), for\n" +
-			"programs that use a node's HTTP API. An existing file is replaced.\n\n" +
+			"programs that use a node's HTTP API. Without --force, it replaces only an export of the same login.\n\n" +
 			"The certificate expires after 90 days. cpctl renews the context's certificate when you run a\n" +
 			"command after two thirds of that time. The exported file is not updated, so export it again.\n" +
 			"A certificate from a trust has a shorter lifetime and is not renewed.",
@@ -24,6 +27,7 @@ func newContextExport(env *cli.Env) *cobra.Command {
 	}
 	var out cli.PrivateOut
 	cmd.Flags().StringVar(&out.Path, "out", "", "write to `FILE`, with mode 0600")
+	cli.AddForce(cmd, "out")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			env.Flags.Context = args[0]
@@ -49,7 +53,7 @@ func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 		return err
 	}
 
-	if err := out.BeginFile(e); err != nil {
+	if err := out.BeginFile(e, exportOf(c.Certificate)); err != nil {
 		return err
 	}
 	defer out.Discard()
@@ -61,4 +65,39 @@ func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 	return e.Show(doc, cli.ContextName(c.Name), func() error {
 		return e.Line(cli.ContextName(c.Name) + " exported to " + out.Path)
 	})
+}
+
+// exportOf accepts an export of the same login as certificate, which may have been renewed since.
+func exportOf(certificate string) cli.Recognizer {
+	return func(start []byte) (string, error) {
+		old, own := holderOf(start), holderOf([]byte(certificate))
+		switch {
+		case old == "":
+			return "is not an exported context", nil
+		case old != own:
+			return "has another login (" + old + ")", nil
+		}
+		return "", nil
+	}
+}
+
+// holderOf describes the holder of the first certificate in PEM text. It returns "" unless cpctl has issued it.
+func holderOf(text []byte) string {
+	block, rest := pem.Decode(text)
+	for block != nil && block.Type != "CERTIFICATE" {
+		block, rest = pem.Decode(rest)
+	}
+	if block == nil {
+		return ""
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return ""
+	}
+	id, err := pki.IdentityOf(cert)
+	if err != nil {
+		return ""
+	}
+	id.Subject = "" // it may differ in each run of a job
+	return id.String() + " of cluster " + id.ClusterID
 }

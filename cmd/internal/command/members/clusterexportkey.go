@@ -16,7 +16,7 @@ import (
 )
 
 func newClusterExportKey(env *cli.Env) *cobra.Command {
-	to := cli.PrivateOut{KeepsOld: true} // see keepReplacedKey
+	var to cli.PrivateOut
 	cmd := &cobra.Command{
 		Use: "export-key", Short: "Export the cluster key for safekeeping",
 		Long: "Write the cluster key in plaintext to a file that only you can read (--out), to a pipe (--out -)\n" +
@@ -29,11 +29,13 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >\"cluster-$(date +%s).key.gpg\"",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			begin := to.BeginFile
+			var err error
 			if to.Path == "-" {
-				begin = cli.CheckPrivateStdout
+				err = cli.CheckPrivateStdout(env)
+			} else {
+				err = to.BeginFile(env, recognizeClusterKey)
 			}
-			if err := begin(env); err != nil { // do not export a key that cannot be written
+			if err != nil { // do not export a key that cannot be written
 				return err
 			}
 			defer to.Discard()
@@ -44,6 +46,7 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed; - for stdout")
 	cmd.Flags().StringVar(&to.FD, "fd", "", "write the key to the open file descriptor `N` (3 or higher)")
+	cli.AddForce(cmd, "out")
 	cmd.MarkFlagsMutuallyExclusive("out", "fd")
 	return cmd
 }
@@ -87,32 +90,34 @@ func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli
 	})
 }
 
-// maxReplacedFile is the size of the largest file that the key may replace. A key file is much smaller.
+// recognizeClusterKey accepts any cluster key, because [keepReplacedKey] keeps one that differs.
+func recognizeClusterKey(start []byte) (string, error) {
+	if _, err := pki.ParseKeyring(start); err != nil { // it may be an encrypted or edited key, or an unlock file
+		return "is not an exported cluster key", nil
+	}
+	return "", nil
+}
+
+// maxReplacedFile limits the size of a file that is read as a key. A key file is much smaller.
 const maxReplacedFile = 1 << 20
 
-// keepReplacedKey copies the file at path, if there is one, unless exported has all of its keys.
+// keepReplacedKey copies the file at path if it has a cluster key that exported lacks.
 func keepReplacedKey(e *cli.Env, path string, exported pki.Keyring) error {
-	content, err := cli.ReadExisting(path, maxReplacedFile)
+	content, _ := cli.ReadExisting(path, maxReplacedFile) // without --force, an unreadable file has been refused
 	defer clear(content)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot check for an earlier key: %w", err)
+	old, err := pki.ParseKeyring(content)
+	if err != nil {
+		return nil
 	}
-	if len(content) == 0 {
+	i := slices.IndexFunc(old.Keys(), func(k pki.ClusterKey) bool { return !slices.Contains(exported.Keys(), k) })
+	if i < 0 {
 		return nil
 	}
 
-	suffix, what := "old", "other content" // it may be an encrypted or edited key, or an unlock file
-	if old, err := pki.ParseKeyring(content); err == nil {
-		i := slices.IndexFunc(old.Keys(), func(k pki.ClusterKey) bool { return !slices.Contains(exported.Keys(), k) })
-		if i < 0 {
-			return nil
-		}
-		suffix = old.Keys()[i].ID()
-		what = "cluster key " + suffix + ", which earlier archives may need"
-	}
-	kept, err := saveWithoutReplacing(path+"."+suffix, content)
+	id := old.Keys()[i].ID()
+	kept, err := saveWithoutReplacing(path+"."+id, content)
 	if err == nil {
-		cli.Warn(e, cli.EvenIfQuiet, "%s had %s; it is kept as %s", path, what, kept)
+		cli.Warn(e, cli.EvenIfQuiet, "%s had cluster key %s, which earlier archives may need; it is kept as %s", path, id, kept)
 	}
 	return err
 }

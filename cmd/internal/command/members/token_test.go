@@ -124,8 +124,9 @@ func TestTokenCreateDoesNotOverwriteAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, at := range []string{file, link} {
-		w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at).Want(t, 4, "",
-			"cpctl: "+at+" already exists\n  choose another path, or remove the file first\n")
+		r := w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at)
+		assert.Equal(t, 4, r.Code, r.Err)
+		assert.Contains(t, r.Err, at)
 	}
 	b, err := os.ReadFile(file)
 	assert.NoError(t, err)

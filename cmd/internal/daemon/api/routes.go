@@ -44,7 +44,7 @@ var (
 		tenantParam,
 		objectParam,
 		{"by", "string", "return only changes made by this identity, such as operator/ana or ana"},
-		{"since", "string", "return changes since an RFC 3339 time, a Unix time or a duration ago; 0 returns all (default 24h, or all with object)"},
+		{"since", "string", "return changes since an RFC 3339 time, a Unix time or a duration ago; 0 returns all (default 24h, or all with object or by)"},
 		{"until", "string", "return changes until an RFC 3339 time, a Unix time or a duration ago"},
 		{"limit", "integer", "maximum number of items; 0 returns as many as fit in one response"},
 		{"continue", "string", "continuation token from the previous page"},

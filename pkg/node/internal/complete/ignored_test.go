@@ -15,8 +15,7 @@ func TestIgnoredFieldsCauseAWarning(t *testing.T) {
 		name, ignored string
 		req           request
 	}{
-		{"update with a secret", "Secret", request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "batch", Secret: secret, Patch: label}},
-		{"update with only a secret", "Secret", request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "batch", Secret: secret}},
+		{"tenant update with a secret", "Secret", request{Op: mutation.OpTenantUpdate, Name: "acme", Secret: secret, Patch: label}},
 		{"create with a secret", "", request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "new", Secret: secret, Patch: service}},
 		{"rotation with a secret", "", request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "batch", Secret: secret}},
 		{"rotation with a patch", "Patch", request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "batch", Patch: label}},

@@ -176,7 +176,7 @@ func (r *PendingRequest) revokeKey(ks *store.Keyset, policy store.KeyPolicy, now
 func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPolicy, now store.Time) error {
 	k := ks.All()[i]
 	wasActive := k.State == store.KeyActive
-	revocation.RevokeKey(k, now, r.Request.Reason)
+	revocation.RevokeKey(k, now, r.reason())
 
 	if i >= len(ks.Keys) { // the key belongs to an additional algorithm
 		return r.changeAlgKeys(ks, k.Alg, func(line *[]store.Key) error {

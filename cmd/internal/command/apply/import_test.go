@@ -1,10 +1,14 @@
 package apply_test
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
@@ -156,7 +160,7 @@ func TestImportReadsSpringProperties(t *testing.T) {
 	wantOutput(t, clitest.NewWorld().Run("import", filepath.Join(dir, "main.tf"), "-t", "acme"), 2, "terraform show -json")
 }
 
-func TestImportWarnsOfClientsThatItCannotConvert(t *testing.T) {
+func TestImportWritesWhatItCanConvertAndThenFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		client string
 		warns  bool
@@ -171,16 +175,14 @@ func TestImportWarnsOfClientsThatItCannotConvert(t *testing.T) {
 			const web = `{"clientId": "web", "publicClient": true, "redirectUris": ["https://a.example/cb"]}`
 			t.Chdir(writeTree(t, map[string]string{"realm.json": `{"realm": "old", "clients": [` + web + `, ` + c.client + `]}`}))
 			w := clitest.NewWorld()
-			strict := w.Run("import", "keycloak", "realm.json", "--out", "out", "--stop-on-warning")
+			strict := w.Run("import", "keycloak", "realm.json", "--out", "out")
 			if !c.warns {
 				wantOutput(t, strict, 0, "1 not imported", "!warning")
 				return
 			}
 			wantOutput(t, strict, 8, "cannot convert client/old/crm")
-			if _, err := os.Stat("out"); err == nil || strict.Out != "" {
-				t.Errorf("a stopped import wrote files or printed %q", strict.Out)
-			}
-			wantOutput(t, w.Run("import", "keycloak", "realm.json"), 0, "client_id: web", "warning: cannot convert client/old/crm")
+			assert.FileExists(t, "out/tenants/old/clients/web.yaml")
+			wantOutput(t, w.Run("import", "keycloak", "realm.json", "--stop-on-warning=false"), 0, "client_id: web", "warning: cannot convert client/old/crm")
 		})
 	}
 }
@@ -201,4 +203,81 @@ func TestImportReportsThatRegistrationStops(t *testing.T) {
 			t.Errorf("policy %s: reported = %t, want %t:\n%s", policy, got, want, r.Err)
 		}
 	}
+}
+
+// importClients imports a realm with the given clients into the directory out.
+func importClients(t *testing.T, clients string, flags ...string) clitest.Result {
+	require.NoError(t, os.WriteFile("realm.json", []byte(`{"realm": "old", "enabled": true, "clients": [`+clients+`]}`), 0o600))
+	return clitest.NewWorld().Run(append([]string{"import", "realm.json", "--out", "out"}, flags...)...)
+}
+
+func service(id, fields string) string {
+	return `{"clientId": "` + id + `", "standardFlowEnabled": false, "serviceAccountsEnabled": true, ` + fields + `}`
+}
+
+func appendTo(t *testing.T, path, text string) {
+	old, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, append(old, text...), 0o600))
+}
+
+func TestImportOpensWhatTheTenantsManifestRestricts(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const wiki = `{"clientId": "wiki", "publicClient": true, "redirectUris": ["https://a.example/cb"], "attributes": {"minimum.acr.value": "gold"}}`
+	wantOutput(t, importClients(t, wiki), 0, "disabled, because only some users could log in", "1 disabled")
+	wantOutput(t, clitest.NewWorld().Run("lint", "-f", "out"), 0, "imported-disabled", "login.restrict has no entry")
+	wantOutput(t, importClients(t, wiki), 0, "0 files written")
+
+	appendTo(t, "out/tenants/old/tenant.yaml", "login: {upstream: corp, allow: [{groups: eng}], restrict: [{client: wiki, allow: [{acr: gold}]}]}\n")
+	wantOutput(t, importClients(t, wiki), 0, "0 disabled", "1 file written")
+	wantOutput(t, clitest.NewWorld().Run("lint", "-f", "out"), 0, "!imported-disabled")
+}
+
+func TestImportStopsIfAWithdrawnClientWouldStayEnabled(t *testing.T) {
+	const manifest = "out/tenants/old/clients/b.yaml"
+	a, enabled, disabled := service("a", `"secret": "s"`), service("b", `"enabled": true`), service("b", `"enabled": false`)
+	for name, c := range map[string]struct {
+		edit, later string
+		code        int
+	}{
+		"deleted":                    {"", a, 8},
+		"deleted, and disabled here": {"enabled: false\n", a, 0},
+		"disabled":                   {"", a + "," + disabled, 0},
+		"disabled, and edited here":  {"# mine\n", a + "," + disabled, 8},
+		"edited here":                {"# mine\n", a + "," + enabled, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			wantOutput(t, importClients(t, a+","+enabled), 0)
+			appendTo(t, manifest, c.edit)
+			r := importClients(t, c.later+","+service("new", `"enabled": true`), "-q")
+			wantOutput(t, r, c.code)
+			if c.code != 0 {
+				assert.Contains(t, r.Err, manifest)
+				assert.NoFileExists(t, "out/tenants/old/clients/new.yaml")
+				require.NoError(t, os.Remove(manifest))
+				wantOutput(t, importClients(t, c.later), 0)
+			}
+		})
+	}
+}
+
+func TestImportNamesADifferingSecretAndARecreatedManifest(t *testing.T) {
+	const manifest, secret = "out/tenants/old/clients/a.yaml", "out/secrets/old/a.secret"
+	t.Chdir(t.TempDir())
+	wantOutput(t, importClients(t, service("a", `"secret": "the-first-secret-0123456789"`)), 0, "1 secret written to out/secrets", "!warning")
+	assert.FileExists(t, "out/secrets/.gitignore")
+	require.NoError(t, os.Remove(manifest))
+
+	r := importClients(t, service("a", `"secret": "the-second-secret-0123456789"`), "-q", "-o", "json")
+	require.Equal(t, 0, r.Code, r.Err)
+	assert.Contains(t, r.Err, manifest)
+	assert.Contains(t, r.Err, secret)
+	var report struct {
+		Recreated   []string `json:"recreated"`
+		KeptSecrets []string `json:"kept_secrets"`
+	}
+	require.NoError(t, json.Unmarshal([]byte(r.Out), &report))
+	assert.Equal(t, []string{manifest}, report.Recreated)
+	assert.Equal(t, []string{secret}, report.KeptSecrets)
 }

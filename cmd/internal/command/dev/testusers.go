@@ -72,14 +72,19 @@ func unblockClient(env *cli.Env, w *plan.Wanted) {
 		edit(w, []string{"backchannel_logout_uri", "backchannel_logout_session_required", "frontchannel_logout_uri", "frontchannel_logout_session_required"})
 		cli.Warn(env, cli.UnlessQuiet, "%s: ignoring its back-channel or front-channel logout URI, for which cpctl-provider would reject it", w.Ref())
 	}
-	if c.Enabled || c.Annotations["import.disabled"] == "" || len(c.RedirectURIs) == 0 {
+	reason := c.Annotations["import.disabled"]
+	if c.Enabled || reason == "" {
+		return
+	}
+	edit(w, []string{"enabled"})
+	if !strings.Contains(reason, "redirect URI") || len(c.RedirectURIs) == 0 {
+		cli.Warn(env, cli.UnlessQuiet, "%s: enabled only here; it was imported as disabled, because %s", w.Ref(), reason)
 		return
 	}
 	if strings.HasSuffix(c.RedirectURIs[0], ".invalid/") {
 		c.RedirectURIs = []string{"http://localhost:3000/callback"}
 		edit(w, nil, field("redirect_uris", c.RedirectURIs), field("application_type", "native"))
 	}
-	edit(w, []string{"enabled"})
 	cli.Warn(env, cli.UnlessQuiet, "%s: enabled only here, with the redirect URI %s; set its redirect_uris", w.Ref(), c.RedirectURIs[0])
 }
 

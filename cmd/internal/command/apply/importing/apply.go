@@ -69,6 +69,9 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 	case rules.Drop:
 		if !isHarmless(r, f.value) {
 			n.set(NotImported, r.Severity, "%s", r.Text)
+			if r.Closes != 0 {
+				o.limits.rules = append(o.limits.rules, r)
+			}
 		}
 	case rules.Reject:
 		if !isHarmless(r, f.value) {

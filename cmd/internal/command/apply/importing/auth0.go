@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -20,11 +21,18 @@ func convertAuth0Grants(o *Object, n *Note, _ any) {
 	}
 
 	forClient, forUsers := false, false
+	var ownScopes []string
 	for _, grant := range grants {
 		o.set("audience", n, grant["audience"])
+		scopes := words(grant["scope"])
 		o.set("scopes", n, grant["scope"])
 		if isOn(grant["allow_all_scopes"]) {
-			o.set("scopes", n, o.tenant.auth0Scopes(textOf(grant["audience"])))
+			all := o.tenant.auth0Scopes(textOf(grant["audience"]))
+			o.set("scopes", n, all)
+			scopes = words(all)
+		}
+		if grant["subject_type"] != "user" {
+			ownScopes = append(ownScopes, scopes...)
 		}
 		forUsers = forUsers || grant["subject_type"] == "user"
 		forClient = forClient || grant["subject_type"] != "user"
@@ -39,8 +47,29 @@ func convertAuth0Grants(o *Object, n *Note, _ any) {
 			"scopes granted to the client itself are now available to its users too; consider a separate client for `client_credentials`")
 	}
 	if forUsers && o.hasGrant(store.GrantClientCredentials) {
-		o.note("clientGrants", Changed, rules.Decision,
-			"scopes granted for users are now available to the client itself; remove `client_credentials` if it is unused")
+		o.limits.notForItself = loginrules.Without(o.list("scopes"), ownScopes)
+		o.note("clientGrants", Changed, rules.Notice, "scopes granted only for users are withheld from the client's own tokens")
+	}
+}
+
+// findAuth0Limits finds the scopes that users got only with a role, and whether the client admitted the users of
+// only some of the connections that are in use.
+func (o *Object) findAuth0Limits() {
+	for _, api := range objects(o.tenant.get("resourceServers")) {
+		if isOn(api["enforce_policies"]) {
+			o.limits.userScopes = append(o.limits.userScopes, words(o.tenant.auth0Scopes(textOf(api["identifier"])))...)
+		}
+	}
+	isThisClient := func(item any) bool { return textOf(item) == o.Ref.Name || textOf(item) == textOf(o.get("name")) }
+	var excluded []string
+	for _, connection := range slices.Concat(objects(o.tenant.get("connections")), objects(o.tenant.get("databases"))) {
+		if enabled, _ := connection["enabled_clients"].([]any); len(enabled) > 0 && !slices.ContainsFunc(enabled, isThisClient) {
+			excluded = append(excluded, textOf(connection["name"]))
+		}
+	}
+	if len(excluded) > 0 && o.logsInUsers() {
+		o.limits.logins = true
+		o.note("connections", NotImported, rules.Decision, "the users of %s could not log in; list those who may in `login.restrict`", strings.Join(excluded, ", "))
 	}
 }
 

@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
@@ -43,7 +44,12 @@ func convertAutheliaPolicy(o *Object, n *Note, name any) {
 	}
 
 	advice := restrictAdvice(kinds.Client, textOf(o.target["client_id"]), allow)
-	switch deniesByDefault := valueAt(policy, "default_policy") == "deny"; {
+	deniesByDefault := valueAt(policy, "default_policy") == "deny"
+	isUnknown := policy == nil && !slices.Contains([]string{"one_factor", "two_factor"}, textOf(name))
+	o.limits.logins = denies || deniesByDefault || isUnknown
+	switch {
+	case isUnknown:
+		n.set(NotImported, rules.Decision, "the input does not define this policy, which may admit only some users; pass Authelia's whole configuration")
 	case denies:
 		n.set(NotImported, rules.Decision, "the policy denied some users; `login.restrict` cannot deny, so list those who may use the client there")
 	case deniesByDefault && exact:

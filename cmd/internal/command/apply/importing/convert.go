@@ -25,6 +25,9 @@ type Options struct {
 	Placeholders bool
 	// KeycloakMode turns on the provider's Keycloak mode for the tenants, and keeps the roles of services.
 	KeycloakMode bool
+	// Restrictions, if set, returns the entries of login.restrict in a tenant's existing manifest. What they
+	// restrict is not closed.
+	Restrictions func(slug string) []store.Restriction
 	// Now is the time against which the expiry of secrets is checked.
 	Now time.Time
 }
@@ -83,6 +86,7 @@ func Convert(files []File, options Options) (*Result, error) {
 			o.noteKeycloakScopes()
 		}
 	}
+	r.closeLimited() // last, so that the notes also describe what the operator will open
 	return r, nil
 }
 

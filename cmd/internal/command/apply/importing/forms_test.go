@@ -18,9 +18,9 @@ const oktaApp = `{"id":"0oa1","orn":"orn:okta:x","name":"oidc_client","label":"K
 	"_links":{"accessPolicy":{"href":"https://acme.example/policies/1"}}}`
 
 func TestConvertAcceptsEachServersExportFormats(t *testing.T) {
-	const uaaClients = `"clients":{"a":{"secret":"s","authorized-grant-types":"authorization_code","redirect-uri":"https://a.example/cb","scope":"old","scopes":["openid","bills.read"]}}`
+	const uaaClients = `"clients":{"a":{"secret":"s","authorized-grant-types":"authorization_code","redirect-uri":"https://a.example/cb","scope":"old","scopes":["openid","profile"]}}`
 	const uaa = `{"jwt":{"policy":{"accessTokenValiditySeconds":420}},` + uaaClients + `}`
-	fromBOSH := []string{`"client_id":"a"`, `"openid","bills.read"]`, `!"old"`, `"access_token_ttl":"7m"`, "!router"}
+	fromBOSH := []string{`"client_id":"a"`, `"openid","profile"]`, `!"old"`, `"access_token_ttl":"7m"`, "!router"}
 	fromSpring := []string{`"client_id":"a"`, `"issuer":"https://id.example"`, `"redirect_uris":["https://a.example/1","https://a.example/2"]`, `"access_token_ttl":"7m"`, "secret=s "}
 	const identityClient = `"Clients":[{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"AllowedScopes":["desk","bills.read","bills.void"]}]`
 	const identityScopes = `"IdentityResources":[{"Name":"desk","DisplayName":"Your desk","UserClaims":["floor"]}],"ApiScopes":[{"Name":"bills.void","Enabled":false}],

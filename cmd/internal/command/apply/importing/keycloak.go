@@ -8,6 +8,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -182,7 +183,7 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 
 	required := o.keycloakRealm().scopeRoles
 	for _, scope := range sortedKeys(required) {
-		if o.everyoneGetsKeycloakScope(scope) {
+		if !o.limitsKeycloakScope(scope) {
 			continue
 		}
 		roles, allow := describeRoles(required[scope])
@@ -193,6 +194,41 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 		}
 		o.note("scope "+scope, NotImported, rules.Decision, "only users with the role %s got this scope; %s", roles, advice)
 	}
+}
+
+// findKeycloakLimits finds the scopes and audiences that required a role, and a login flow of the client's own.
+func (o *Object) findKeycloakLimits() {
+	if !o.isKeycloak() {
+		return
+	}
+	for _, scope := range o.list("scopes") {
+		if o.tenant.limitsKeycloakScope(scope) {
+			o.limits.userScopes = append(o.limits.userScopes, scope)
+		}
+	}
+	o.limits.userAudience = o.keycloakAudienceOnlyFrom(o.tenant.limitsKeycloakScope)
+
+	browser := valueAt(o.get("authenticationFlowBindingOverrides"), "browser") // the password grant is not imported
+	if !o.tenant.areDefaultKeycloakFlows(map[string]any{"browser": browser}) {
+		o.limits.logins = true
+	}
+}
+
+// keycloakAudienceOnlyFrom returns the items of a client's audience that only the selected default scopes added.
+func (o *Object) keycloakAudienceOnlyFrom(isSelected func(scope string) bool) []string {
+	var selected []string
+	others := o.keycloakScopeAudience(map[string]any{"protocolMappers": o.get("protocolMappers")})
+	for _, scope := range objects(o.tenant.get("clientScopes")) {
+		switch name := textOf(scope["name"]); {
+		case !slices.Contains(words(o.get("defaultClientScopes")), name):
+			continue
+		case isSelected(name):
+			selected = append(selected, o.keycloakScopeAudience(scope)...)
+		default:
+			others = append(others, o.keycloakScopeAudience(scope)...)
+		}
+	}
+	return loginrules.Without(selected, others)
 }
 
 // lowerKeycloakDecisions turns the decisions about an object into notices if they do not weaken security while the

@@ -77,10 +77,10 @@ func (o *Object) noteKeycloakRoleAudiences() {
 		}
 		roles, allow := describeRoles(r.scopeRoles[name])
 		for _, api := range o.keycloakScopeAudience(scope) {
-			if o.hasGrant(store.GrantClientCredentials) && !r.permits(held, name) {
+			if o.hasGrant(store.GrantClientCredentials) && !r.permits(held, name) && slices.Contains(o.list("audience"), api) {
 				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only with the role %s, but the service now gets it without; remove it from `audience` unless the API checks the scope", name, roles)
 			}
-			if actsForPeople && !o.tenant.everyoneGetsKeycloakScope(name) {
+			if actsForPeople && o.tenant.limitsKeycloakScope(name) {
 				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only for users with the role %s; "+
 					"add the client's own ID to `audience`, so that the others can still log in, and %s", name, roles, restrictAdvice("resource", api, allow))
 			}

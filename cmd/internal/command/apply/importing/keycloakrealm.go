@@ -15,9 +15,6 @@ import (
 func (o *Object) noteKeycloakRealm(clients []*Object) {
 	const serviceTokens = "a service's tokens have its client ID as `sub`, and lack the caller's address"
 	if o.options.KeycloakMode {
-		o.noteGeneral(loginrules.AZPSetting, Changed, rules.Decision, "this setting keeps `azp` in access tokens, "+
-			"but providers before 1.1.0 take those for ID tokens, and do not revoke them; apply it only after upgrading "+
-			"every provider and CI's cpctl, and remove it one token lifetime before a downgrade")
 		o.noteGeneral("access tokens", Changed, rules.Breaking, serviceTokens)
 	} else {
 		o.note("Keycloak mode", Changed, rules.Breaking, "import with `--keycloak-mode` to keep the endpoints, default scopes and refresh tokens; "+

@@ -80,7 +80,7 @@ func TestKeycloakModePrintsGeneralNotesLast(t *testing.T) {
 		wantParts(t, "the earlier sections", specific, "! "+field+": ")
 		wantParts(t, "the last section", last, " "+field+": ")
 	}
-	wantParts(t, "the last section", last, "cpctl/azp: ", "before a downgrade", "!instead of `azp`")
+	wantParts(t, "the last section", last, "logout: ", "!instead of `azp`")
 	fixes, _, _ := strings.Cut(specific, sectionTitles[notices])
 	wantParts(t, "the urgent sections", fixes, sectionTitles[actions], " issuer: ", " login: ", "!"+sectionTitles[decisions])
 	wantParts(t, "the severities in JSON", describe(r, nil), "decision tenant/acme: logout: ", "action tenant/acme: claims: ")

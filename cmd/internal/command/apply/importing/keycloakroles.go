@@ -51,6 +51,8 @@ type realm struct {
 	clientRoles map[string][]role
 	// groupAttributes has the attributes of each group, by path.
 	groupAttributes map[string]any
+	// limitedScopes caches the results of [Object.limitsKeycloakScope].
+	limitedScopes map[string]bool
 	// mappers has the mappers of each scope.
 	mappers map[string][]mapper
 }
@@ -63,7 +65,7 @@ func (o *Object) keycloakRealm() *realm {
 	r := &realm{
 		serviceAccounts: map[string]map[string]any{}, composites: map[role][]role{},
 		groups: map[string][]role{}, scopeRoles: map[string][]role{}, clientRoles: map[string][]role{},
-		groupAttributes: map[string]any{}, mappers: map[string][]mapper{},
+		groupAttributes: map[string]any{}, mappers: map[string][]mapper{}, limitedScopes: map[string]bool{},
 	}
 	if isEmpty(o.get("clientScopes")) {
 		r.mappers = newRealmMappers()
@@ -162,16 +164,23 @@ func describeRoles(roles []role) (text string, allow []map[string]string) {
 	return strings.Join(names, " or "), allow
 }
 
-// everyoneGetsKeycloakScope reports whether all of a tenant's people have a role for a scope that requires one.
+// limitsKeycloakScope reports whether a scope requires a role that some of a tenant's people may lack.
 // A default role is not enough, because an administrator can remove it from a person.
-func (o *Object) everyoneGetsKeycloakScope(scope string) bool {
+func (o *Object) limitsKeycloakScope(scope string) bool {
 	r := o.keycloakRealm()
+	if len(r.scopeRoles[scope]) == 0 {
+		return false
+	}
+	if limited, known := r.limitedScopes[scope]; known {
+		return limited
+	}
 	isDefault := func(required role) bool { return required.client == "" && o.isKeycloakDefaultRole(required.name) }
 	lacksRole := func(person map[string]any) bool {
 		held, complete := r.rolesOf(person)
 		return isOn(person["enabled"]) && complete && !r.permits(held, scope)
 	}
-	return slices.ContainsFunc(r.scopeRoles[scope], isDefault) && !slices.ContainsFunc(r.people, lacksRole)
+	r.limitedScopes[scope] = !slices.ContainsFunc(r.scopeRoles[scope], isDefault) || slices.ContainsFunc(r.people, lacksRole)
+	return r.limitedScopes[scope]
 }
 
 // finishKeycloakService limits a client's own tokens to what its service account allowed.
@@ -196,18 +205,27 @@ func (o *Object) finishKeycloakService() {
 	var service loginrules.KeycloakService
 	held, complete := r.rolesOf(account)
 	lacksRole := func(scope string) bool { return scope != "offline_access" && !r.permits(held, scope) } // a service gets no refresh token
-	lacking := slices.DeleteFunc(slices.Clone(o.list("scopes")), func(scope string) bool { return !lacksRole(scope) })
+	lacking := slices.DeleteFunc(slices.Clone(o.list("scopes")), func(scope string) bool {
+		return !lacksRole(scope) || store.CheckScopeName(scope) != nil // an invalid scope is not imported
+	})
 	if names := strings.Join(lacking, " "); names != "" && !complete {
-		o.note(field, Changed, rules.Decision, "the input does not show whether it had the roles for the scopes `%s`; remove them if not, because `login.restrict` does not apply to services", names)
+		service.WithheldScopes = lacking
+		o.note(field, Changed, rules.Breaking, "the input does not show whether it had the roles for the scopes `%s`, so they are withheld; if it had, remove them from `withheld_scopes`", names)
 	} else if names != "" && onlyService {
 		o.target["scopes"] = slices.DeleteFunc(o.list("scopes"), lacksRole)
 		o.target["default_scopes"] = slices.DeleteFunc(o.list("default_scopes"), lacksRole)
 		o.note(field, Changed, rules.Notice, "it lacked the roles for the scopes `%s`, so they are removed", names)
 	} else if names != "" {
 		service.WithheldScopes = lacking
-		o.note(field, Changed, rules.Decision, "it lacked the roles for the scopes `%s`; cpctl-provider 0.9.0 or later withholds them from the client's own tokens, and any other server must do so too", names)
+		o.note(field, Changed, rules.Decision, "it lacked the roles for the scopes `%s`; cpctl-provider withholds them from the client's own tokens, and any other server must do so too", names)
 	}
 
+	if onlyService {
+		for _, api := range o.keycloakAudienceOnlyFrom(lacksRole) {
+			o.removeItem("audience", api)
+			o.note("audience "+api, NotImported, rules.Notice, "it came from a scope for which the input shows no role of the service")
+		}
+	}
 	if !isEmpty(service) { // first, so that the scopes are withheld even if the roles cannot be stored
 		o.addSetting(loginrules.KeycloakSetting, service)
 	}

@@ -29,9 +29,9 @@ func TestKeycloakServicesKeepTheirLimits(t *testing.T) {
 		{"", `"enabled":false`, []string{`"enabled":false`}},
 		{login, `"enabled":false`, []string{`"grant_types":["authorization_code","refresh_token"]`, `!"enabled":false`}},
 		{"", `"enabled":true`, []string{`"scopes":["openid","roles"]`, `"default_scopes":["roles"]`, "!" + decision}},
-		{login, `"enabled":true`, []string{kept, `"withheld_scopes":["pay"]`}},
+		{login, `"enabled":true`, []string{`"withheld_scopes":["pay"]`}},
 		{"", `"enabled":true,"groups":["/staff/bots"]`, []string{kept, `{"realm_roles":["clerk"]}`, "!" + decision}},
-		{"", `"enabled":true,"groups":["/unknown"]`, []string{kept, decision + "the input does not show whether it had the roles for the scopes `pay`"}},
+		{"", `"enabled":true,"groups":["/unknown"]`, []string{kept, `"withheld_scopes":["pay"]`, "the input does not show whether it had the roles for the scopes `pay`"}},
 		{"", `"enabled":true,"realmRoles":["lead"]`, []string{kept, `{"realm_roles":["clerk","lead"],"client_roles":{"hr":["view"]}}`, `"audience":["hr"]`}},
 		{login, `"enabled":true,"realmRoles":["lead"]`, []string{`!"audience"`, `!{"resource"`}},
 		{`,"fullScopeAllowed":false`, `"enabled":true,"realmRoles":["lead"]`, []string{`{"realm_roles":["clerk"]}`, `!"audience"`}},
@@ -39,7 +39,7 @@ func TestKeycloakServicesKeepTheirLimits(t *testing.T) {
 	} {
 		wantParts(t, c.client+" "+c.account, describeInKeycloakMode(fmt.Sprintf(realm, c.client), fmt.Sprintf(users, c.account)), c.want...)
 	}
-	wantParts(t, "no users", describe(convert("", fmt.Sprintf(realm, ""))), decision+"not in the input", decision+"the input does not show")
+	wantParts(t, "no users", describe(convert("", fmt.Sprintf(realm, ""))), decision+"not in the input", `"withheld_scopes":["pay"]`)
 	wantParts(t, "no flag", describe(convert("", fmt.Sprintf(realm, ""), fmt.Sprintf(users, `"enabled":true,"realmRoles":["other"]`))),
 		`"default_scopes":["roles"]`, `!"settings"`, "action tenant/acme: Keycloak mode: import with `--keycloak-mode`")
 }
@@ -89,7 +89,7 @@ func TestKeycloakReportNamesAnAudienceThatRequiredARole(t *testing.T) {
 		"users":[{"serviceAccountClientId":"a","enabled":true,"realmRoles":[%q]}]}`
 	const service, login = `"serviceAccountsEnabled":true`, `"redirectUris":["https://a.example/cb"]`
 	const decision = "decision client/acme/a: audience bank: "
-	wantParts(t, "a service without the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "other")), decision)
+	wantParts(t, "a service without the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "other")), "audience bank: it came from a scope", `!"audience":`)
 	wantParts(t, "a service with the role", describeInKeycloakMode(fmt.Sprintf(realm, service, "clerk")), "!"+decision, `"audience":["bank"]`)
 	wantParts(t, "people", describeInKeycloakMode(fmt.Sprintf(realm, login, "clerk")), decision, "own ID", `{"resource":"bank","allow":[{"realm_access.roles":"clerk"}]}`)
 }

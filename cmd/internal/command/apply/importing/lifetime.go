@@ -23,7 +23,7 @@ const (
 	forever = store.Duration(math.MaxInt64)
 
 	// recheckAdvice accompanies every suggestion of a longer session.
-	recheckAdvice = "turn on `recheck` for the SSO, or people who are removed there keep access that long"
+	recheckAdvice = "let the SSO send refresh tokens, without which sessions still end after 12 hours"
 )
 
 // parseLifetime parses a duration such as 1h30m, "2 days" or PT5M. A number is in seconds, unless the
@@ -151,7 +151,7 @@ func (o *Object) lifetimes(field string) (before, after store.Duration) {
 }
 
 // noteShorterLifetimes reports the tokens of a client that expire sooner than they did. The importer never
-// lengthens sessions itself, because without rechecks, a session outlasts the person's removal at the SSO.
+// lengthens sessions itself, because that is a decision about the whole tenant.
 func (o *Object) noteShorterLifetimes() {
 	if before, after := o.lifetimes("access_token_ttl"); before == forever {
 		o.note("access_token_ttl", Changed, rules.Breaking, "these tokens never expired, but now last %s; raise it, or make the application renew them", after)

@@ -26,7 +26,7 @@ func TestReportListsChangedLifetimesAndScopesAsActions(t *testing.T) {
 	)
 	for document, want := range map[string][]string{
 		fmt.Sprintf(keycloak, ``, ``): {"the scopes `profile email roles`", "`offline_access`; make the application request it", "!with the session",
-			"offline tokens had no absolute lifetime and could be idle for 720h, but now end after 10h, or when idle for 30m", "`recheck`"},
+			"offline tokens had no absolute lifetime and could be idle for 720h, but now end after 10h, or when idle for 30m", "send refresh tokens"},
 		fmt.Sprintf(keycloak, ``, `,"defaultClientScopes":["basic","staff"]`): {"the scopes `staff`", "add it to `scopes`", "!offline tokens"},
 		fmt.Sprintf(keycloak, `"offlineSessionMaxLifespanEnabled":true,"clientOfflineSessionIdleTimeout":7200,`, `,"attributes":{"client.offline.session.idle.timeout":"86400"}`): {
 			"offline tokens lasted 1440h and could be idle for 24h", "`refresh_token_idle_ttl: 24h`", "to 1440h"},
@@ -36,7 +36,7 @@ func TestReportListsChangedLifetimesAndScopesAsActions(t *testing.T) {
 		fmt.Sprintf(keycloak, `"ssoSessionMaxLifespanRememberMe":604800,`, ``):                                                                 {"!remember me"},
 		fmt.Sprintf(keycloak, ``, `,"attributes":{"access.token.lifespan":"-1"}`):                                                              {"!never expired", "!only one"},
 		fmt.Sprintf(keycloak, ``, `,"standardFlowEnabled":false,"serviceAccountsEnabled":true`):                                                {"!defaultClientScopes", "!offline"},
-		fmt.Sprintf(dex, `"absoluteLifetime":"3960h"`):                                                                                         {"lasted 3960h" + session + "2160h`", "`recheck`"},
+		fmt.Sprintf(dex, `"absoluteLifetime":"3960h"`):                                                                                         {"lasted 3960h" + session + "2160h`", "send refresh tokens"},
 		fmt.Sprintf(dex, `"absoluteLifetime":"12h"`):                                                                                           {"!with the session"},
 		fmt.Sprintf(dex, `"validIfNotUsedFor":"1000h"`):                                                                                        {"had no absolute lifetime" + session + "1000h`"},
 		fmt.Sprintf(dex, ``):                                                                                                              {"had no absolute lifetime" + session + "720h`"},

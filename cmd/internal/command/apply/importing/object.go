@@ -19,6 +19,9 @@ type Object struct {
 	Rejected string `json:"refused,omitempty"`
 	// Disabled is true if the importer disabled the client because it has no valid redirect URI.
 	Disabled bool `json:"disabled,omitempty"`
+	// Closed lists what the importer has closed, because the old server did not give it to everyone: "client",
+	// "scope NAME" or "resource NAME".
+	Closed []string `json:"closed,omitempty"`
 	// NeedsSecret is true if the client authenticates with a secret that the source lacks.
 	NeedsSecret bool   `json:"needs_secret,omitempty"`
 	Notes       []Note `json:"fields"`
@@ -40,6 +43,10 @@ type Object struct {
 	target map[string]any
 	// indexes speeds up [Object.add] for the lists in target.
 	indexes map[string]*listIndex
+	// limits has what the old server did not give to everyone.
+	limits limits
+	// disabledBecause lists why the importer has disabled a client that the old server had enabled.
+	disabledBecause []string
 	// outOfScope is true for an object that is never imported, such as a built-in or SAML client.
 	outOfScope bool
 	// usedImplicit is true if the client had the implicit grant.

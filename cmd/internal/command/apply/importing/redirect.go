@@ -35,10 +35,7 @@ func (o *Object) finishRedirects() {
 		if len(valid) == 0 {
 			valid = []string{"https://" + strings.ToLower(hostLabel(o.Ref.Name)) + ".invalid/"}
 		}
-		o.Disabled = o.target["enabled"] != false // otherwise it was already disabled
-		o.target["enabled"] = false
-		// "cpctl lint" recognizes the client by this annotation.
-		o.target["annotations"] = map[string]string{"import.disabled": "none of its redirect URIs was an exact address"}
+		o.Disabled = o.disable("none of its redirect URIs was an exact address")
 	}
 	o.target["redirect_uris"] = valid
 	o.finishApplicationType()

@@ -38,7 +38,7 @@ func (r *Result) Totals() (t Totals) {
 		}
 
 		t.Imported++
-		if o.Disabled {
+		if o.Disabled || slices.Contains(o.Closed, closedClient) {
 			t.Disabled++
 		}
 		if slices.ContainsFunc(o.Notes, Note.isSignificant) {
@@ -157,6 +157,9 @@ func (rep *report) addClientState(o *Object) {
 	if o.Disabled {
 		rep.add(actions, o, "disabled for lack of an exact redirect URI; set `redirect_uris` (and `allowed_cors_origins` "+
 			"for a browser app), then remove `enabled: false`")
+	}
+	for _, item := range o.Closed {
+		rep.add(actions, o, o.closedAdvice(item))
 	}
 	if o.NeedsSecret {
 		rep.add(actions, o, "the export has no secret; set `client_secret: {file: PATH}` to the secret or its hash, "+

@@ -87,7 +87,9 @@ func TestRulesAreWellFormed(t *testing.T) {
 		wantTrue(loses || r.Harmless == nil, "Harmless applies only to Drop and Reject")
 		wantTrue(r.Action != rules.Copy || r.To != nil, "Copy needs To")
 		wantTrue(r.Action == rules.Copy || r.Action == rules.Convert || r.To == nil, "To applies only to Copy and Convert")
-		wantTrue(r.Action == rules.Copy || (!translates && r.Except == nil), "Value, Map, Otherwise and Except apply only to Copy")
+		wantTrue(r.Action == rules.Copy || !translates, "Value, Map and Otherwise apply only to Copy")
+		wantTrue(r.Except == nil || r.Action == rules.Copy || r.Closes == rules.UserScopes, "Except applies only to Copy and UserScopes")
+		wantTrue(r.Closes == 0 || (r.Action == rules.Drop && r.kind == "client"), "Closes applies only to a client's Drop")
 		wantTrue((r.Action == rules.Convert) == (converters[r.Converter] != nil), "Convert and Converter go together")
 		wantTrue(r.Default == "" || r.DefaultFrom == "", "Default and DefaultFrom exclude each other")
 
@@ -172,6 +174,7 @@ func (r placedRule) definition() string {
 	names := map[any]string{
 		rules.Copy: "Copy", rules.Drop: "Drop", rules.Reject: "Reject", rules.Convert: "Convert", rules.Consult: "Consult",
 		rules.Bool: "Bool", rules.Lifetime: "Lifetime", rules.Minor: "Minor", rules.Breaking: "Breaking", rules.Decision: "Decision",
+		rules.Logins: "Logins", rules.WholeClient: "WholeClient", rules.UserScopes: "UserScopes", rules.ServiceScopes: "ServiceScopes",
 	}
 	var b strings.Builder
 	for field, value := range reflect.ValueOf(*r.Rule).Fields() {

@@ -135,15 +135,16 @@ func firstOrigin(uris []string) string {
 	return ""
 }
 
-// importedClientsStillDisabled finds clients that "cpctl import" disabled because they had no
-// usable redirect URI.
+// importedClientsStillDisabled finds clients that "cpctl import" has disabled.
 func importedClientsStillDisabled(c *check) {
 	for _, client := range c.Clients {
 		if client.Enabled {
 			continue
 		}
 		invalid := slices.ContainsFunc(client.RedirectURIs, func(uri string) bool { return strings.HasSuffix(uri, ".invalid/") })
-		if invalid || client.Annotations["import.disabled"] != "" {
+		if reason := client.Annotations["import.disabled"]; reason != "" {
+			c.add(clientRef(client), "Fix the cause and remove \"enabled: false\", because the client was imported as disabled: "+reason+".")
+		} else if invalid {
 			c.add(clientRef(client), "Fix redirect_uris and remove \"enabled: false\", because the client was imported as disabled.")
 		}
 	}

@@ -139,7 +139,7 @@ func identityServerClient() []Rule {
 			Source:    "Models/Enums.cs"},
 		{Field: "AllowedIdentityTokenSigningAlgorithms", Action: Drop,
 			Text: "set `id_token_signed_response_alg` to one of these algorithms", Source: "Models/Client.cs"},
-		{Field: "EnableLocalLogin", Type: Bool, Default: "true", Action: Drop, Harmless: []string{"true"}, Severity: Decision,
+		{Field: "EnableLocalLogin", Type: Bool, Default: "true", Action: Drop, Harmless: []string{"true"}, Severity: Decision, Closes: Logins,
 			When: []Condition{IsOff("IdentityProviderRestrictions")},
 			Text: "users could log in only through external providers; list them in `identity_providers`", Source: "Models/Client.cs"},
 		{Field: "IdentityProviderRestrictions", Action: Copy, To: []string{"identity_providers"}, Source: "Models/Client.cs"},

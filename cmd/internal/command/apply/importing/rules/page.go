@@ -173,7 +173,12 @@ func (r *Rule) describeResult() string {
 
 func (r *Rule) describeNote() string {
 	label := map[Severity]string{Minor: "*Minor:* ", Breaking: "**Action:** ", Decision: "**Decision:** "}[r.Severity]
-	return label + r.Text
+	return label + r.Text + map[Closure]string{
+		Logins:        "; until the tenant restricts the client, it is imported as disabled",
+		WholeClient:   "; the client is imported as disabled",
+		UserScopes:    "; until the tenant restricts a scope, it is left out",
+		ServiceScopes: "; they are withheld from its own tokens",
+	}[r.Closes]
 }
 
 func describeConditions(conditions []Condition) string {

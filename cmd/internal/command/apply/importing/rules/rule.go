@@ -140,7 +140,7 @@ type Rule struct {
 	// Separator separates the items of a list that is written as a string. Spaces and commas
 	// always do.
 	Separator string
-	// Except lists patterns of items that Copy removes from the target list.
+	// Except lists patterns of items that Copy removes from the target list, or of scopes that stay open despite Closes.
 	Except []string
 	// Converter names the code that Convert runs.
 	Converter Converter
@@ -150,6 +150,8 @@ type Rule struct {
 
 	// Severity selects where the report shows the note.
 	Severity Severity
+	// Closes is what the import closes if Drop reports the field, so that nobody gains access.
+	Closes Closure
 	// Text explains the rule on the reference page. The report prints it for Drop and Reject, and
 	// for a Copy that is a Decision. It starts in lowercase and has no final period.
 	Text string
@@ -199,6 +201,20 @@ const (
 	// Decision is a difference that weakens security. Every restriction of access that is not
 	// imported has this severity.
 	Decision
+)
+
+// Closure is a part of a client that the other server did not give to everyone, and that the import therefore closes.
+type Closure int
+
+const (
+	// Logins disables a client to which only some users could log in, unless the tenant restricts it.
+	Logins Closure = iota + 1
+	// WholeClient disables a client whose limit no restriction can express.
+	WholeClient
+	// UserScopes removes each of a client's scopes that the tenant does not restrict.
+	UserScopes
+	// ServiceScopes withholds a client's scopes from its own tokens, apart from those in its field "authorities".
+	ServiceScopes
 )
 
 // Converter names a conversion that needs code. Package importing implements them.

@@ -20,7 +20,7 @@ func springClient() []Rule {
 	return []Rule{
 		{Field: "entry name", Action: Drop, Severity: Minor,
 			Text: "only identifies the entry in the file", Source: "OAuth2AuthorizationServerProperties.java"},
-		{Field: "on-profile", Action: Drop, Severity: Decision,
+		{Field: "on-profile", Action: Drop, Severity: Decision, Closes: WholeClient,
 			Text: "the client existed only in the profile of `spring.config.activate.on-profile`; delete it if production lacks it", Source: "ConfigDataProperties.java"},
 		{Field: "registration.client-id", Action: Copy, To: []string{"client_id"}, Source: "OAuth2AuthorizationServerProperties.java"},
 		{Field: "registration.client-id", Action: Copy, To: []string{"audience"},

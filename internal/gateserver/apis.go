@@ -34,47 +34,45 @@ type entry struct {
 	CORSOrigins      []string `yaml:"cors_origins"`
 }
 
-// parse validates an entry. It also returns the names of the fields with a blank scope.
-func (e entry) parse() (a API, blankFields []string, err error) {
+// parse validates an entry. It also reports whether optional_scopes has a blank value.
+func (e entry) parse() (a API, blankOptional bool, err error) {
 	switch {
 	case e.To != "" && e.Listen == "":
-		return a, nil, errors.New("to requires listen, because the gate forwards each address to one API")
+		return a, false, errors.New("to requires listen, because the gate forwards each address to one API")
 	case e.To == "" && e.PassToken:
-		return a, nil, errors.New("pass_token requires to; with subrequests, the proxy decides which headers the API receives")
+		return a, false, errors.New("pass_token requires to; with subrequests, the proxy decides which headers the API receives")
 	case e.To == "" && e.StreamGrace != "":
-		return a, nil, errors.New("stream_grace requires to; with subrequests, the gate does not see streams")
+		return a, false, errors.New("stream_grace requires to; with subrequests, the gate does not see streams")
 	}
 	a = API{Options: gate.Options{Tenant: e.Tenant, Resource: e.Resource}, Listen: e.Listen, PassToken: e.PassToken}
 
 	var blank bool
 	if a.Scopes, blank, err = parseScopes(e.Scopes); err != nil {
-		return a, nil, err
+		return a, false, err
 	} else if blank {
-		blankFields = append(blankFields, "scopes")
+		return a, false, errors.New("scopes has a blank value; fill it in, or to require no scope, remove the field")
 	}
-	if a.OptionalScopes, blank, err = parseScopes(e.OptionalScopes); err != nil {
-		return a, nil, err
-	} else if blank {
-		blankFields = append(blankFields, "optional_scopes")
+	if a.OptionalScopes, blankOptional, err = parseScopes(e.OptionalScopes); err != nil {
+		return a, false, err
 	}
 	if _, port, err := net.SplitHostPort(e.Listen); e.Listen != "" && (err != nil || port == "") {
-		return a, nil, fmt.Errorf("listen: %q is not HOST:PORT, such as 127.0.0.1:8081", e.Listen)
+		return a, false, fmt.Errorf("listen: %q is not HOST:PORT, such as 127.0.0.1:8081", e.Listen)
 	}
 	if e.To != "" {
 		if a.To, a.Socket, err = ParseTarget(e.To); err != nil {
-			return a, nil, fmt.Errorf("to: %w", err)
+			return a, false, fmt.Errorf("to: %w", err)
 		}
 	}
 	if e.StreamGrace != "" {
 		if a.StreamGrace, err = time.ParseDuration(e.StreamGrace); err != nil || a.StreamGrace <= 0 {
-			return a, nil, fmt.Errorf("stream_grace: %q is not a positive duration, such as 12h", e.StreamGrace)
+			return a, false, fmt.Errorf("stream_grace: %q is not a positive duration, such as 12h", e.StreamGrace)
 		}
 	}
 	if a.CORSOrigins, err = ParseCORSOrigins(e.CORSOrigins); err != nil {
-		return a, nil, fmt.Errorf("cors_origins: %w", err)
+		return a, false, fmt.Errorf("cors_origins: %w", err)
 	}
 	_, err = gate.New(nil, a.Options)
-	return a, blankFields, err
+	return a, blankOptional, err
 }
 
 // parseScopes also reports whether the field or one of its items is blank.
@@ -108,7 +106,7 @@ var yamlWording = strings.NewReplacer(
 )
 
 // ParseAPIs parses and validates a value for [Config.APIs], in YAML or JSON. It merges several documents.
-// It also returns a warning for each blank scope, which a template's unset variable leaves behind.
+// It also returns a warning for each blank optional scope, which a template's unset variable leaves behind.
 func ParseAPIs(content []byte) (apis map[string]API, warnings []string, _ error) {
 	apis = map[string]API{}
 	listening := map[string]string{} // the API at each address
@@ -125,7 +123,7 @@ func ParseAPIs(content []byte) (apis map[string]API, warnings []string, _ error)
 			return nil, nil, errCount
 		}
 		for _, name := range slices.Sorted(maps.Keys(entries)) {
-			a, blankFields, err := entries[name].parse()
+			a, blankOptional, err := entries[name].parse()
 			if _, exists := apis[name]; exists {
 				err = errors.New("it is listed twice")
 			} else if !apiName().MatchString(name) {
@@ -136,8 +134,8 @@ func ParseAPIs(content []byte) (apis map[string]API, warnings []string, _ error)
 			if err != nil {
 				return nil, nil, fmt.Errorf("API %q: %w", name, err)
 			}
-			for _, field := range blankFields {
-				warnings = append(warnings, "a blank value in the "+field+" of the API "+name+" has no effect; fill it in or remove it")
+			if blankOptional {
+				warnings = append(warnings, "a blank value in the optional_scopes of the API "+name+" has no effect; fill it in or remove it")
 			}
 			if a.Listen != "" && !strings.HasSuffix(a.Listen, ":0") {
 				listening[a.Listen] = name

@@ -4,7 +4,6 @@ package gateserver
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -114,7 +113,7 @@ func TestParseAPIsNamesTheMistake(t *testing.T) {
 		ledger + "---\n" + ledger: "listed twice",
 		"a/" + ledger:             "the name must",
 		strings.Replace(ledger, "[a, b]", "a", 1):        "want a list",
-		strings.Replace(ledger, "[a, b]", `[""]`, 1):     "not the name of one scope",
+		strings.Replace(ledger, "[a, b]", `[""]`, 1):     "scopes has a blank value",
 		strings.Replace(ledger, "tenant: acme, ", "", 1): "the tenant is missing",
 
 		withFields("to: http://api"):                                  "to requires listen",
@@ -136,7 +135,7 @@ func TestParseAPIsNamesTheMistake(t *testing.T) {
 	}
 }
 
-func TestParseAPIsReportsBlankScopes(t *testing.T) {
+func TestParseAPIsRefusesBlankScopes(t *testing.T) {
 	const start = "other: {tenant: acme, resource: https://other.test, scopes: &none []}\nledger:\n  tenant: acme\n  resource: https://ledger.test\n"
 	for rest, want := range map[string]struct {
 		scopes []string
@@ -149,19 +148,15 @@ func TestParseAPIsReportsBlankScopes(t *testing.T) {
 		"  scopes:":                {nil, true},
 		"  scopes: ~":              {nil, true},
 		"  scopes:\n  - \n":        {nil, true},
-		"  scopes:\n  - a\n  - \n": {[]string{"a"}, true},
-		"  scopes: ['a,']":         {[]string{"a"}, true},
+		"  scopes:\n  - a\n  - \n": {nil, true},
+		"  scopes: ['a,']":         {nil, true},
 	} {
-		apis, blank, err := ParseAPIs([]byte(start + rest))
-		if !assert.NoError(t, err, "%q", rest) {
-			continue
+		apis, _, err := ParseAPIs([]byte(start + rest))
+		if want.blank {
+			assert.ErrorContains(t, err, `API "ledger": scopes has a blank value`, "%q", rest)
+		} else if assert.NoError(t, err, "%q", rest) {
+			assert.Equal(t, want.scopes, apis["ledger"].Scopes, "%q", rest)
 		}
-		if got := apis["ledger"].Scopes; !slices.Equal(got, want.scopes) {
-			t.Errorf("%q: the scopes are %q, want %q", rest, got, want.scopes)
-		}
-		report := fmt.Sprint(blank)
-		assert.Equal(t, want.blank, strings.Contains(report, "API ledger"), "%q: whether %q names ledger", rest, report)
-		assert.NotContains(t, report, "API other", "%q", rest)
 	}
 }
 

@@ -51,7 +51,7 @@ type Config struct {
 	WithdrawOnStop bool
 
 	// Permanent makes Run return without a goodbye, so that the cluster keeps counting the mirror, as it
-	// does after a crash. It excludes WithdrawOnStop.
+	// does after a crash. It has no effect if the mirror has withdrawn its files.
 	Permanent bool
 
 	// MaxAge, if not 0, promises that a gate serves nothing once its files are older. The cluster stops

@@ -16,7 +16,7 @@ import (
 // A mirror that stops says goodbye. Otherwise the cluster must assume that the mirror is cut off and still
 // serves its files, and --wait-all fails until the mirror is dismissed. One member that has saved the goodbye
 // is enough, but the mirror tells all of them, because any may be stopping too. The cluster must keep waiting for
-// a permanent mirror, which therefore only closes its stream.
+// a permanent mirror that has not withdrawn its files, so that mirror only closes its stream.
 
 const (
 	// leaveTimeout limits how long a mirror that is stopping waits for the end of its stream.
@@ -70,7 +70,12 @@ func (m *Mirror) stopPublishing() protocol.Reason {
 	return m.stop.reason
 }
 
-// leave sends the pending reports of use and, unless the mirror is permanent, a goodbye. It then waits for the member
+// stays reports whether the cluster must keep waiting for a mirror that stops for the given reason.
+func (m *Mirror) stays(reason protocol.Reason) bool {
+	return m.cfg.Permanent && reason != protocol.Left
+}
+
+// leave sends the pending reports of use and, unless the mirror stays, a goodbye. It then waits for the member
 // to close the connection, because closing a socket with unread data could discard what was sent. next reads from the
 // stream. A member that is stopping also closes its connections, so closed does not prove a delivery.
 func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool) {
@@ -79,7 +84,7 @@ func (m *Mirror) leave(stream *protocol.Stream, next func() error) (closed bool)
 	m.forwarding.Wait()
 	uses := m.uses.Take()
 	err := stream.SendUses(uses)
-	if err == nil && m.cfg.Permanent {
+	if err == nil && m.stays(reason) {
 		err = stream.CloseWrite()
 	} else if err == nil {
 		err = stream.Leave(reason)
@@ -108,8 +113,8 @@ func (m *Mirror) finish(ctx context.Context) error {
 	switch {
 	case neverAdmitted:
 		return m.stop.err
-	case m.cfg.Permanent:
-		m.log.Info("because of --permanent, --wait-all keeps waiting for this "+string(roleOf(m.cfg.Gate)),
+	case m.stays(reason):
+		m.log.Info("--wait-all keeps waiting for this "+string(roleOf(m.cfg.Gate)),
 			"hint", "if it is gone for good, see: cpctl cluster dismiss --help")
 	case !m.notifyMembers(context.WithoutCancel(ctx), reason):
 		m.log.Warn("could not notify the cluster of the shutdown, so --wait-all may fail until this process returns or is dismissed",

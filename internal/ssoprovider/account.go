@@ -122,20 +122,20 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 		Revocations: loginrules.MatchingRevocations(t.Login, person),
 	}
 	key := accountKey(t, session.ID)
-	if u.recheck > 0 && grant.RefreshToken != "" {
+	if grant.RefreshToken != "" {
 		saved.Grant = grant.seal(s.aead, key)
 	}
 	return s.put(ctx, key, saved, saved.Expires)
 }
 
-// groupWithoutPath finds a rule that has only the name of a group, such as contractors, while the user's claim
-// has a path, such as /contractors. It returns both, or empty strings.
+// groupWithoutPath finds a rule that has only the name of a group, such as interns, while the user's claim
+// has a longer path, such as /sales/interns. It returns both, or empty strings.
 func groupWithoutPath(rules []loginrules.Rule, user claims.Set) (name, path string) {
 	groups := claims.Texts(user["groups"])
 	for _, rule := range rules {
 		for _, path := range groups {
 			name := rule["groups"]
-			isPart := name != "" && strings.HasPrefix(path, "/") && strings.Contains(path+"/", "/"+name+"/")
+			isPart := name != "" && strings.HasPrefix(path, "/") && strings.Index(path+"/", "/"+name+"/") > 0
 			if isPart && !slices.Contains(groups, name) {
 				return name, path
 			}
@@ -208,7 +208,7 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 
 	// A revoked session is never rechecked, so its claims keep matching the revocation.
 	revocation := a.revokedBy(t.Login)
-	if revocation == nil && u.recheck > 0 {
+	if revocation == nil {
 		tried := a.Tried
 		if a, err = s.keepCurrent(ctx, session, u, key, a); err != nil {
 			return nil, until, err
@@ -216,9 +216,9 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 		if !a.Tried.Equal(tried) {
 			revocation = a.revokedBy(t.Login)
 		}
-		if end := a.Tokenless.Add(tokenlessTime); !a.Tokenless.IsZero() && end.Before(until) {
+		if end := a.Tokenless.Add(u.tokenlessTime()); !a.Tokenless.IsZero() && end.Before(until) {
 			if until = end; !time.Now().Before(until) {
-				return nil, until, fmt.Errorf("%w: the session has no refresh token for a recheck, and its 12 hours are over", errRefused)
+				return nil, until, fmt.Errorf("%w: the session has no refresh token for a recheck, and its %s are over", errRefused, u.tokenlessTime())
 			}
 		}
 	}

@@ -110,6 +110,10 @@ func (p *Provider) serveReady(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the provider is stopping", http.StatusServiceUnavailable)
 		return
 	}
+	if p.unsafeRedis.Load() {
+		http.Error(w, "Redis can lose revocations", http.StatusServiceUnavailable)
+		return
+	}
 	_, filesErr := p.files.Marker()
 	if err := p.checkSigning(); err != nil && filesErr == nil {
 		slog.Warn("health check failed", "error", err)

@@ -4,7 +4,7 @@
 // Package provider implements the protocol, and package server the pages and sessions. This package adds
 // the login at an SSO, which it calls an upstream. It has no user database: the claims that the upstream
 // sends at a login are saved with the session, and are checked against the tenant's current rules
-// whenever a token is issued or introspected. If the upstream has the field recheck, they are renewed
+// whenever a token is issued or introspected. They are renewed
 // before they get too old for a new token.
 //
 // Upstreams are configured on this machine and not in the cluster, because whoever can change an
@@ -37,6 +37,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/internal/files/reload"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -48,7 +49,10 @@ import (
 // errors name. Only DataDir and KeysDir are required.
 type Config struct {
 	DataDir, KeysDir string
-	MaxAge           time.Duration
+
+	// MaxAge and EstimateAge are those of [reader.Reader].
+	MaxAge      time.Duration
+	EstimateAge bool
 
 	UpstreamsFile, SecretKeyFile string
 	TLSCertFile, TLSKeyFile      string
@@ -57,9 +61,8 @@ type Config struct {
 	Redis Redis
 	State State
 
-	// StateError is what is wrong with a state directory that was only checked. [Provider.Check] reports it,
-	// and also StateWarning, which does not keep the directory from working.
-	StateError, StateWarning error
+	// StateError is what is wrong with a state directory that was only checked. [Provider.Check] reports it.
+	StateError error
 
 	TrustedProxies, JWKSNetworks, RegisteredNetworks []netip.Prefix
 	RegisterNodes                                    []string
@@ -80,6 +83,7 @@ type Redis interface {
 	provider.Store
 	provider.Swapper
 	Check(context.Context) error
+	CheckSettings(context.Context) error
 	Info(context.Context) (map[string]string, error)
 }
 
@@ -87,7 +91,7 @@ type Redis interface {
 type State interface {
 	provider.Store
 	provider.Swapper
-	ID() string
+	provider.Volatile
 	Err() error
 }
 
@@ -102,6 +106,8 @@ type Provider struct {
 
 	fingerprint []byte      // of the secret key
 	keyMismatch atomic.Bool // another replica has a different fingerprint
+
+	unsafeRedis atomic.Bool // Redis was down at startup, and has turned out to lose revocations
 
 	draining atomic.Bool
 	signer   atomic.Pointer[string] // the tenant for which checkSigning last succeeded
@@ -125,7 +131,7 @@ func New(c Config) (p *Provider, err error) {
 	if p.files, err = reader.Open(c.DataDir); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w; use the --data-dir of a running \"cpctl mirror\"", err)
 	}
-	p.files.MaxAge = c.MaxAge
+	p.files.MaxAge, p.files.EstimateAge = c.MaxAge, c.EstimateAge
 	p.cache = reader.NewCache(p.files)
 	key, err := secretKey(c.SecretKeyFile)
 	if err != nil {
@@ -142,14 +148,13 @@ func New(c Config) (p *Provider, err error) {
 	grantKey := sha256.Sum256(append([]byte("upstream grant "), key[:]...))
 	block, _ := aes.NewCipher(grantKey[:]) // neither call fails with a key of this size
 	p.sso.aead, _ = cipher.NewGCMWithRandomNonce(block)
-	var storeID string
 	switch {
-	case c.Redis != nil: // without an ID, because machine tokens must not depend on Redis
+	case c.Redis != nil: // it is not Volatile, because machine tokens must not depend on Redis
 		p.sso.store = c.Redis
 	case c.State != nil:
-		p.sso.store, storeID = c.State, c.State.ID()
+		p.sso.store = c.State
 	default:
-		p.sso.store, storeID = provider.NewBoundedMemory(), rand.Text()[:10]
+		p.sso.store = provider.NewMemory()
 	}
 	if c.UpstreamsFile != "" {
 		var isReload bool // at startup, LogProblems or Check reports the warnings
@@ -171,8 +176,8 @@ func New(c Config) (p *Provider, err error) {
 		Provider: provider.Options{
 			SecretKey: key, Store: p.sso.store, KeyDir: c.KeysDir, SessionClaims: p.sso.claims, Restrict: p.restrict, Observe: p.observe,
 			Handles: []string{loginrules.HandledField, "login"}, UserClaimsInAccessTokens: true,
-			AllowedNetworks: c.RegisteredNetworks, RestrictKeyURLs: true, KeyNetworks: c.JWKSNetworks,
-			StatelessMachineTokens: true, StoreID: storeID, TokenExchange: true,
+			AllowedNetworks: c.RegisteredNetworks, KeyNetworks: c.JWKSNetworks,
+			StatelessMachineTokens: true, TokenExchange: true,
 			RefreshRetryPeriod: c.RefreshRetryPeriod,
 		},
 		Authenticate: p.sso.authenticate, HandleCallback: p.sso.callback,
@@ -218,6 +223,11 @@ func (p *Provider) WaitForFiles(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// WatchAge warns about old files until ctx is done.
+func (p *Provider) WatchAge(ctx context.Context) {
+	freshness.Watch(ctx, slog.Default(), p.files.MaxAge, p.files.EstimatedAge)
 }
 
 // Close waits for running rechecks, and sends the pending use reports to the mirror. Call it after the last request.

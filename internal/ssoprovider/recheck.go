@@ -103,11 +103,11 @@ func (r recheck) limitTokenless(ctx context.Context, a account) (account, error)
 	if !a.Tokenless.IsZero() {
 		return a, nil
 	}
-	reason := "the upstream sent no refresh token, or the login was before recheck was set"
+	reason := "the session has no refresh token from the upstream"
 	if a.Grant != nil {
 		reason = "its refresh token was encrypted with another secret key"
 	}
-	r.log.Warn("a session cannot be rechecked, so it ends within 12 hours", "reason", reason)
+	r.log.Info("a session cannot be rechecked, so its time is limited", "limit", r.upstream.tokenlessTime(), "reason", reason)
 	r.count("no_token")
 	return r.updateAccount(ctx, r.key, func(a *account) { a.Tokenless = cmp.Or(a.Tokenless, time.Now()) })
 }

@@ -10,7 +10,7 @@ import (
 type recheckState int
 
 const (
-	stateTokenless   recheckState = iota // the session has no refresh token, and ends after tokenlessTime
+	stateTokenless   recheckState = iota // the session has no refresh token, and ends after the upstream's tokenlessTime
 	stateCurrent                         // its claims are younger than the upstream's recheck
 	stateDue                             // they are older, and no recheck has failed
 	stateInGrace                         // rechecks fail, but the session still gets tokens on its old claims
@@ -21,11 +21,14 @@ const (
 const (
 	// graceTime is how long a session gets tokens after its first failed recheck.
 	graceTime = time.Hour
-	// tokenlessTime is how long a session lasts that cannot be rechecked.
-	tokenlessTime = 12 * time.Hour
+	// minTokenlessTime is the least of [upstream.tokenlessTime].
+	minTokenlessTime = 12 * time.Hour
 	// refusalTime is how long an upstream must keep refusing a session before that can end it.
 	refusalTime = time.Minute
 )
+
+// tokenlessTime returns how long a session lasts that cannot be rechecked.
+func (u *upstream) tokenlessTime() time.Duration { return max(minTokenlessTime, u.recheck) }
 
 // recheckState returns the session's state for a client whose access tokens have the given lifetime.
 func (a *account) recheckState(interval, tokenLifetime time.Duration) recheckState {

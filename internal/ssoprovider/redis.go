@@ -20,20 +20,18 @@ func (p *Provider) checkRedis(ctx context.Context, r *report) {
 		r.problemf("the server in --redis is a sentinel: add ?master_name=NAME to the URL")
 		return
 	}
+	if err := p.config.Redis.CheckSettings(ctx); err != nil {
+		r.problemf("%v", err)
+		return
+	}
 	if err := p.config.Redis.Check(ctx); err != nil {
 		r.problemf("Redis is unreachable or unusable, so only services can get tokens: %v", err)
 		return
 	}
 
-	const risk = "an evicted revocation makes its token active again"
-	switch policy := info["maxmemory_policy"]; {
-	case infoErr != nil, policy == "":
-		r.warnf("Redis does not report its maxmemory-policy, which must be noeviction: %s", risk)
-	case policy != "noeviction":
-		r.warnf("Redis has the maxmemory-policy %s instead of noeviction: %s", policy, risk)
-	}
-	if info["aof_enabled"] == "0" {
-		r.warnf(`Redis lacks "appendonly yes": after a crash, recently revoked tokens are active again`)
+	if infoErr != nil || info["maxmemory_policy"] == "" || info["aof_enabled"] == "" {
+		r.warnf(`Redis does not report its settings: check that it has "appendonly yes" and "maxmemory-policy noeviction", ` +
+			"or revoked tokens can become active again")
 	}
 	if differs, _ := p.secretKeyDiffers(ctx); differs {
 		r.problemf("%s", secretKeyProblem)
@@ -55,9 +53,14 @@ func (p *Provider) secretKeyDiffers(ctx context.Context) (bool, error) {
 	return stored != nil && !bytes.Equal(stored, p.fingerprint), err
 }
 
-// WatchReplicas compares the secret key with that of the other replicas until ctx is done.
-func (p *Provider) WatchReplicas(ctx context.Context) {
+// WatchRedis compares the secret key with that of the other replicas until ctx is done. It also makes the provider
+// unready while the store refuses the server's settings, so that a rollout stops.
+func (p *Provider) WatchRedis(ctx context.Context) {
 	for p.config.Redis != nil {
+		err := p.config.Redis.CheckSettings(ctx)
+		if wasUnsafe := p.unsafeRedis.Swap(err != nil); err != nil && !wasUnsafe {
+			slog.Error("the provider has a problem", "problem", err)
+		}
 		if differs, err := p.secretKeyDiffers(ctx); err == nil { // cpctl_provider_redis_up reports errors
 			if differed := p.keyMismatch.Swap(differs); differs && !differed {
 				slog.Error("the provider has a problem", "problem", secretKeyProblem)

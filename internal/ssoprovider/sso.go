@@ -156,7 +156,7 @@ func (s *sso) upstreamOf(t *reader.Tenant) (*upstream, error) {
 	}
 	switch u := s.upstreams()[t.Login.Upstream]; {
 	case s.identify != nil:
-		return &upstream{name: t.Login.Upstream}, nil
+		return &upstream{name: t.Login.Upstream, recheck: maxSession(t)}, nil
 	case u == nil:
 		return nil, permanentf("login.upstream is %q, but --upstreams has no such entry", t.Login.Upstream)
 	case !u.serves(t.Slug):

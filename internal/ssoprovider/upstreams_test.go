@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/assert"
@@ -57,29 +58,32 @@ func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
 
 const validUpstreams = "corp:\n  issuer: https://sso.test\n  client_id: cpctl\n  tenants: [acme]\n"
 
-func TestUpstreamsWarnAboutARecheckWithoutEffect(t *testing.T) {
-	for fields, want := range map[string]string{
-		"":              "",
-		"  recheck: 5m": "",
-		"  authorization_parameters: {prompt: consent, other: &age 5m}\n  recheck: *age": "",
-		"  recheck:":        "recheck is blank",
-		"  recheck: # 5m":   "recheck is blank",
-		"  recheck: ~":      "recheck is blank",
-		`  recheck: ""`:     "recheck is blank",
-		"  <<: {recheck: }": "recheck is blank",
-		"  authorization_parameters:\n    prompt: consent\n    recheck: 5m": "recheck is inside authorization_parameters",
-		"  authorization_parameters:\n    userinfo: false":                  "userinfo is inside authorization_parameters",
-	} {
-		all, err := parseUpstreams([]byte(validUpstreams+fields), "")
-		must(t, err)
-		got := strings.Join(all["corp"].warnings, "\n")
-		if want == "" {
-			assert.Empty(t, got, "warnings for:\n%s", fields)
-		} else {
-			assert.Contains(t, got, want, "warnings for:\n%s", fields)
-		}
-		wantRecheck := fields != "" && want == ""
-		assert.Equal(t, wantRecheck, all["corp"].recheck > 0, "recheck is %s for:\n%s", all["corp"].recheck, fields)
+func parseCorp(t *testing.T, fields string) *upstream {
+	t.Helper()
+	all, err := parseUpstreams([]byte(validUpstreams+fields), "")
+	must(t, err)
+	return all["corp"]
+}
+
+func TestUpstreamIsRecheckedByDefault(t *testing.T) {
+	for fields, want := range map[string]time.Duration{"": 5 * time.Minute, "  recheck:": 5 * time.Minute, "  recheck: 90s": 90 * time.Second} {
+		assert.Equal(t, want, parseCorp(t, fields).recheck, fields)
+	}
+	assert.Equal(t, 12*time.Hour, parseCorp(t, "").tokenlessTime())
+	assert.Equal(t, 720*time.Hour, parseCorp(t, "  recheck: 720h").tokenlessTime())
+}
+
+func TestUpstreamRequestsOnlyEmailByDefault(t *testing.T) {
+	for fields, want := range map[string][]string{"": {"email"}, "  scopes:": {"email"}, "  scopes: []": {}, "  scopes: [groups]": {"groups"}} {
+		assert.Equal(t, want, parseCorp(t, fields).Scopes, fields)
+	}
+}
+
+func TestUpstreamsWarnAboutAMisindentedField(t *testing.T) {
+	assert.Empty(t, parseCorp(t, "  authorization_parameters: {prompt: consent}").warnings)
+	for _, field := range []string{"recheck", "userinfo"} {
+		warnings := parseCorp(t, "  authorization_parameters:\n    "+field+": 1").warnings
+		assert.Contains(t, strings.Join(warnings, "\n"), field+" is inside authorization_parameters")
 	}
 }
 

@@ -46,6 +46,7 @@ services:
     restart: unless-stopped
     command:
       - mirror
+      - --name=mirror # --wait-all would keep waiting for the host name of each replaced container
       - --server=n1:7700,n2:7700,n3:7700
       - --token-file=/token/mirror.token
       - --files-dir=/run/cpctl/files

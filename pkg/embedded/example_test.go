@@ -88,13 +88,13 @@ func ExampleMember_SigningKey() {
 	var secretKey [32]byte
 	rand.Read(secretKey[:])
 	tokens, err := provider.New(files, provider.Options{
-		SecretKey:         secretKey, // 32 random bytes, the same on all replicas
-		SigningKey:        m.SigningKey,
-		Store:             provider.NewBoundedMemory(),
-		Strict:            true,
-		TypedAccessTokens: true,
-		Pages:             http.NotFoundHandler(), // people cannot log in
-		Claims:            func(context.Context, string, string) (map[string]any, error) { return nil, provider.ErrNoUser },
+		SecretKey:          secretKey, // 32 random bytes, the same on all replicas
+		SigningKey:         m.SigningKey,
+		Store:              provider.NewMemory(),
+		AllScopesByDefault: true,
+		TypedAccessTokens:  true,
+		Pages:              http.NotFoundHandler(), // people cannot log in
+		Claims:             func(context.Context, string, string) (map[string]any, error) { return nil, provider.ErrNoUser },
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -21,7 +21,7 @@ var (
 	errMalformed = invalid("it is not a signed JWT")
 	errOpaque    = invalid("it is opaque; give its client access_token_format=jwt")
 	errIDToken   = invalid("it looks like an ID token; the client must send its access token (in Keycloak mode, also check that the tenant has gated=true)")
-	errNotGated  = invalid("it lacks the claim for gates; upgrade all providers, give the tenant gated=true, and let the client get a new token")
+	errNotGated  = invalid("it lacks the claim for gates; give the tenant gated=true, and let the client get a new token")
 	errSignature = invalid("it is not signed with one of the tenant's current keys")
 )
 
@@ -83,25 +83,19 @@ func (s *keySet) verify(token string) (*signedToken, error) {
 		return nil, errMalformed
 	}
 	header := jws.Signatures[0].Protected
-	marker := header.ExtraHeaders["cpctl"]
-	exchanged := marker == float64(loginrules.ChainVersion)
-	switch {
-	case marker == nil && header.ExtraHeaders[jose.HeaderType] != "at+jwt":
-		return nil, errIDToken
-	case marker != float64(loginrules.StampVersion) && !exchanged:
-		return nil, errNotGated
-	}
 	for _, key := range s.keys {
 		if key.KeyID == header.KeyID && key.Algorithm == header.Algorithm {
 			if payload, err := jws.Verify(key.Key); err == nil {
-				return s.parseClaims(payload, exchanged)
+				return s.parseClaims(payload, header.ExtraHeaders[jose.HeaderType] == "at+jwt")
 			}
 		}
 	}
 	return nil, errSignature
 }
 
-func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, error) {
+// parseClaims recognizes a gated or exchanged token by claims that no upstream or client can supply. typed is true
+// if the header marks the token as an access token, which only selects the error.
+func (s *keySet) parseClaims(payload []byte, typed bool) (*signedToken, error) {
 	var claims struct {
 		Issuer    string            `json:"iss"`
 		Subject   string            `json:"sub"`
@@ -115,8 +109,7 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 
 		RoleAudience []string `json:"cpctl_role_aud"`
 
-		// Chain may come from the upstream unless the header marks the token as exchanged.
-		Chain json.RawMessage `json:"cpctl_chain"`
+		Chain []loginrules.Step `json:"cpctl_chain"`
 
 		// These come from the upstream, and can have any type.
 		Email          any `json:"email"`
@@ -125,7 +118,11 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 		ResourceAccess any `json:"resource_access"`
 	}
 	// Unlike encoding/json, this decoder does not take an upstream's claim such as AUD for aud.
-	if json.Unmarshal(payload, &claims) != nil || claims.Stamp == nil {
+	err := json.Unmarshal(payload, &claims)
+	switch {
+	case claims.Stamp == nil && !typed:
+		return nil, errIDToken
+	case claims.Stamp == nil || err != nil:
 		return nil, errNotGated
 	}
 	t := &signedToken{
@@ -146,9 +143,8 @@ func (s *keySet) parseClaims(payload []byte, exchanged bool) (*signedToken, erro
 	if t.IsService {
 		t.roles = loginrules.Roles(claims.RealmAccess, claims.ResourceAccess)
 	}
-	if exchanged {
-		var chain []loginrules.Step
-		if json.Unmarshal(claims.Chain, &chain) != nil || len(chain) < 2 {
+	if chain := claims.Chain; chain != nil {
+		if len(chain) < 2 {
 			return nil, errMalformed
 		}
 		t.earlier = chain[:len(chain)-1]

@@ -35,25 +35,25 @@ var chainHeader = map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 
 
 const stamped = `{"sub":"batch","cpctl":{"uid":"u"}}`
 
-func TestVerifyNeedsTheMarkerAndTheClaim(t *testing.T) {
+func TestVerifyRecognizesATokenByItsClaims(t *testing.T) {
+	typed, untyped := map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt"}, map[jose.HeaderKey]any{"kid": "k1", "typ": "JWT"}
 	valid := signed(t, gatedHeader, stamped)
 	parts := strings.Split(valid, ".")
 	for token, want := range map[string]error{
 		valid:                        nil,
 		signed(t, gatedHeader, `{}`): errNotGated,
-		signed(t, gatedHeader, `{"CPCTL":{"uid":"u"}}`):                                           errNotGated,
-		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt"}, stamped):                  errNotGated, // 0.6.0 copies an SSO's claim
-		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "at+jwt", "cpctl": 3}, stamped):      errNotGated,
-		signed(t, chainHeader, stamped):                                                           errMalformed,
-		signed(t, chainHeader, `{"cpctl":{},"cpctl_chain":[{}]}`):                                 errMalformed,
-		signed(t, chainHeader, `{"cpctl_chain":[{},{}]}`):                                         errNotGated,
-		signed(t, chainHeader, `{"cpctl":{},"cpctl_chain":[{},{}]}`):                              nil,
-		signed(t, gatedHeader, `{"cpctl":{},"cpctl_chain":"the SSO's"}`):                          nil,
-		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": []int{}, "cpctl": []int{}}, stamped): errNotGated,
-		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": "JWT"}, stamped):                     errIDToken,
-		signed(t, map[jose.HeaderKey]any{"kid": "k2", "cpctl": 1}, stamped):                       errSignature,
-		parts[0] + ".e30." + parts[2]:                                                             errSignature,
-		"eyJhbGciOiJub25lIiwiY3BjdGwiOjF9." + parts[1] + ".":                                      errMalformed, // alg is none
+		signed(t, gatedHeader, `{"CPCTL":{"uid":"u"}}`):                      errNotGated,
+		signed(t, typed, stamped):                                            nil,
+		signed(t, untyped, stamped):                                          nil, // Keycloak mode
+		signed(t, untyped, `{"sub":"ana"}`):                                  errIDToken,
+		signed(t, typed, `{"cpctl":{},"cpctl_chain":[{}]}`):                  errMalformed,
+		signed(t, typed, `{"cpctl_chain":[{},{}]}`):                          errNotGated,
+		signed(t, typed, `{"cpctl":{},"cpctl_chain":[{},{}]}`):               nil,
+		signed(t, typed, `{"cpctl":{},"cpctl_chain":"text"}`):                errNotGated,
+		signed(t, map[jose.HeaderKey]any{"kid": "k1", "typ": []int{}}, `{}`): errIDToken,
+		signed(t, map[jose.HeaderKey]any{"kid": "k2", "cpctl": 1}, stamped):  errSignature,
+		parts[0] + ".e30." + parts[2]:                                        errSignature,
+		"eyJhbGciOiJub25lIiwiY3BjdGwiOjF9." + parts[1] + ".":                 errMalformed, // alg is none
 		"a.b.c.d.e": errOpaque,
 		"junk":      errMalformed,
 	} {
@@ -149,7 +149,7 @@ func TestVerifyUsesAKeyOnlyWithItsAlgorithm(t *testing.T) {
 func TestVerifyRefusesAClaimOfTheWrongType(t *testing.T) {
 	for payload, want := range map[string]error{
 		`{"cpctl":{},"cpctl_chain":[{},{}],"nbf":"soon"}`: errNotGated,
-		`{"cpctl":{},"cpctl_chain":[{},{},{"aud":7}]}`:    errMalformed,
+		`{"cpctl":{},"cpctl_chain":[{},{},{"aud":7}]}`:    errNotGated,
 	} {
 		if _, err := testKeys.verify(signed(t, chainHeader, payload)); err != want {
 			t.Errorf("%s: got %v, want %v", payload, err, want)

@@ -44,7 +44,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	}
 	copyResponseParameters(form)
 	// A redirect would have to repeat the oversized state, which proxies reject.
-	if err := p.checkStoredSize(form); err != nil {
+	if err := checkStoredSize(form); err != nil {
 		p.showLoginError(w, r, err)
 		return
 	}
@@ -243,15 +243,15 @@ func hasOpenID(scope string) bool { return slices.Contains(strings.Fields(scope)
 
 // isOpenRedirect reports whether a client's URI needs a page that names it. Anyone can register a client for
 // any site, so redirecting to it would make the issuer an open redirector (RFC 9700 section 4.11.2).
-func (p *Provider) isOpenRedirect(c client, uri string) bool {
+func (c client) isOpenRedirect(uri string) bool {
 	isUnverified := c.Registered && !c.FirstParty
-	return p.options.Strict && isUnverified && oauth.LeavesDevice(uri)
+	return isUnverified && oauth.LeavesDevice(uri)
 }
 
 // respondErrorUnseen is respondError for a request for which the user has not seen a page.
 func (p *Provider) respondErrorUnseen(w http.ResponseWriter, r *http.Request, c client, request *authRequest, err error) {
 	switch {
-	case !p.isOpenRedirect(c, request.RedirectURI):
+	case !c.isOpenRedirect(request.RedirectURI):
 		p.respondError(w, r, request, err)
 	case errors.Is(err, errUnavailable):
 		p.refuse(w, r, err)

@@ -42,13 +42,20 @@ func (c client) session(g *grant) Session {
 	return Session{Tenant: c.tenant, Client: c.Client, Subject: g.Subject, ID: g.SessionID}
 }
 
+var errLoginIgnored = errors.New(`the tenant has a login, whose rules and revocations this program does not enforce; ` +
+	`enforce them and list "login" in Options.Handles, or remove the field from the tenant`)
+
+// ignoresLogin reports whether a tenant has rules for people that the application does not enforce.
+func (p *Provider) ignoresLogin(t *reader.Tenant) bool {
+	return t.Login != nil && !slices.Contains(p.options.Handles, "login")
+}
+
 // account asks the application about the user of g, and removes from g what the user may not have. Every
 // use of a user's grant goes through it. If the user or the session is gone, the error is an invalid_grant
 // that wraps [ErrNoUser].
 func (p *Provider) account(ctx context.Context, c client, g *grant, issuing bool) (u account, err error) {
-	if c.tenant.Login != nil && !slices.Contains(p.options.Handles, "login") {
-		p.warned.once(ctx, c, "login",
-			"the tenant's login rules, restrictions and session revocations have no effect unless the application enforces them; see Options.Handles")
+	if p.ignoresLogin(c.tenant) {
+		return account{}, unavailable(ctx, errLoginIgnored) // unlike ErrNoUser, this revokes no grant
 	}
 	if p.options.SessionClaims != nil {
 		session := c.session(g)

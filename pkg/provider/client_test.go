@@ -50,17 +50,11 @@ func TestApplicationCanHandleUnsupportedClientFields(t *testing.T) {
 	x := newFixture(t, nil, clients)
 	for field := range clients {
 		logged := captureLog(t)
-		x.start(provider.Options{Strict: true, Handles: []string{field}})
+		x.start(provider.Options{Handles: []string{field}})
 		x.tokens(field)
 		x.equal("the log for a handled field", logged, "")
 
 		x.start(provider.Options{})
-		x.tokens(field)
-		if strings.Count(logged.String(), "\n") != 1 || !strings.Contains(logged.String(), "field="+field) {
-			t.Errorf("want one warning for %s, got %s", field, logged)
-		}
-
-		x.start(provider.Options{Strict: true})
 		x.want(x.authorize(field), 403, "")
 	}
 }
@@ -101,14 +95,11 @@ func TestClientLoginSettings(t *testing.T) {
 	x.session = func(l *provider.Login) {
 		l.Subject, l.AuthTime, l.ACR, l.AMR, l.SessionID = "anna", time.Now().Add(-time.Hour), l.ACRValues[0], []string{"pwd"}, "s1"
 	}
-	id := claims(t, x.ok(x.refresh("shop", x.tokens("shop", "max_age", "5", "acr_values", "bronze"))).get("id_token"))
-	x.equal("the request's max_age", *x.lastLogin.MaxAge, 5)
+	id := claims(t, x.ok(x.refresh("shop", x.tokens("shop", "max_age", "5000", "acr_values", "bronze"))).get("id_token"))
+	x.equal("the request's max_age", *x.lastLogin.MaxAge, 5000)
 	x.equal("acr, amr and sid", []any{id["acr"], id["amr"], id["sid"]}, "[bronze [pwd] s1]")
 
-	x.start(provider.Options{Strict: true})
 	x.want(x.authorize("shop"), 302, "login_required")
-	x.tokens("shop", "max_age", "7200")
-	x.start(provider.Options{})
 	x.session = func(l *provider.Login) { l.Subject = "anna" }
 	x.want(x.authorize("shop"), 302, "login_required")
 
@@ -217,7 +208,7 @@ func TestClientFromMetadataDocument(t *testing.T) {
 	}
 }
 
-func TestRestrictKeyURLsBlocksPrivateJWKSAddresses(t *testing.T) {
+func TestKeysAreFetchedOnlyFromAllowedNetworks(t *testing.T) {
 	key, set := newClientKey(t)
 	network := provider.NewFakeNetwork(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(marshal(t, set)) })
 	keysAt := func(host string) object {
@@ -229,7 +220,7 @@ func TestRestrictKeyURLsBlocksPrivateJWKSAddresses(t *testing.T) {
 		"public": keysAt("app.test"), "private": keysAt("internal.test"), "registered": registered,
 	})
 	statuses := func(o provider.Options) (codes []int) {
-		o.RestrictKeyURLs, o.RootCAs = true, network.Roots
+		o.RootCAs = network.Roots
 		x.start(o)
 		network.Connect(x.provider)
 		for _, id := range []string{"public", "private", "registered"} {
@@ -279,7 +270,7 @@ func TestMetadataDocumentMayHaveALogoutURI(t *testing.T) {
 	x := newFixture(t,
 		object{"client_metadata_hosts": []string{"app.test"}, "registration_scopes": []string{"openid"}},
 		map[string]object{"operators": {"backchannel_logout_uri": uri}})
-	x.start(provider.Options{Strict: true, RootCAs: network.Roots})
+	x.start(provider.Options{RootCAs: network.Roots})
 	network.Connect(x.provider)
 
 	x.tokens("https://app.test/back")

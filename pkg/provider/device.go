@@ -42,7 +42,7 @@ func (p *Provider) authorizeDevice(w http.ResponseWriter, r *http.Request) {
 
 func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*deviceResponse, error) {
 	ctx := r.Context()
-	form, err := p.clientForm(r)
+	form, err := clientForm(r)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*deviceR
 	if !c.hasGrantType(oauth.GrantTypeDeviceCode) {
 		return nil, oauth.UnauthorizedClient.Describe("the client may not use the device grant")
 	}
-	if err := p.checkStoredSize(form); err != nil {
+	if err := checkStoredSize(form); err != nil {
 		return nil, err
 	}
 	deviceCode := rand.Text() + rand.Text()

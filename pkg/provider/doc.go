@@ -15,7 +15,6 @@
 //		Store:      provider.NewMemory(),
 //		KeyDir:     "/run/cpctl-mirror/keys", // the --keys-dir of "cpctl mirror"
 //		Claims:     users.Claims,
-//		Strict:     true,
 //		Pages:      http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 //			login, err := p.Login(r)
 //			...
@@ -26,8 +25,8 @@
 //	http.ListenAndServe(address, p)
 //
 // Package server adds sessions, and the pages for consent, logout and devices. If you write your own
-// pages instead, set the options that it would set: Strict, TypedAccessTokens, LogoutPage and
-// RefreshGracePeriod. Call [Provider.FlushUseReports] after your HTTP server has shut down. The directory
+// pages instead, set the options that it would set: TypedAccessTokens, LogoutPage and
+// AllScopesByDefault. Call [Provider.FlushUseReports] after your HTTP server has shut down. The directory
 // examples/login contains a complete program.
 //
 // A program that embeds a cluster member needs no mirror, and sets [Options.SigningKey] instead of KeyDir.
@@ -45,7 +44,10 @@
 // The supported grant types are authorization_code, refresh_token, client_credentials, the device grant and,
 // with [Options.TokenExchange], token exchange. Clients come from the published files, or from Client ID Metadata
 // Documents on hosts that the tenant trusts. A client that requires an unsupported feature, such as DPoP, is
-// rejected; see [reader.Client.Requirements] and [Options.Strict].
+// rejected; see [reader.Client.Requirements] and [Options.Handles].
+//
+// Credentials and tokens are not accepted in a URL's query. Only its own client and the services in its audience can
+// introspect a token. The issuer never redirects to a self-registered client's https URI without showing a page.
 //
 // A client with a [reader.Workload] has no credentials of its own. It sends its client_id, and a JWT from
 // its platform as client_assertion. The JWT's only audience must be the issuer. It is accepted for at

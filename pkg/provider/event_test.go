@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/oauth2"
-
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
@@ -15,7 +13,7 @@ func TestObserveHookGetsOneEventPerRequestOutcome(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{
 		"spa": {"grant_types": []string{"authorization_code", "refresh_token", deviceGrant}}, "shop": confidential(nil), "off": {"enabled": false},
 	})
-	x.start(provider.Options{Observe: x.observe, DevicePage: "/device"})
+	x.start(provider.Options{Observe: x.observe, RefreshGracePeriod: -1, DevicePage: "/device"})
 	logged := captureLog(t)
 
 	code := x.authorize("spa").get("code")
@@ -75,18 +73,15 @@ func TestObserveHookGetsOneEventPerRequestOutcome(t *testing.T) {
 }
 
 func TestLogWarnsOnceAboutMistakesThatAreAccepted(t *testing.T) {
-	key, set := newClientKey(t)
-	x := newFixture(t, nil, map[string]object{"shop": confidential(nil), "keyed": confidential(object{"token_endpoint_auth_method": "private_key_jwt", "jwks": set})})
+	x := newFixture(t, nil, map[string]object{"shop": confidential(nil)})
 	logged := captureLog(t)
 	for range 2 {
 		x.ok(x.machineToken("shop", "resource", "https://api.example"))
-		x.ok(x.machineToken("keyed", x.assertion(key, "keyed", object{"aud": []string{x.issuer, "other"}})...))
-		x.ok(x.redeem("shop", x.authorize("shop", "code_challenge", oauth2.S256ChallengeFromVerifier("short")).get("code"), "code_verifier", "short"))
 		for _, origin := range []string{"https://id.example", "https://spa.example"} {
 			x.ok(x.send("/oauth/token", form("grant_type", "client_credentials", "client_id", "shop", "client_secret", clientSecret("shop")), "Origin", origin))
 		}
 	}
-	for _, warning := range []string{"ignoring the resource", "several audiences", "fewer than 43", "is not allowed", "spa.example"} {
+	for _, warning := range []string{"ignoring the resource", "is not allowed", "spa.example"} {
 		x.equal("warnings with "+warning, strings.Count(logged.String(), warning), 1)
 	}
 }

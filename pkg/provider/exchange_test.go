@@ -46,7 +46,7 @@ func newExchangeFixture(t *testing.T) *fixture {
 }
 
 func exchangeOptions(x *fixture) provider.Options {
-	return provider.Options{TokenExchange: true, StatelessMachineTokens: true, StoreID: "first", Strict: true, Observe: x.observe}
+	return provider.Options{TokenExchange: true, StatelessMachineTokens: true, AllScopesByDefault: true, Observe: x.observe}
 }
 
 func (x *fixture) exchange(id string, subject response, pairs ...string) response {
@@ -223,11 +223,11 @@ func TestExchangeIsOptional(t *testing.T) {
 	x.equal("listed", isListed(), true)
 
 	options := exchangeOptions(x)
-	options.StoreID = "second"
+	options.Store = provider.NewMemory()
 	x.start(options)
 	x.equal("active with another store", x.isActive("server", exchanged), false)
 
-	x.start(provider.Options{StoreID: "first"})
+	x.start(provider.Options{})
 	x.equal("listed, and active", []bool{isListed(), x.isActive("server", exchanged)}, []bool{false, false})
 	x.want(x.exchange("server", original), http.StatusBadRequest, "unsupported_grant_type")
 }

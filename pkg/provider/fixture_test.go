@@ -239,6 +239,14 @@ func (x *fixture) want(r response, status int, code string) response {
 	return r
 }
 
+// wantErrorPage checks that the provider shows an error, instead of redirecting to a self-registered client.
+func (x *fixture) wantErrorPage(r response, code string) {
+	x.t.Helper()
+	if page := x.want(r, http.StatusBadRequest, "").Body.String(); !strings.Contains(page, code) {
+		x.t.Errorf("the error page does not name %s: %s", code, page)
+	}
+}
+
 func (x *fixture) ok(r response) response {
 	x.t.Helper()
 	return x.want(r, http.StatusOK, "")

@@ -74,19 +74,6 @@ func (g *guard) transport(roots *x509.CertPool) http.RoundTripper {
 	}
 }
 
-// trustedTransport returns the transport for URLs that an operator configured.
-func trustedTransport(roots *x509.CertPool) http.RoundTripper {
-	if roots == nil {
-		return nil // http.DefaultTransport, which the program may have configured
-	}
-	return &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
-		TLSClientConfig:     &tls.Config{RootCAs: roots},
-		TLSHandshakeTimeout: fetchTimeout,
-		DisableKeepAlives:   true,
-	}
-}
-
 var (
 	globalIPv6 = netip.MustParsePrefix("2000::/3")
 	nat64      = netip.MustParsePrefix("64:ff9b::/96")

@@ -28,7 +28,7 @@ func (x *fixture) serve(r *http.Request) *httptest.ResponseRecorder {
 func newBodyFixture(t *testing.T) *fixture {
 	grants := []string{"authorization_code", "refresh_token", "client_credentials", deviceGrant}
 	x := newFixture(t, nil, map[string]object{"web": confidential(object{"grant_types": grants})})
-	x.start(provider.Options{Strict: true, DevicePage: "/device", LogoutPage: "/logout"})
+	x.start(provider.Options{DevicePage: "/device", LogoutPage: "/logout"})
 	return x
 }
 
@@ -38,7 +38,7 @@ func TestBodyOfAnotherTypeIsRefusedWithTheRightType(t *testing.T) {
 	const multipartBody = "--b\r\nContent-Disposition: form-data; name=scope\r\n\r\norders\r\n--b--\r\n"
 	for _, path := range []string{
 		"/oauth/token", "/oauth/introspect", "/revoke", "/device_authorization", "/end_session",
-		"/oauth/token?grant_type=client_credentials", // Strict ignores this query
+		"/oauth/token?grant_type=client_credentials", // the endpoint ignores this query
 	} {
 		for _, test := range []struct {
 			contentType, body string

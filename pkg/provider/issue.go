@@ -49,8 +49,7 @@ type accessClaims struct {
 
 	Stamp *loginrules.Stamp `json:"cpctl,omitempty"`
 
-	// An exchanged token has these instead of ClientUID, so providers of version 0.7.0 look for it in the store,
-	// and report it as inactive.
+	// An exchanged token has these instead of ClientUID.
 	Actor *actor            `json:"act,omitempty"`
 	Chain []loginrules.Step `json:"cpctl_chain,omitempty"`
 }
@@ -72,8 +71,8 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	opaque := c.AccessTokenFormat == "opaque" && !g.isExchanged()
 	isMachineJWT := g.isMachine() && !opaque
 	stateless := g.isExchanged() || (isMachineJWT && p.options.StatelessMachineTokens)
-	if stateless && p.options.StoreID != "" {
-		id += "-" + p.options.StoreID
+	if stateless && p.storeID != "" {
+		id += "-" + p.storeID
 	}
 
 	userClaims, err := p.subjectClaims(ctx, c, &g, u)
@@ -159,14 +158,13 @@ func (g *grant) expiresIn(lifetime time.Duration) int64 {
 }
 
 // stamp returns the claim for gates, or nil. A gate trusts that the person has passed the tenant's current
-// login, so there is none if the application ignores that.
+// login, so a person's token has none if the tenant has no login.
 func (p *Provider) stamp(ctx context.Context, c client, tokenID string, g *grant, u account) (*loginrules.Stamp, error) {
 	t := c.tenant
 	if !t.Gated {
 		return nil, nil
 	}
-	enforcesLogin := t.Login != nil && slices.Contains(p.options.Handles, "login")
-	if !g.isMachine() && !enforcesLogin {
+	if !g.isMachine() && t.Login == nil {
 		return nil, nil
 	}
 	s := &loginrules.Stamp{ClientUID: c.UID, Revision: max(c.Revision, t.Revision, g.revision), Secret: g.SecretRef}
@@ -278,9 +276,6 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 	}
 	if g.code != "" {
 		claims["c_hash"] = halfHash(key.Alg, g.code)
-	}
-	if !p.options.Strict {
-		claims["client_id"] = c.ClientID
 	}
 	return sign(key, jwtHeader{Type: typeJWT}, claims)
 }

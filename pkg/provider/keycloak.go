@@ -188,9 +188,7 @@ func (p *Provider) subjectClaims(ctx context.Context, c client, g *grant, u acco
 		claims = map[string]any{}
 	}
 	claims["typ"] = oauth.BearerToken // isIDToken relies on this
-	if loginrules.IsOn(c.tenant.Settings, loginrules.AZPSetting) {
-		claims["azp"] = c.ClientID
-	}
+	claims["azp"] = c.ClientID
 	g.addAuthentication(claims)
 	return claims, err
 }

@@ -2,7 +2,6 @@ package provider_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -39,7 +38,7 @@ func TestKeycloakAZPKeepsTheKindsOfTokenApart(t *testing.T) {
 		want            any
 	}{
 		{"neither setting", "false", "false", nil},
-		{"only the mode", "true", "false", nil},
+		{"only the mode", "true", "false", "shop"},
 		{"only azp", "false", "true", nil},
 		{"both settings", "true", "true", "shop"},
 	}
@@ -70,25 +69,6 @@ func TestKeycloakAZPKeepsTheKindsOfTokenApart(t *testing.T) {
 			x.ok(x.post("/revoke", "shop", "token", token))
 			x.equal("with "+issued.name+", active after a revocation", introspect(token)["active"], false)
 		}
-	}
-}
-
-func TestKeycloakDerivedAudienceWithoutAZPWarnsOnce(t *testing.T) {
-	x := newKeycloakFixture(t)
-	for _, step := range []struct {
-		name, azp, derived string
-		want               int
-	}{
-		{"without derived audiences", "false", "false", 0},
-		{"with azp", "true", "true", 0},
-		{"without azp", "false", "true", 1},
-		{"at the next login", "false", "true", 0},
-	} {
-		x.setKeycloakSettings("true", step.azp)
-		x.update("--set", "settings.cpctl/role-audiences="+step.derived)
-		logged := captureLog(t)
-		x.tokens("shop", "scope", "odd")
-		x.equal("the number of warnings "+step.name, strings.Count(logged.String(), "cpctl/azp"), step.want)
 	}
 }
 

@@ -26,7 +26,7 @@ func (p *Provider) readKeycloakOptions(request *authRequest, form url.Values) er
 			request.Keycloak[name] = form.Get(name)
 		}
 	}
-	return p.checkStoredSize(form, append([]string{"claims"}, keycloakParameters...)...)
+	return checkStoredSize(form, append([]string{"claims"}, keycloakParameters...)...)
 }
 
 // requestedACR returns the values that a claims parameter requests for the acr of the ID token (OpenID Connect Core

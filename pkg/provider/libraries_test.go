@@ -67,7 +67,7 @@ func TestAssertionAudienceMayDifferInATrailingSlash(t *testing.T) {
 
 func TestRequestObjectIsRefusedInItsResponseMode(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{"spa": nil})
-	x.start(provider.Options{Strict: true})
+	x.start(provider.Options{})
 	unsigned := func(payload any) string {
 		return "e30." + base64.RawURLEncoding.EncodeToString(marshal(t, payload)) + "."
 	}

@@ -21,7 +21,7 @@ func basicHeader(id, secret string) []string {
 func TestSecretWithALineEndWorksAtEveryEndpoint(t *testing.T) {
 	grants := []string{"authorization_code", "refresh_token", "client_credentials", deviceGrant}
 	x := newFixture(t, nil, map[string]object{"web": confidential(object{"grant_types": grants})})
-	x.start(provider.Options{Strict: true, DevicePage: "/device"})
+	x.start(provider.Options{DevicePage: "/device"})
 
 	senders := map[string]func(path, secret string, body url.Values) response{
 		"form": func(path, secret string, body url.Values) response {

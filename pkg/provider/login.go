@@ -180,7 +180,7 @@ func (p *Provider) SignInAt(r *http.Request, l *Login, subject string, authTime 
 // one in l.HintSubject, the client gets the error login_required.
 func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 	p.finish(w, r, l, false, func(g *grant) error {
-		tooOld := p.options.Strict && !g.isRecent(l.AuthTime.Add(authTimeTolerance))
+		tooOld := !g.isRecent(l.AuthTime.Add(authTimeTolerance))
 		lacksAuthTime := l.Client.RequireAuthTime && l.AuthTime.IsZero()
 		switch {
 		case !g.allowsSubject(l.Subject):

@@ -10,6 +10,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -70,7 +71,8 @@ func run(m *testing.M) int {
 		panic(err)
 	}
 	shared, err = provider.New(files, provider.Options{
-		SecretKey: [32]byte{1}, Store: testStore, KeyDir: testNode.KeyDir(),
+		KeyNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
+		SecretKey:   [32]byte{1}, Store: testStore, KeyDir: testNode.KeyDir(),
 		Claims: func(_ context.Context, _, subject string) (map[string]any, error) {
 			return map[string]any{"name": "Name of " + subject, "email": "mail of " + subject, "sub": "somebody else"}, nil
 		},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"net/netip"
 	"slices"
@@ -19,9 +20,13 @@ import (
 //
 // Anyone can start a login, a device login or a logout, so Memory keeps about 16 MiB of unfinished ones.
 // It then evicts the oldest ones of the tenants, clients and addresses that use the most space. This
-// includes an application's own entries whose keys start with "login:". Other entries stay until they
-// expire, unless the store is from [NewBoundedMemory].
+// includes an application's own entries whose keys start with "login:". Beyond 48 MiB of access tokens, it
+// evicts those in the same way, which makes them inactive. Sessions, refresh tokens and revocations are never
+// evicted. They have 512 MiB, of which one tenant can fill half, and one client at one address a quarter.
 type Memory struct {
+	id      string
+	created time.Time
+
 	mu       sync.Mutex
 	sweeping bool   // a call of sweep is scheduled
 	writes   uint64 // orders the entries by age
@@ -31,7 +36,7 @@ type Memory struct {
 
 // A pool holds entries that compete for space.
 type pool struct {
-	limit   int // in bytes, or zero for no limit
+	limit   int // in bytes
 	entries map[string]*memoryEntry
 	usage   usage
 }
@@ -119,16 +124,18 @@ func IsUnfinished(key string) bool {
 }
 
 // NewMemory returns an empty store.
-func NewMemory() *Memory { return &Memory{unfinished: pool{limit: 16 << 20}} }
-
-// NewBoundedMemory is like [NewMemory], but limits all entries. Beyond 48 MiB of access tokens, it evicts
-// them like unfinished logins, which makes them inactive. Sessions, refresh tokens and revocations are never
-// evicted. They have 512 MiB, of which one tenant can fill half, and one client at one address a quarter.
-func NewBoundedMemory() *Memory {
-	m := NewMemory()
-	m.tokens.limit, m.others.limit = 48<<20, 512<<20
-	return m
+func NewMemory() *Memory {
+	return &Memory{
+		id:         rand.Text()[:10],
+		created:    time.Now(),
+		unfinished: pool{limit: 16 << 20},
+		tokens:     pool{limit: 48 << 20},
+		others:     pool{limit: 512 << 20},
+	}
 }
+
+// Origin implements Volatile.
+func (m *Memory) Origin() (id string, created time.Time) { return m.id, m.created }
 
 var errMemoryFull = errors.New("this tenant, client or address has used up its share of the in-memory store")
 
@@ -156,7 +163,7 @@ func (m *Memory) put(ctx context.Context, key string, value []byte, until time.T
 	m.writes++
 	p, e := m.poolOf(key), &memoryEntry{key, value, until, m.writes, ownerOf(ctx)}
 	mustKeep, isNew := p == &m.others, p.entries[key] == nil
-	if mustKeep && isNew && p.exceedsLimit(p.usage.total+p.usage.weight(e.owner)) {
+	if mustKeep && isNew && p.usage.total+p.usage.weight(e.owner) > p.limit {
 		return errMemoryFull
 	}
 
@@ -166,15 +173,12 @@ func (m *Memory) put(ctx context.Context, key string, value []byte, until time.T
 	}
 	p.entries[key] = e
 	p.usage.add(e.owner, e.size())
-	if !mustKeep && p.exceedsLimit(p.usage.total) {
+	if !mustKeep && p.usage.total > p.limit {
 		p.evict()
 	}
 	m.scheduleSweep()
 	return nil
 }
-
-// exceedsLimit reports whether the pool has a limit, and size is above it.
-func (p *pool) exceedsLimit(size int) bool { return p.limit > 0 && size > p.limit }
 
 // get returns nil if there is no entry or it has expired.
 func (p *pool) get(key string) []byte {

@@ -27,7 +27,7 @@ func TestMemoryStoreKeepsOthersEntriesDuringAFlood(t *testing.T) {
 		"one address everywhere": func(i int) context.Context { return callFrom(fmt.Sprint(i), "web", "192.0.2.2") },
 	} {
 		for kind, limit := range map[string]int{"login:": 16 << 20, "access:": 48 << 20, "revoked:": 256 << 20} {
-			m := NewBoundedMemory()
+			m := NewMemory()
 			for i := range 10 {
 				m.Put(victim, fmt.Sprint(kind, "old", i), value, until)
 			}

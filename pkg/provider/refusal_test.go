@@ -397,7 +397,7 @@ func TestRefusalsOfAccessTokens(t *testing.T) {
 		{"not the recipient", field(tenantFile, "resources", nil), "invalid_token", "neither in the token's audience"},
 		{"secret revoked", field(webFile, "secrets", nil), "invalid_token", "secret that obtained"},
 		{"invalid service", field(webFile, "settings", object{"cpctl/keycloak": 1}), "invalid_token", "is invalid"},
-		{"store replaced", option(func(o *provider.Options) { o.StoreID = "new" }), "invalid_token", "store was replaced"},
+		{"store replaced", option(func(o *provider.Options) { o.Store = provider.NewMemory() }), "invalid_token", "store was replaced"},
 	})
 	tables.run("exchanged token", introspecting(func(s *scenario) response { return s.exchange("server", s.machineToken("web")) }), []refusal{
 		{"first client disabled", disabledClient.change, "invalid_token", "disabled (at the earlier client web)"},

@@ -93,14 +93,10 @@ func (c client) audience(g *grant) []string {
 	return c.Audience
 }
 
-// mayIntrospect reports whether the client with the ID caller may inspect c's access token g. If
-// strict is set, a service must be in the audience of the token, not just of c (RFC 7662 section 4).
-func (c client) mayIntrospect(caller string, g *grant, strict bool) bool {
-	services := c.Audience
-	if strict {
-		services = c.audience(g)
-	}
-	if caller == c.ClientID || slices.Contains(services, caller) {
+// mayIntrospect reports whether the client with the ID caller may inspect c's access token g.
+// A service must be in the audience of the token, not just of c (RFC 7662 section 4).
+func (c client) mayIntrospect(caller string, g *grant) bool {
+	if caller == c.ClientID || slices.Contains(c.audience(g), caller) {
 		return true
 	}
 	for _, r := range c.tenant.Resources {

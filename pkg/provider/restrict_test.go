@@ -3,13 +3,12 @@ package provider_test
 import (
 	"context"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
-// forbid restarts the provider without Strict, and with a restriction on one scope or audience.
+// forbid restarts the provider with a restriction on one scope or audience.
 func (x *fixture) forbid(name string) {
 	without := func(list []string) []string {
 		return slices.DeleteFunc(slices.Clone(list), func(item string) bool { return item == name })
@@ -40,14 +39,4 @@ func TestRestrictedOfflineAccessCoversPlainOAuth(t *testing.T) {
 	x.want(x.refresh("spa", before), 400, "invalid_grant")
 	x.forbid("profile")
 	x.ok(x.refresh("spa", before))
-}
-
-func TestIgnoredLoginIsLogged(t *testing.T) {
-	x := newFixture(t, object{"login": object{"upstream": "corp", "allow": []object{{"groups": "eng"}}}}, map[string]object{"spa": nil})
-	for _, handles := range [][]string{nil, {"login"}} {
-		logged := captureLog(t)
-		x.start(provider.Options{Handles: handles})
-		x.refresh("spa", x.tokens("spa"))
-		x.equal("the number of warnings", strings.Count(logged.String(), "login rules"), 1-len(handles))
-	}
 }

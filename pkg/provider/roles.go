@@ -56,9 +56,6 @@ func (p *Provider) serviceClaims(ctx context.Context, c client, g *grant) (_ map
 // to them separately, so that they can neither save a login nor make it fail.
 func (p *Provider) roleAudience(ctx context.Context, c client, g *grant, u account, claims map[string]any) ([]string, error) {
 	apis := loginrules.RoleAudience(c.tenant, c.Client, claims)
-	if len(apis) > 0 && !loginrules.IsOn(c.tenant.Settings, loginrules.AZPSetting) {
-		p.warned.once(ctx, c, "settings", loginrules.MissingAZPWarning)
-	}
 	restrictionsApply := p.options.Restrict != nil && !g.isMachine()
 	if len(apis) == 0 || !restrictionsApply {
 		return apis, nil

@@ -76,13 +76,12 @@ func newScenarios(t *testing.T) func(*testing.T) *scenario {
 			KeyDir:                   testNode.KeyDir(),
 			Store:                    s.store,
 			Observe:                  s.observe,
-			Strict:                   true,
+			AllScopesByDefault:       true,
 			TokenExchange:            true,
 			StatelessMachineTokens:   true,
 			UserClaimsInAccessTokens: true,
 			DisableUseReports:        true,
 			DevicePage:               "/device",
-			RestrictKeyURLs:          true, // so that every fetch uses the fake network
 			RootCAs:                  s.network.Roots,
 			SessionClaims: func(context.Context, provider.Session) (map[string]any, time.Time, error) {
 				return object{"name": "Anna"}, time.Time{}, s.claimsErr

@@ -50,17 +50,12 @@ func TestAuthorizeValidatesTheRequest(t *testing.T) {
 	}
 }
 
-func TestAuthorizeIsNotAnOpenRedirectorInStrictMode(t *testing.T) {
+func TestAuthorizeIsNotAnOpenRedirector(t *testing.T) {
 	const loopback, inSafari = "http://127.0.0.1/cb", "x-safari-https://stranger.example/cb"
 	x := newFixture(t, object{"quotas": object{"max_registered_clients": 1}}, map[string]object{
 		"spa": nil, "stranger": {"registered": true, "application_type": "native", "redirect_uris": []string{callback, loopback, inSafari}},
 	})
-	x.want(x.authorize("stranger", "scope", "admin"), 302, "invalid_scope")
-
-	x.start(provider.Options{Strict: true})
-	if page := x.want(x.authorize("stranger", "scope", "admin"), 400, "").Body.String(); !strings.Contains(page, "invalid_scope") {
-		t.Errorf("the error page does not name the error: %s", page)
-	}
+	x.wantErrorPage(x.authorize("stranger", "scope", "admin"), "invalid_scope")
 	x.want(x.authorize("stranger", "scope", "admin", "redirect_uri", loopback), 302, "invalid_scope")
 	x.want(x.authorize("stranger", "scope", "admin", "redirect_uri", inSafari), 400, "")
 	x.want(x.authorize("spa", "scope", "admin"), 302, "invalid_scope")
@@ -264,27 +259,25 @@ func TestAuthorizeRejectsCORSPreflight(t *testing.T) {
 	}
 }
 
-func TestStrictModeLimitsTheSizeOfStoredParameters(t *testing.T) {
+func TestStoredParametersHaveASizeLimit(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{"spa": {
 		"grant_types": []string{"authorization_code", deviceGrant}, "post_logout_redirect_uris": []string{callback},
 	}})
 	half := strings.Repeat("x", 4<<10)
-	for _, strict := range []bool{false, true} {
-		x.start(provider.Options{Strict: strict, DevicePage: "/device", LogoutPage: "/logout"})
-		x.want(x.authorize("spa", "state", half), 302, "")
-		for longest, r := range map[string]response{
-			"nonce":      x.authorize("spa", "state", half, "nonce", half+"x"),
-			"login_hint": x.authorize("spa", "login_hint", strings.Repeat("<", 2<<10)), // each character takes six bytes in JSON
-			"acr_values": x.post("/device_authorization", "spa", "acr_values", half+half+"x"),
-			"state":      x.send("/end_session", form("client_id", "spa", "post_logout_redirect_uri", callback, "state", half+half)),
-		} {
-			rejected := r.Code == http.StatusBadRequest && strings.Contains(r.Body.String(), "8 KiB in total; the longest is "+longest)
-			x.equal("rejected with a long "+longest, rejected, strict)
-		}
+	x.start(provider.Options{DevicePage: "/device", LogoutPage: "/logout"})
+	x.want(x.authorize("spa", "state", half), 302, "")
+	for longest, r := range map[string]response{
+		"nonce":      x.authorize("spa", "state", half, "nonce", half+"x"),
+		"login_hint": x.authorize("spa", "login_hint", strings.Repeat("<", 2<<10)), // each character takes six bytes in JSON
+		"acr_values": x.post("/device_authorization", "spa", "acr_values", half+half+"x"),
+		"state":      x.send("/end_session", form("client_id", "spa", "post_logout_redirect_uri", callback, "state", half+half)),
+	} {
+		rejected := r.Code == http.StatusBadRequest && strings.Contains(r.Body.String(), "8 KiB in total; the longest is "+longest)
+		x.equal("rejected with a long "+longest, rejected, true)
 	}
 }
 
-func TestMemoryStore(t *testing.T) { storetest.Run(t, provider.NewBoundedMemory()) }
+func TestMemoryStore(t *testing.T) { storetest.Run(t, provider.NewMemory()) }
 
 func TestMemoryStoreEvictsOnlyTheOldestUnfinishedLogins(t *testing.T) {
 	ctx, m, until := t.Context(), provider.NewMemory(), time.Now().Add(time.Hour)

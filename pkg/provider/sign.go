@@ -23,7 +23,7 @@ type jwtHeader struct {
 	Type jose.ContentType `json:"typ"`
 
 	// Gated is [loginrules.StampVersion] in an access token that has the claim for gates, and
-	// [loginrules.ChainVersion] in an exchanged one.
+	// [loginrules.ChainVersion] in an exchanged one. Only the gates and providers of version 1.12.0 read it.
 	Gated int `json:"cpctl,omitempty"`
 }
 

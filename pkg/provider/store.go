@@ -27,6 +27,15 @@ type Swapper interface {
 	CompareAndSwap(ctx context.Context, key string, old, value []byte, until time.Time) (swapped bool, err error)
 }
 
+// Volatile is an optional interface of a [Store] that can start empty again, as [Memory] does in a restart. Such a
+// store forgets which tokens were revoked, and which assertions were used. So the provider treats a stateless token
+// as inactive if it was issued with another store, and refuses a single-use JWT that is older than the store.
+type Volatile interface {
+	// Origin returns a random ID that changes whenever the store starts empty, and the time when it did. The time
+	// is zero if it is unknown. [New] calls Origin once.
+	Origin() (id string, created time.Time)
+}
+
 // swap is [Swapper.CompareAndSwap] for any store. It runs to its end even if the caller disconnects.
 func (p *Provider) swap(ctx context.Context, key string, old, value []byte, until time.Time) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), swapTimeout)

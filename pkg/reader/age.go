@@ -28,12 +28,27 @@ func (r *Reader) Age() (time.Duration, error) {
 	return age, ageErr
 }
 
+// EstimatedAge returns the same as [Reader.Age] if the age is known. Otherwise, it counts from the time that the node or
+// mirror last recorded on the wall clock. That time may be missing or wrong, so it counts at least from when
+// the reader last knew the files to be current, or else from [Open].
+func (r *Reader) EstimatedAge() time.Duration {
+	if age, err := r.readAge(); err == nil {
+		return age
+	}
+	age := time.Since(*r.lastCurrent.Load())
+	if recorded := freshness.ReadTime(r.parent); !recorded.IsZero() {
+		age = max(age, time.Since(recorded))
+	}
+	return age
+}
+
 func (r *Reader) readAge() (time.Duration, error) {
 	age, err := freshness.Read(r.parent, r.boot)
 	if err != nil {
 		// The cause is not wrapped, because fs.ErrNotExist could be mistaken for a missing document.
 		return 0, fmt.Errorf("%w: the age of %s is unknown: %v", ErrStale, r.data, err)
 	}
+	r.lastCurrent.Store(new(time.Now().Add(-age)))
 	return age, nil
 }
 
@@ -49,7 +64,9 @@ func (r *Reader) checkAge() error {
 
 	now := time.Now()
 	age, err := r.readAge()
-	if err != nil {
+	if err != nil && r.EstimateAge {
+		age = r.EstimatedAge()
+	} else if err != nil {
 		return err
 	}
 	if age >= r.MaxAge {

@@ -92,3 +92,34 @@ func TestLookupsFailOnceTheFilesExceedMaxAge(t *testing.T) {
 		t.Errorf("the client was not served from the cache: %v", err)
 	}
 }
+
+func TestEstimateAgeToleratesAnUnknownAge(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.start("")
+	read := func(maxAge time.Duration) error {
+		r := w.reader()
+		r.MaxAge, r.EstimateAge = maxAge, true
+		_, err := r.Tenant("acme")
+		return err
+	}
+	assert.NoError(t, read(time.Hour), "without a record")
+	assert.ErrorIs(t, read(time.Nanosecond), reader.ErrStale, "without a record, the age counts from Open")
+
+	for _, boot := range []string{"", "earlier-boot"} {
+		w.confirm(time.Minute, boot)
+		assert.NoError(t, read(time.Hour), "with a recent record of boot %q", boot)
+		w.confirm(2*time.Hour, boot)
+		assert.ErrorIs(t, read(time.Hour), reader.ErrStale, "with an old record of boot %q", boot)
+	}
+
+	// A reader that has run for long must not take its own age for that of the files.
+	r := w.reader()
+	opened := time.Now()
+	poll.Until(t, patience, "some time has passed", func() bool { return time.Since(opened) > 20*time.Millisecond })
+	confirmed := time.Now()
+	w.confirm(0, "")
+	r.EstimatedAge()
+	w.fatal(os.Remove(filepath.Join(w.dir, freshness.Name)))
+	assert.Less(t, r.EstimatedAge(), time.Since(confirmed)+10*time.Millisecond, "after the record is lost")
+}

@@ -49,12 +49,19 @@ type Reader struct {
 	// the first call.
 	MaxAge time.Duration
 
+	// EstimateAge compares MaxAge with [Reader.EstimatedAge], so that an unknown age alone makes no read
+	// fail. Set it before the first call.
+	EstimateAge bool
+
 	parent string // parent directory of data/
 	data   string // path of data/
 	boot   freshness.Boot
 
 	// freshUntil is when the age must be read again. It is nil without MaxAge.
 	freshUntil atomic.Pointer[time.Time]
+
+	// lastCurrent is when the files were current according to the last known age, and before that, the time of Open.
+	lastCurrent atomic.Pointer[time.Time]
 }
 
 // Open returns a Reader for the node whose --data-dir is dataDir, which is the parent directory of
@@ -82,12 +89,14 @@ func Open(dataDir string) (*Reader, error) {
 	if _, err := os.Lstat(filepath.Join(dataDir, appliedName)); err == nil {
 		return nil, fmt.Errorf("%s is the directory of published files; use its parent, the node's --data-dir", dataDir)
 	}
-	return &Reader{
+	r := &Reader{
 		Interval: 100 * time.Millisecond,
 		parent:   dataDir,
 		data:     filepath.Join(dataDir, "data"),
 		boot:     boot,
-	}, nil
+	}
+	r.lastCurrent.Store(new(time.Now()))
+	return r, nil
 }
 
 // open opens the current data/ and checks that its files may be used.

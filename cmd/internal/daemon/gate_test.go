@@ -104,3 +104,22 @@ func TestGateWarnsOfAnUnusableCAFile(t *testing.T) {
 		}
 	}
 }
+
+func TestGateRefusesABlankScope(t *testing.T) {
+	configure := func(scopes ...string) error {
+		env := new(cli.Env)
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		env.Flags.Add(flags)
+		require.NoError(t, flags.Set("tenant", "acme"))
+		f := gateOptions{listen: "127.0.0.1:0", resource: "https://ledger.acme.example", streamGrace: defaultStreamGrace, scopes: scopes}
+		_, _, err := f.serverConfig(env)
+		return err
+	}
+	require.NoError(t, configure())
+	require.NoError(t, configure("read,write"))
+	require.ErrorContains(t, configure("read,"), "--scope has a blank item")
+
+	t.Setenv("CPCTL_SCOPE", "")
+	require.ErrorContains(t, configure(), "CPCTL_SCOPE is blank")
+	require.NoError(t, configure("read"), "the flag takes precedence")
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/internal/gateserver"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -138,14 +139,17 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	defer listeners.close()
 
 	g, published := &runningGate{expired: make(chan struct{}, 1)}, make(chan struct{})
-	config.MaxAge, config.TokenExpired = f.maxAge, g.tokenExpired
+	config.TokenExpired = g.tokenExpired
+	if !f.estimateAge { // the cluster relies on this limit, which an estimate cannot promise
+		config.MaxAge = f.maxAge
+	}
 	config.Enforce, config.Ready = g.enforce, func(mirror.Status) { close(published) }
 	if g.mirror, err = mirror.Open(config); err != nil {
 		return err
 	}
 	files, err := reader.Open(config.DataDir)
 	if err == nil {
-		files.MaxAge = config.MaxAge
+		files.MaxAge, files.EstimateAge = f.maxAge, f.estimateAge
 		g.server, err = gateserver.New(reader.NewCache(files), serverConfig)
 	}
 	if err != nil {
@@ -165,6 +169,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 			g.server.Suspend() // before the first request
 		}
 		go g.watchToken(running, err)
+		go freshness.Watch(running, config.Log, files.MaxAge, files.EstimatedAge)
 		g.serving.Store(true)
 		for name, l := range listeners {
 			go func() { serveErr <- listenerError(name, g.server.Serve(name, l)); fail() }()

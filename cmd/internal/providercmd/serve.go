@@ -32,18 +32,15 @@ func (c *config) run(ctx context.Context, stdout io.Writer) error {
 			return exitError{err, exitUsage}
 		}
 		defer redis.Close()
-		c.Redis = redis
+		c.Redis, redis.AllowNoAOF = redis, c.redisAllowNoAOF
 	case c.stateDir != "" && c.check: // a provider may be running, or may later run as another user
-		c.StateError, c.StateWarning = statedir.Check(c.stateDir), statedir.CheckModes(c.stateDir)
+		c.StateError = statedir.Check(c.stateDir)
 	case c.stateDir != "":
 		state, err := statedir.Open(c.stateDir)
 		if err != nil {
 			return exitError{fmt.Errorf("--state-dir: %w", err), exitFailure}
 		}
 		defer state.Close()
-		if err := statedir.CheckModes(c.stateDir); err != nil {
-			slog.Warn("--state-dir is not private", "problem", err)
-		}
 		c.State, c.SecretKeyFile = state, cmp.Or(c.SecretKeyFile, state.KeyFile())
 	}
 	p, err := ssoprovider.New(c.Config)
@@ -92,6 +89,11 @@ const (
 
 // serve serves requests until ctx is done or a listener fails.
 func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.Writer) error {
+	if c.Redis != nil {
+		if err := c.Redis.CheckSettings(ctx); err != nil {
+			return err
+		}
+	}
 	manager := sdnotify.Find(slog.Default())
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
@@ -137,7 +139,8 @@ func (c *config) serve(ctx context.Context, p *ssoprovider.Provider, stdout io.W
 		}
 		slog.Info("serving health checks and metrics", "url", monitorURL)
 	}
-	go p.WatchReplicas(ctx)
+	go p.WatchRedis(ctx)
+	go p.WatchAge(ctx)
 	manager.Status("waiting for the mirror's files")
 	started := sync.OnceFunc(func() { manager.Ready(running) })
 	defer time.AfterFunc(startPatience, started).Stop()

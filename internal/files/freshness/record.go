@@ -86,9 +86,27 @@ func (r record) age(boot Boot) (time.Duration, error) {
 // Read returns how long ago the files in dir/data were last known to be current. If the age is
 // unknown, the error explains why.
 func Read(dir string, boot Boot) (time.Duration, error) {
-	f, err := os.OpenFile(filepath.Join(dir, Name), os.O_RDONLY|openFlags, 0)
+	r, err := readRecord(dir)
 	if err != nil {
 		return 0, err
+	}
+	return r.age(boot)
+}
+
+// ReadTime returns the wall-clock time at which the files in dir/data were last known to be current, even if that was
+// during another boot. It returns the zero time if there is no record.
+func ReadTime(dir string) time.Time {
+	r, err := readRecord(dir)
+	if err != nil || r.UnixMS == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(r.UnixMS)
+}
+
+func readRecord(dir string) (record, error) {
+	f, err := os.OpenFile(filepath.Join(dir, Name), os.O_RDONLY|openFlags, 0)
+	if err != nil {
+		return record{}, err
 	}
 	defer f.Close()
 
@@ -96,13 +114,13 @@ func Read(dir string, boot Boot) (time.Duration, error) {
 	for range maxReads {
 		n, err := f.ReadAt(b[:], 0)
 		if err != nil && err != io.EOF {
-			return 0, err
+			return record{}, err
 		}
 		if r, ok := decode(b[:n]); ok {
-			return r.age(boot)
+			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("%s contains no valid record", f.Name())
+	return record{}, fmt.Errorf("%s contains no valid record", f.Name())
 }
 
 // TokenRevoked is the reason that a mirror gives its publisher for withdrawing the files after a

@@ -13,7 +13,6 @@ import (
 const GrantExchange = "urn:ietf:params:oauth:grant-type:token-exchange"
 
 // ChainVersion takes the place of [StampVersion] in the header of an exchanged token, even if it has no [Stamp].
-// Gates of version 0.7.0, which would check only the last step, therefore refuse the token.
 const ChainVersion = 2
 
 // A Step is one token of a chain of exchanges. The claim "cpctl_chain" lists the steps from the original token to

@@ -25,8 +25,8 @@ const (
 	// it, so a new value needs its own key.
 	KeycloakSetting = "cpctl/keycloak"
 
-	// AZPSetting is true in a tenant in Keycloak mode whose access tokens name their client in the claim azp. It is
-	// separate from the mode, because providers before version 1.1.0 take a token with azp for an ID token.
+	// AZPSetting has no effect, because Keycloak mode always sends the claim azp. It stays valid, and imports write
+	// it, because providers of version 1.12.0 need it.
 	AZPSetting = "cpctl/azp"
 
 	// RoleAudiencesSetting is true in a client whose tokens have a [RoleAudience].
@@ -141,20 +141,10 @@ func Roles(realmAccess, resourceAccess any) (roles []Role) {
 	return roles
 }
 
-// DerivesAudience reports whether roles add to the audience of c's tokens.
-func DerivesAudience(t *reader.Tenant, c *reader.Client) bool {
-	return KeycloakMode(t) && IsOn(c.Settings, RoleAudiencesSetting) && !c.Registered
-}
-
-// MissingAZPWarning is for a tenant that has clients with [RoleAudiencesSetting], but lacks [AZPSetting].
-const MissingAZPWarning = "access tokens get audiences from roles but have no azp, so an API that checks azp only " +
-	"if it is present accepts other clients' tokens; once all providers and CI jobs run version 1.1.0 or later, " +
-	"add " + AZPSetting + ": true to the tenant's settings"
-
 // RoleAudience returns the other clients at which a token of c has a role, if c has [RoleAudiencesSetting].
 // The caller must apply the tenant's restrictions to them.
 func RoleAudience(t *reader.Tenant, c *reader.Client, token map[string]any) (apis []string) {
-	if !DerivesAudience(t, c) {
+	if !KeycloakMode(t) || !IsOn(c.Settings, RoleAudiencesSetting) || c.Registered {
 		return nil
 	}
 	for _, role := range Roles(nil, token["resource_access"]) {

@@ -12,19 +12,9 @@ import (
 	"github.com/cpctl/cpctl/internal/base/claims"
 )
 
-// The cluster stores any JSON in settings, so mistakes in cpctl's own keys can only be warnings.
-
 // TenantSettingMistakes describes the settings of a tenant that do not have their intended effect.
 func TenantSettingMistakes(settings Settings) []string {
-	mistakes := slices.Concat(
-		unknownSettings(settings, KeycloakSetting, AZPSetting),
-		switchMistakes(settings, KeycloakSetting),
-		switchMistakes(settings, AZPSetting),
-	)
-	if IsOn(settings, AZPSetting) && !IsOn(settings, KeycloakSetting) {
-		mistakes = append(mistakes, fmt.Sprintf("settings.%s is ignored, because %s is not true", AZPSetting, KeycloakSetting))
-	}
-	return mistakes
+	return append(unknownSettings(settings, KeycloakSetting, AZPSetting), switchMistakes(settings, KeycloakSetting)...)
 }
 
 // ClientSettingMistakes is like [TenantSettingMistakes] for a client. hasScope reports whether the tenant has a scope.

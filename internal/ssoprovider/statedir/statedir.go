@@ -12,7 +12,8 @@
 // bbolt has no checksums for its data, and a lost entry could be a revocation. So each entry has a
 // checksum, the file has the sum of them all, and [Open] verifies both.
 //
-// This file opens and verifies the directory, store.go reads and writes entries, and shares.go limits them.
+// This file opens and verifies the directory, private.go keeps other users out, store.go reads and writes entries,
+// and shares.go limits them.
 package statedir
 
 import (
@@ -54,10 +55,13 @@ var (
 // errDamaged is wrapped by the errors about a file that is not what this package wrote.
 var errDamaged = errors.New("damaged")
 
-// Open locks a state directory, and creates what is missing. It writes nothing to a complete directory, so
+// Open makes a state directory private, locks it, and creates what is missing. It writes nothing to a complete directory, so
 // it succeeds on a full disk.
 func Open(dir string) (_ *Store, err error) {
 	if err := disk.MakeAll(disk.Real{}, filepath.Clean(dir)); err != nil {
+		return nil, err
+	}
+	if err := makePrivate(dir); err != nil {
 		return nil, err
 	}
 	lock, err := datadir.Lock(dir)
@@ -81,6 +85,7 @@ func Open(dir string) (_ *Store, err error) {
 		if err := create(path); err != nil {
 			return nil, err
 		}
+		s.created = time.Now()
 	}
 	if s.db, s.id, err = open(path, &bbolt.Options{Timeout: time.Minute}); err != nil { // a running Check holds bbolt's lock
 		return nil, err
@@ -95,6 +100,11 @@ func Open(dir string) (_ *Store, err error) {
 
 // Check verifies a state directory without changing it. It skips one that is new or in use.
 func Check(dir string) error {
+	if os.Geteuid() != 0 { // root may be checking for the provider's user
+		if _, err := findWritable(dir); err != nil {
+			return err
+		}
+	}
 	db, _, err := open(filepath.Join(dir, storeFile), &bbolt.Options{ReadOnly: true, PreLoadFreelist: true, Timeout: time.Millisecond})
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, bolterrors.ErrTimeout):
@@ -103,18 +113,6 @@ func Check(dir string) error {
 		return err
 	}
 	return db.Close()
-}
-
-// CheckModes returns an error if other users can write to a state directory, which gives them access to every account.
-func CheckModes(dir string) error {
-	for _, name := range []string{".", storeFile, keyFile} {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && info.Mode()&0o022 != 0 {
-			return fmt.Errorf("%s has mode %04o, so other users can log in as anybody; make it writable only by its owner; "+
-				"if that does not work, "+datadir.Advice, path, info.Mode().Perm())
-		}
-	}
-	return nil
 }
 
 // create writes an empty store under a temporary name, so that an incomplete file at path always means damage.
@@ -257,8 +255,8 @@ func guard(f func() error) (err error) {
 	return f()
 }
 
-// ID returns a random value that was generated with the store. See [provider.Options.StoreID].
-func (s *Store) ID() string { return s.id }
+// Origin implements [provider.Volatile].
+func (s *Store) Origin() (id string, created time.Time) { return s.id, s.created }
 
 // KeyFile returns the path of the generated secret key.
 func (s *Store) KeyFile() string { return filepath.Join(s.dir, keyFile) }

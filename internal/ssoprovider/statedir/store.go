@@ -20,9 +20,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/provider"
 )
 
-// Store implements [provider.Store] and [provider.Swapper]. It is safe for concurrent use.
+// Store implements [provider.Store], [provider.Swapper] and [provider.Volatile]. It is safe for concurrent use.
 type Store struct {
 	dir, id    string
+	created    time.Time // zero unless this process has created the file
 	lock       *os.File
 	db         *bbolt.DB
 	unfinished *provider.Memory

@@ -41,7 +41,7 @@ var groups = []Group{
 		"create_revision", "revision", "created_at", "updated_at", "updated_by",
 	}},
 	{Application, "A server built on pkg/provider must implement the field, and list it in Options.Handles. " +
-		"Otherwise, the package logs a warning, or with Options.Strict rejects the client. " +
+		"Otherwise, the package rejects the client. " +
 		"cpctl-provider implements identity_providers, and rejects a client that requires pairwise subjects, or front-channel or back-channel logout.", []string{
 		"identity_providers", "subject_type", "sector_identifier_uri",
 		"frontchannel_logout_uri", "frontchannel_logout_session_required", "backchannel_logout_uri", "backchannel_logout_session_required",

@@ -36,7 +36,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,8 +52,7 @@ import (
 // Options configures a [Server]. Provider and Authenticate are required.
 type Options struct {
 	// Provider configures the protocol endpoints. [New] sets the options for pages and logouts, and turns
-	// on Strict and TypedAccessTokens. If Store is a Swapper, RefreshGracePeriod defaults to 10 seconds, and
-	// RefreshRetryPeriod to two minutes.
+	// on AllScopesByDefault and TypedAccessTokens.
 	//
 	// Claims or SessionClaims is also called before a session is used for a login, so [provider.ErrNoUser]
 	// locks a user out. Observe also receives the events of the pages, with the Endpoint "login" for a
@@ -132,11 +130,7 @@ func New(files *reader.Reader, o Options) (_ *Server, err error) {
 	p := o.Provider
 	p.Pages, p.Refuse, p.Logout, p.BackendLogout = s.pages(), s.refuse, s.sessions.endAll, s.endChain
 	p.DevicePage, p.LogoutPage = "/device", "/logout"
-	p.Strict, p.TypedAccessTokens = true, true
-	if _, ok := p.Store.(provider.Swapper); ok {
-		p.RefreshGracePeriod = cmp.Or(p.RefreshGracePeriod, 10*time.Second) // some MCP clients send concurrent refreshes
-		p.RefreshRetryPeriod = cmp.Or(p.RefreshRetryPeriod, 2*time.Minute)
-	}
+	p.AllScopesByDefault, p.TypedAccessTokens = true, true
 	if s.provider, err = provider.New(files, p); err != nil {
 		return nil, err
 	}

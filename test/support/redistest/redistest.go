@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
-// Server is a server that listens on a Unix socket and keeps its data in memory.
+// Server is a server that listens on a Unix socket.
 type Server struct {
 	URL     string // unix:///PATH
 	Socket  string
@@ -54,7 +54,7 @@ func start(t testing.TB, mode string, settings []string) *Server {
 
 	dir := tempdir.Short(t)
 	socket := filepath.Join(dir, "socket")
-	config := []string{"port 0", "unixsocket " + socket, "dir " + dir, `save ""`, "loglevel warning"}
+	config := []string{"port 0", "unixsocket " + socket, "dir " + dir, `save ""`, "appendonly yes", "appendfsync no", "loglevel warning"}
 	configFile := filepath.Join(dir, "config") // Sentinel rewrites it
 	if err := os.WriteFile(configFile, []byte(strings.Join(append(config, settings...), "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func start(t testing.TB, mode string, settings []string) *Server {
 	return s
 }
 
-// Restart starts a stopped server. It has lost all data since the last snapshot, which only replication creates.
+// Restart starts a stopped server. It keeps its data, unless it has the setting "appendonly no".
 func (s *Server) Restart(t testing.TB) {
 	t.Helper()
 	s.process = exec.Command(s.command[0], s.command[1:]...)

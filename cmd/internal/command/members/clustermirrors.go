@@ -29,8 +29,8 @@ func newClusterMirrors(env *cli.Env) *cobra.Command {
 			"tenants do not advance it. SINCE is the time since it connected or disconnected.\n\n" +
 			"A mirror is incomplete if one of its tenants was deleted and created again. To receive the\n" +
 			"new tenant, it needs a new token or trust.\n\n" +
-			"Ten minutes after a mirror without --permanent has stopped, --wait-all only warns about it, and\n" +
-			"only --stopped lists it.",
+			"Ten minutes after a mirror with --permanent=false has stopped, --wait-all only warns about it,\n" +
+			"and only --stopped lists it.",
 		Example: "  cpctl cluster mirrors\n  cpctl cluster mirrors --stopped\n  cpctl cluster mirrors -o json | jq -r '.items[] | select(.state != \"current\") | .name'",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -17,7 +17,7 @@ var forms = lazy.Regexp(strings.Join([]string{
 	`(cps_)[\w-]{43}`, // a generated client secret
 	`(cpctl-token-1:[0-9a-f]{16}:)[\w-]{43}[\w:]*`,   // a join, login, mirror or gate token
 	`([0-9a-f]{16}\.)[\w-]{43}`,                      // a registrar token
-	`(cpctl-cluster-key-1:)[\w-]{43}`,                // a cluster key
+	`(cpctl-cluster-key-1:)[\w-]{43}[\w:]*`,          // a cluster key
 	`(\\*"(?:d|p|q|dp|dq|qi)\\*":\s*\\*")[\w-]{43,}`, // a private field of a JWK
 	`(-----BEGIN [A-Z ]*PRIVATE KEY-----)(?:\s|\\+[rn])*[\w+/]{43}(?:[\w+/=\s]|\\+[rn])*`,
 }, "|"))

@@ -21,7 +21,7 @@ func TestHide(t *testing.T) {
 		"replaced by cps_" + random + ", today":                      "replaced by cps_[hidden], today",
 		"cpctl-token-1:" + id + ":" + random + ":abc:def is missing": "cpctl-token-1:" + id + ":[hidden] is missing",
 		"token/" + id + "." + random:                                 "token/" + id + ".[hidden]",
-		"cpctl-cluster-key-1:" + random + ":" + id:                   "cpctl-cluster-key-1:[hidden]:" + id,
+		"cpctl-cluster-key-1:" + random + ":" + id:                   "cpctl-cluster-key-1:[hidden]",
 		`{"x": "` + random + `", "d": "` + random + `"}`:             `{"x": "` + random + `", "d": "[hidden]"}`,
 		begin + "\n" + line + "\nabc==\n" + end + ": no such file":   begin + "[hidden]" + end + ": no such file",
 		begin + " " + line + " abc== " + end:                         begin + "[hidden]" + end,

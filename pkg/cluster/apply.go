@@ -37,9 +37,12 @@ type ApplyRequest struct {
 	// owner. Versions without undo support reject the request because the owner is missing.
 	Undo uint64 `json:"undo,omitempty"`
 
-	// GuardAccess rejects the change unless it passes [plan.Plan.CheckAccess]. Nodes of earlier versions
-	// reject such a request, instead of ignoring the field.
+	// GuardAccess rejects the change unless it passes [plan.Plan.CheckAccess].
 	GuardAccess bool `json:"guard_access,omitempty"`
+
+	// ArchiveTime is the time of the last change in a restore's archive. GuardAccess ignores the lockouts of
+	// objects that were last changed before it.
+	ArchiveTime store.Time `json:"archive_time,omitempty"`
 
 	plan.Options
 

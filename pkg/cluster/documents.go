@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // ReadOptions selects the consistency of a read. The zero value requests a linearizable read.
@@ -87,6 +88,9 @@ type StateRequest struct {
 	// all.
 	Labels map[string]string `json:"labels,omitempty"`
 	Limit  int               `json:"limit,omitempty"`
+
+	// SecretVersions asks for [StateItem.Secrets]. Earlier versions ignore it.
+	SecretVersions bool `json:"secret_versions,omitempty"`
 }
 
 // StateAnswer contains the requested documents, grouped by tenant. If all tenants were requested,
@@ -101,4 +105,7 @@ type StateAnswer struct {
 type StateItem struct {
 	Document json.RawMessage     `json:"document"`
 	Exports  []mutation.Exported `json:"exports,omitempty"` // for a keyset, the most recent exports of private keys
+
+	// Secrets identifies the values of the secrets in the document's settings, if they were requested.
+	Secrets []store.SecretVersion `json:"secrets,omitempty"`
 }

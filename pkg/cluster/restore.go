@@ -22,6 +22,19 @@ type RestoreRequest struct {
 
 	// ReinstateRevoked restores the archive exactly, including keys and secrets that were revoked since.
 	ReinstateRevoked bool `json:"reinstate_revoked,omitempty"`
+
+	// GuardAccess rejects a restore that would lift a lockout which is newer than the archive, or cancel the
+	// expiry of a replaced secret. Nodes before 1.13.0 ignore it.
+	GuardAccess bool `json:"guard_access,omitempty"`
+
+	// Confirmed is the [Guarded.Lockouts] of a dry run. GuardAccess lets the restore lift exactly those.
+	Confirmed string `json:"confirmed,omitempty"`
+}
+
+// Guarded is set by a dry run if [RestoreRequest.GuardAccess] would reject the restore.
+type Guarded struct {
+	Refused  *store.Error `json:"refused,omitempty"`
+	Lockouts string       `json:"lockouts,omitempty"` // a fingerprint of the lockouts that it would lift
 }
 
 // Restored is the leader's response to a [RestoreRequest]. For a dry run it describes what would
@@ -45,6 +58,7 @@ type Restored struct {
 	LostSettings []string
 
 	SideEffects
+	Guarded
 }
 
 // Saved locates the archive that was saved automatically before a restore.
@@ -57,7 +71,7 @@ type Saved struct {
 const (
 	MaxChanges = 1000 // maximum number of documents listed
 	MaxTenants = 1000 // maximum length of Breakdown.Tenants
-	MaxGone    = 10   // maximum length of Breakdown.Gone
+	MaxGone    = 10   // maximum length of Breakdown.Gone and Breakdown.Back
 )
 
 // RestoreAnswer is the JSON output of `restore`.
@@ -79,6 +93,7 @@ type RestoreAnswer struct {
 	Published     bool              `json:"published"`
 	DryRun        bool              `json:"dry_run"`
 	SideEffects
+	Guarded
 }
 
 // Difference counts the documents that a restore changes.
@@ -96,12 +111,14 @@ type Change struct {
 	Name string `json:"name"` // such as client/acme/web
 }
 
-// Breakdown summarizes a restore by tenant and lists the objects that it deletes.
+// Breakdown summarizes a restore by tenant and lists the objects that it deletes or brings back.
 type Breakdown struct {
 	Tenants      []TenantDifference `json:"tenants"`         // most deletions first; at most MaxTenants
 	TenantsTotal int                `json:"tenants_total"`   // total number of affected tenants
 	Gone         []string           `json:"gone"`            // names of deleted objects, tenants first; at most MaxGone
 	GoneTotal    int                `json:"gone_total"`      // length of Gone before truncation
+	Back         []string           `json:"back"`            // like Gone, for the objects that the restore brings back
+	BackTotal    int                `json:"back_total"`      // length of Back before truncation
 	Partial      bool               `json:"tenants_partial"` // always false; scripts may read it
 }
 

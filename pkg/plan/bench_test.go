@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -119,7 +120,7 @@ func BenchmarkRestrictions(b *testing.B) {
 	guarded := func(b *testing.B, img *store.Image, wanted []Wanted) *Plan {
 		p, err := New(img, wanted, mine, s)
 		if err == nil {
-			err = p.CheckAccess(img)
+			err = p.CheckAccess(img, loginreview.Guard{})
 		}
 		if err != nil {
 			b.Fatal(err)

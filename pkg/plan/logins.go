@@ -8,17 +8,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckAccess returns an error if executing the plan in the state img would end a lockout or a restriction,
-// widen access by reverting a change by hand, or take a tenant offline. img may be newer than the state that the
-// plan was computed for.
-func (p *Plan) CheckAccess(img *store.Image) error {
-	if planned := p.change.Before; planned != nil && planned.Revision() == img.Revision() && planned.DataSum() == img.DataSum() {
-		return loginreview.Guard(p.findings)
-	}
+// CheckAccess returns an error if guard refuses to execute the plan in the state img. img may be newer than the
+// state that the plan was computed for.
+func (p *Plan) CheckAccess(img *store.Image, guard loginreview.Guard) error {
 	change := p.change
+	if planned := change.Before; planned != nil && planned.Revision() == img.Revision() && planned.DataSum() == img.DataSum() {
+		return guard.Check(change, p.findings)
+	}
 	change.Before = img
 	findings, err := loginreview.Compare(change)
-	return cmp.Or(err, loginreview.Guard(findings))
+	return cmp.Or(err, guard.Check(change, findings))
 }
 
 // reviewAccess adds the warnings about access, and checks that each new restriction has a target, and each new
@@ -30,8 +29,12 @@ func (p *planner) reviewAccess(restore bool) error {
 	change := loginreview.Change{Before: p.img, Docs: p.plan.Documents(), Restore: restore}
 	if !restore && !p.undo {
 		change.Owner, change.Manifests = p.Owner, make(map[string]bool, len(p.wanted))
-		for path := range p.wanted {
+		change.Generated = map[string]bool{}
+		for path, w := range p.wanted {
 			change.Manifests[path] = true
+			if w.SecretIsNew {
+				change.Generated[path] = true
+			}
 		}
 	}
 	findings, err := loginreview.Compare(change)

@@ -23,6 +23,9 @@ type FieldDifference struct {
 	Note string `json:"note,omitempty"` // shown instead of values that are hidden
 }
 
+// SecretChanged is the [FieldDifference.Note] of a secret in settings.
+const SecretChanged = "secret changed"
+
 // hiddenMembers are the fields that diffs omit, because they identify the document or are set by
 // the server.
 var hiddenMembers = slices.Concat(identityMembers, kinds.ServerFields, []string{"locked_fields"})
@@ -58,7 +61,7 @@ func changedSettingSecrets(old, updated []byte) (fields []FieldDifference) {
 	for _, was := range SettingSecrets(old) {
 		i := slices.IndexFunc(after, func(s SettingSecret) bool { return slices.Equal(s.Path, was.Path) })
 		if i >= 0 && after[i].Value != was.Value {
-			fields = append(fields, FieldDifference{Path: was.Name(), Note: "secret changed"})
+			fields = append(fields, FieldDifference{Path: was.Name(), Note: SecretChanged})
 		}
 	}
 	return fields

@@ -36,6 +36,38 @@ func SettingSecrets(doc []byte) []SettingSecret {
 	return found
 }
 
+// SecretVersion identifies the stored value of a secret in settings, and reveals nothing about it.
+type SecretVersion struct {
+	Name  string `json:"name"` // see [SettingSecret.Name]
+	KeyID string `json:"key_id"`
+	Nonce string `json:"nonce"` // random, and kept for as long as the value and the cluster key stay the same
+}
+
+// SecretVersions returns the versions of the secrets in a document's settings.
+func SecretVersions(doc []byte) (versions []SecretVersion) {
+	for _, s := range SettingSecrets(doc) {
+		versions = append(versions, SecretVersion{Name: s.Name(), KeyID: s.Value.KeyID, Nonce: s.Value.Nonce})
+	}
+	return versions
+}
+
+// CompareSecrets returns the names of the secrets in both lists that have changed, and of those that cannot be
+// compared because they are encrypted with different cluster keys.
+func CompareSecrets(before, after []SecretVersion) (changed, unknown []string) {
+	for _, was := range before {
+		i := slices.IndexFunc(after, func(is SecretVersion) bool { return is.Name == was.Name })
+		if i < 0 || after[i] == was {
+			continue
+		}
+		if after[i].KeyID == was.KeyID {
+			changed = append(changed, was.Name)
+		} else {
+			unknown = append(unknown, was.Name)
+		}
+	}
+	return changed, unknown
+}
+
 // ReplaceSettingSecrets returns a copy of doc in which each encrypted setting is replaced by the
 // result of calling replacement. A nil result removes the setting.
 func ReplaceSettingSecrets(doc []byte, replacement func(SettingSecret) *Sealed) ([]byte, error) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -81,6 +82,20 @@ func EmptyArchive(t *testing.T) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	if err := snapshot.Write(&b, store.NewImage(), "c1"); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// AuthenticArchive is like [EmptyArchive], but has an HMAC, which a [Fake] accepts.
+func AuthenticArchive(t *testing.T, clusterID string) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	key, err := pki.NewClusterKey()
+	if err == nil {
+		_, err = snapshot.WriteAuthenticated(&b, store.NewImage(), clusterID, key)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

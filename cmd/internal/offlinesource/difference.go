@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cpctl/cpctl/internal/login/loginreview"
 	"github.com/cpctl/cpctl/internal/state/drift"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -36,7 +37,7 @@ func (s *State) Apply(_ context.Context, wanted []plan.Wanted, a cluster.ApplyRe
 	}
 
 	if a.GuardAccess {
-		if err := p.CheckAccess(s.Image); err != nil {
+		if err := p.CheckAccess(s.Image, loginreview.Guard{}); err != nil {
 			return nil, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/text"
@@ -19,8 +20,11 @@ import (
 // OriginHelp is the help paragraph for commands that check whether an archive is authentic.
 const OriginHelp = `An archive is authentic if its HMAC proves that a holder of the cluster key wrote it, and forged
 if the HMAC does not match (exit code 11). If it has no HMAC or the key is unavailable, it is
-unauthenticated: the command reports that and continues, or exits with 11 if you pass
---require-authentic.`
+unauthenticated. The command then exits with 11 if you pass --cluster-key-file or
+--require-authentic, and otherwise reports that and continues.`
+
+// override accepts an unauthenticated archive.
+const override = "--require-authentic=false"
 
 // maxClusterKey is the maximum size of cluster.key in bytes. A valid file has at most two lines of
 // 80 bytes, or about 300 bytes if it is encrypted.
@@ -30,7 +34,7 @@ const maxClusterKey = 1 << 10
 // the cluster key wrote them.
 //
 // The check runs in the client, because in a partial restore or a diff only the client reads the
-// archive, and because an older leader would ignore an option in the request.
+// archive, and because the leader lacks the key from before a rekey.
 type Origin struct {
 	// Connected is set if the command contacts a cluster anyway, so it can ask the cluster to verify
 	// the archive's HMAC. If Connected is not set, the cluster is asked only when the user passes
@@ -45,23 +49,35 @@ type Origin struct {
 
 	env     *cli.Env
 	keyFile string
+	flag    *pflag.Flag // --require-authentic
 	require bool
 	labels  []string // warnings about unauthenticated archives that have not been printed yet
 }
 
-// NewOrigin adds --cluster-key-file and --require-authentic to a command.
+// NewOrigin adds --cluster-key-file and --require-authentic to a command that only reads archives. A key file
+// turns the latter on, unless it was typed.
 func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
+	return newOrigin(env, cmd, false, " (default: true with --cluster-key-file)")
+}
+
+// NewRequiredOrigin is like [NewOrigin] for a restore, for which --require-authentic is on by default.
+func NewRequiredOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
+	return newOrigin(env, cmd, true, "")
+}
+
+func newOrigin(env *cli.Env, cmd *cobra.Command, require bool, defaultHelp string) *Origin {
 	o := &Origin{env: env}
 	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "read the cluster key that the archive was saved with from `FILE`; if it is encrypted, add --unlock-file")
-	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive that cannot be authenticated with the cluster key")
+	cmd.Flags().BoolVar(&o.require, "require-authentic", require, "reject an archive that cannot be authenticated with the cluster key"+defaultHelp)
+	o.flag = cmd.Flags().Lookup("require-authentic")
 	cmd.PostRun = func(*cobra.Command, []string) { o.PrintLabels() }
 	return o
 }
 
-// Flags returns the [NewOrigin] flags that the user passed, for use in a suggested command.
+// Flags returns the flags of a [NewRequiredOrigin] that differ from their defaults, for use in a suggested command.
 func (o *Origin) Flags() (words []string) {
-	if o.require {
-		words = append(words, "--require-authentic")
+	if !o.require {
+		words = append(words, override)
 	}
 	if o.keyFile != "" {
 		words = append(words, "--cluster-key-file", o.keyFile)
@@ -77,6 +93,7 @@ func (o *Origin) ReadKeys() error {
 	if o.keyFile == "" {
 		return nil
 	}
+	o.require = o.require || !o.flag.Changed
 
 	b, err := o.env.ReadText(o.keyFile, maxClusterKey)
 	if err != nil {
@@ -120,11 +137,12 @@ func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (
 		return origin, nil
 	}
 
-	hint := "the archive was written by a version before 0.4.0, or its HMAC was removed; if you trust it, omit --require-authentic"
+	hint := "its HMAC was removed, or a version before 0.4.0 or a node without the cluster key saved it"
 	if proof.KeyID != "" {
 		hint = fmt.Sprintf("pass a copy of the cluster.key with id %s: --cluster-key-file FILE", proof.KeyID)
 	}
-	return origin, store.Errorf(store.CodeIntegrity, "%s is unauthenticated: %s", name, origin.Reason).WithHint("%s", hint)
+	return origin, store.Errorf(store.CodeIntegrity, "%s is unauthenticated: %s", name, origin.Reason).
+		WithHint("%s\nif nobody else can have changed the file, pass %s", hint, override)
 }
 
 // Accept is like [Origin.Check], but prints a warning about an unauthenticated archive to stderr
@@ -154,12 +172,12 @@ func (o *Origin) PrintLabels() {
 }
 
 // AcceptState is like [Origin.Accept] for a [State], which may also come from the data directory of a
-// stopped node.
+// stopped node. That has no HMAC, so only a typed --require-authentic rejects it.
 func (o *Origin) AcceptState(ctx context.Context, name string, s *State) error {
 	if s.Proof != nil {
 		return o.Accept(ctx, name, *s.Proof)
 	}
-	if o.require {
+	if o.require && o.flag.Changed {
 		return store.Errorf(store.CodeIntegrity, "%s is unauthenticated: a data directory has no HMAC", name).
 			WithHint("if you trust it, omit --require-authentic")
 	}

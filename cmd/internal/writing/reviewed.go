@@ -2,6 +2,7 @@ package writing
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Review is the "show, confirm, apply" sequence of apply, undo and partial restores. The
@@ -94,6 +96,9 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 			trial.DryRun, trial.Check = true, true
 			preview, err = c.Apply(ctx, documents, trial)
 			if err == nil && preview.Refused != nil {
+				if r.Args.GuardAccess && errors.Is(preview.Refused, store.ErrRefused) {
+					return cli.FailAfterPreview(r.Env, preview.Refused)
+				}
 				return preview.Refused
 			}
 			return err

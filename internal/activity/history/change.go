@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -68,10 +69,15 @@ type Change struct {
 	TenantUID       string `json:"tenant_uid,omitempty"`
 	FormerTenantUID string `json:"former_tenant_uid,omitempty"`
 
-	// Object is the object's name, such as client/acme/web. Before and After are its documents as
-	// shown to users, without hashes, private keys or encrypted values. Before is nil for a creation,
-	// and After is nil for a deletion.
-	Object string          `json:"object,omitempty"`
+	// Object is the object's name, such as client/acme/web.
+	Object string `json:"object,omitempty"`
+
+	// ChangedSecrets names the secrets in settings that got a new value, which the documents do not show.
+	// Earlier versions did not record it.
+	ChangedSecrets []string `json:"changed_secrets,omitempty"`
+
+	// Before and After are the object's documents as shown to users, without hashes, private keys or
+	// encrypted values. Before is nil for a creation, and After is nil for a deletion.
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 
@@ -88,6 +94,15 @@ func (c *Change) Ref() store.Ref {
 func (c *Change) Difference() ([]store.FieldDifference, error) {
 	type differenceKey struct{}
 	return Memoize(c, differenceKey{}, func() ([]store.FieldDifference, error) { return store.Difference(c.Before, c.After) })
+}
+
+// ShownDifference is like [Change.Difference], but also has the changed secrets, which an undo cannot revert.
+func (c *Change) ShownDifference() ([]store.FieldDifference, error) {
+	fields, err := c.Difference()
+	for _, name := range c.ChangedSecrets {
+		fields = append(slices.Clip(fields), store.FieldDifference{Path: name, Note: store.SecretChanged})
+	}
+	return fields, err
 }
 
 // Effect describes the documents that a command changed. [Record.Add] does not keep a reference to
@@ -172,6 +187,10 @@ func appendHead(b []byte, c *Change) []byte {
 	text(`,"tenant_uid":`, c.TenantUID, true)
 	text(`,"former_tenant_uid":`, c.FormerTenantUID, true)
 	text(`,"object":`, c.Object, true)
+	if len(c.ChangedSecrets) > 0 {
+		names, _ := json.Marshal(c.ChangedSecrets) // cannot fail for strings
+		b = append(append(b, `,"changed_secrets":`...), names...)
+	}
 	return b
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 const (
@@ -162,6 +163,9 @@ func (r *Record) append(e *entry) error {
 		if d.Path != "" {
 			c.Object = nameOf(d.Path)
 			c.TenantUID, c.FormerTenantUID = d.TenantUID, d.FormerTenantUID
+		}
+		if d.Old != nil && d.New != nil && d.FormerTenantUID == "" {
+			c.ChangedSecrets, _ = store.CompareSecrets(store.SecretVersions(d.Old.Bytes), store.SecretVersions(d.New.Bytes))
 		}
 		if err := r.writer.add(&c, d.Old, d.New); err != nil {
 			return err

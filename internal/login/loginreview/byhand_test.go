@@ -124,7 +124,7 @@ func TestCompareKeepsARestrictionByHandInsideAWiderOne(t *testing.T) {
 		if c.want == "" {
 			assert.Empty(t, findings, c.name)
 		} else if assert.Len(t, findings, 1, c.name) {
-			assert.Error(t, Guard(findings), "%s: want a refusal", c.name)
+			assert.Error(t, Guard{}.Check(Change{}, findings), "%s: want a refusal", c.name)
 			assert.Contains(t, findings[0].Message, c.want, c.name)
 		}
 	}

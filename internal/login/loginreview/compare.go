@@ -28,6 +28,9 @@ type Change struct {
 
 	// Owner is the owner of an apply. It is empty for other changes.
 	Owner string
+
+	// Generated has the paths of the clients whose secrets an apply has just generated.
+	Generated map[string]bool
 }
 
 // Kind classifies a [Finding]. The most important kind is first.
@@ -47,11 +50,20 @@ type Finding struct {
 	Object  store.Ref
 	Path    string // the field, for a MissingTarget or an IneffectiveSetting
 	Message string
+
+	// Lockout is set for a GuardRemoved that lets someone in who was locked out.
+	Lockout bool
+
+	next  string    // what to do if the change is carried out
+	lifts []lockout // the values whose removal is the only cause, if an apply may have set them
 }
 
 func (f Finding) String() string {
 	if f.Path != "" {
 		return fmt.Sprintf("%s: %s: %s", f.Object, f.Path, f.Message)
+	}
+	if f.next != "" {
+		return fmt.Sprintf("%s: %s; %s", f.Object, f.Message, f.next)
 	}
 	return fmt.Sprintf("%s: %s", f.Object, f.Message)
 }
@@ -88,28 +100,6 @@ func Compare(change Change) (findings []Finding, err error) {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Object.String(), b.Object.String()))
 	})
 	return findings, nil
-}
-
-// maxRefused limits the findings that [Guard] lists.
-const maxRefused = 20
-
-// Guard returns the error of "apply --guard-access" if a finding is of the kind [GuardRemoved].
-func Guard(findings []Finding) error {
-	var lines []string
-	for _, f := range findings {
-		if f.Kind == GuardRemoved {
-			lines = append(lines, f.String())
-		}
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	if more := len(lines) - maxRefused; more > 0 {
-		lines = append(lines[:maxRefused], fmt.Sprintf("and %d more", more))
-	}
-	return store.Errorf(store.CodeRefused, "the change would widen access or take a tenant offline; nothing was changed").
-		WithHint("%s\nto keep a lockout, a restriction or a field, put it into the manifests in Git\n"+
-			"if the change is intended, make it by hand, or apply it once without --guard-access", strings.Join(lines, "\n"))
 }
 
 // comparison compares one tenant before and after a change.
@@ -162,7 +152,7 @@ func (c *comparison) run() error {
 
 func (c *comparison) compareTenant() {
 	if c.before.State == store.TenantSuspended && c.after.State == store.TenantActive {
-		c.add(GuardRemoved, errtext.TenantEnabled)
+		c.addLifted(Finding{Object: c.tenant, Message: errtext.TenantEnabled}, suspension)
 	}
 	if c.before.Issuer != "" && c.after.Issuer == "" {
 		c.add(GuardRemoved, "loses its issuer %s, so it is no longer served, and its clients get no tokens", c.before.Issuer)
@@ -228,7 +218,8 @@ func (c *comparison) compareLogin() {
 	}
 	for _, rule := range old.Deny {
 		if !stillDenies(old, login, rule) {
-			c.add(GuardRemoved, "the rule %s "+errtext.DenyRuleLifted+", and no longer keeps anyone out", Rules(rule))
+			message := fmt.Sprintf("the rule %s "+errtext.DenyRuleLifted+", and no longer keeps anyone out", Rules(rule))
+			c.addLifted(Finding{Object: c.tenant, Message: message}, denial(rule))
 		}
 	}
 	if isNew := c.before.Slug == ""; isNew || !c.Restore {
@@ -271,8 +262,8 @@ func (c *comparison) compareClients() {
 		c.compareClientSettings(ref, next)
 		c.compareSecrets(ref, next)
 		if old := c.stored(ref); old != nil && !field[bool](old, "enabled") && field[bool](next, "enabled") {
-			message := fmt.Sprintf(errtext.ClientEnabled+"; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
-			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})
+			disable := fmt.Sprintf("to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
+			c.addLifted(Finding{Object: ref, Message: errtext.ClientEnabled, next: disable}, disabling)
 		}
 	}
 }

@@ -30,6 +30,18 @@ func (c *comparison) compareRestrictions() {
 	maps.Copy(renamed, c.movedResources())
 	before, after := c.targets(c.before, nil), c.targets(c.after, c.changed)
 
+	unlifted := after.restrictedBy(slices.Concat(old, next))
+	addOpened := func(target store.Restriction) {
+		var lifted []lockout
+		for _, r := range old {
+			if find(next, r) == nil && unlifted.isRestricted(target) {
+				lifted = append(lifted, restriction(r))
+			}
+		}
+		message := fmt.Sprintf("%s is no longer restricted, and is open to %s", Name(target), Everyone)
+		c.addLifted(Finding{Object: c.tenant, Message: message}, lifted...)
+	}
+
 	watched := slices.Clone(old) // and the resources that are restricted under another name
 	for _, target := range before.list() {
 		if !before.isRestricted(target) {
@@ -39,7 +51,7 @@ func (c *comparison) compareRestrictions() {
 			continue // only its own entry restricts a client
 		}
 		if remains := after.Has(target) || after.isRoleAudience(target); remains && !after.isRestricted(target) {
-			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(target), Everyone)
+			addOpened(target)
 		}
 		if target.Resource != "" && !slices.ContainsFunc(old, func(r store.Restriction) bool { return keyOf(r) == keyOf(target) }) {
 			watched = append(watched, target)
@@ -69,7 +81,8 @@ func (c *comparison) compareRestrictions() {
 		}
 		switch {
 		case i >= 0:
-			c.add(GuardRemoved, "the restriction of %s does not cover %s, which may be its successor, and is open to %s", Name(r), Name(opened[i]), Everyone)
+			message := fmt.Sprintf("the restriction of %s does not cover %s, which may be its successor, and is open to %s", Name(r), Name(opened[i]), Everyone)
+			c.addLifted(Finding{Object: c.tenant, Message: message})
 		case retired && slices.ContainsFunc(opened, isAlike):
 			c.add(Advice, "%s is removed with its restriction; if a new client replaces it, check that it is restricted too", Name(r))
 		case n >= len(old):
@@ -77,7 +90,7 @@ func (c *comparison) compareRestrictions() {
 		case lost && kept: // another change may add the successor
 			c.add(GuardRemoved, "the restriction of %s loses its target, and would not cover it under another name; update or remove the entry in login.restrict", Name(r))
 		case !kept && !before.Has(r) && (after.clients[r.Resource] != nil || after.isRoleAudience(r)): // a client's ID is an audience
-			c.add(GuardRemoved, "%s is no longer restricted, and is open to %s", Name(r), Everyone)
+			addOpened(r)
 		case !kept && !before.Has(r):
 			c.add(Advice, "%s is no longer restricted, also if it is created again", Name(r))
 		}
@@ -101,7 +114,7 @@ func (c *comparison) compareRestrictions() {
 		if r.Resource != "" {
 			message += " (in the tenant's resources or a client's audience)"
 		}
-		c.findings = append(c.findings, Finding{MissingTarget, c.tenant, fmt.Sprintf("login.restrict[%d]", i), message})
+		c.findings = append(c.findings, Finding{Kind: MissingTarget, Object: c.tenant, Path: fmt.Sprintf("login.restrict[%d]", i), Message: message})
 	}
 
 	known := before.OpenNames()

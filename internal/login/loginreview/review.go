@@ -3,8 +3,9 @@
 // change that lifts either. It also finds the changes of signing keys that would stop logins.
 //
 // Single writes, applies, undos and restores all call [Compare], so that none of them removes a guard
-// silently; start reading there. For an apply, it also evaluates the records of package byhand. Lint uses the
-// checks that need only one state. The package does no I/O. Package loginrules enforces the rules.
+// silently; start reading there. For an apply, it also evaluates the records of package byhand. [Guard] decides
+// which findings stop an apply or a restore. Lint uses the checks that need only one state.
+// The package does no I/O. Package loginrules enforces the rules.
 package loginreview
 
 import (

@@ -27,22 +27,31 @@ type Targets struct {
 
 // NewTargets returns a set with the tenant's own resources.
 func NewTargets(tenant *store.Tenant) *Targets {
-	t := &Targets{all: map[string]store.Restriction{}, clients: map[string]*store.Client{}, dependsOn: map[string][]string{}, restrict: loginOf(tenant).Restrict}
+	t := &Targets{all: map[string]store.Restriction{}, clients: map[string]*store.Client{}, dependsOn: map[string][]string{}}
 	t.keycloakMode = inKeycloakMode(tenant)
 	for _, r := range tenant.Resources {
 		t.add(store.Restriction{Resource: r.URI})
 		t.resources = append(t.resources, reader.Resource{URI: r.URI, IntrospectionClient: r.IntrospectionClient})
 	}
-	t.byName = make(map[string][]reader.Restriction, len(t.restrict))
+	t = t.restrictedBy(loginOf(tenant).Restrict)
 	for _, r := range t.restrict {
-		_, name := loginrules.Target(reader.Restriction(r))
-		name = loginrules.NormalizeResource(name)
-		t.byName[name] = append(t.byName[name], reader.Restriction(r))
 		if strings.Contains(r.Client, "://") && t.Has(r) {
 			t.add(store.Restriction{Client: r.Client})
 		}
 	}
 	return t
+}
+
+// restrictedBy returns the same targets under other restrictions. It shares their memory with t.
+func (t *Targets) restrictedBy(restrict []store.Restriction) *Targets {
+	other := *t
+	other.restrict, other.byName = restrict, make(map[string][]reader.Restriction, len(restrict))
+	for _, r := range restrict {
+		_, name := loginrules.Target(reader.Restriction(r))
+		name = loginrules.NormalizeResource(name)
+		other.byName[name] = append(other.byName[name], reader.Restriction(r))
+	}
+	return &other
 }
 
 // AddClient adds a client and its audience. It also uses the client's grant types and settings.

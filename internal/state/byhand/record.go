@@ -1,5 +1,5 @@
 // Package byhand records the changes by hand to objects that manifests manage, so that
-// "apply --guard-access" can tell a lockout from a change in Git. A record lasts until an apply agrees with
+// the guard of "cpctl apply" can tell a lockout from a change in Git. A record lasts until an apply agrees with
 // the change or overwrites it. Start reading at [Note].
 //
 // The state machine writes the records, so that they take effect together with the change on every path.
@@ -53,6 +53,14 @@ func BlanketPrefix(slug string) string { return TenantPrefix(slug) + "owners/" }
 // BlanketPath returns the path of an owner's blanket record in a tenant.
 func BlanketPath(slug, owner string) string {
 	return BlanketPrefix(slug) + store.EscapeName(owner) + ".json"
+}
+
+// HasRecords reports whether a state has any record for a tenant.
+func HasRecords(img *store.Image, slug string) bool {
+	for range img.Scan(TenantPrefix(slug)) {
+		return true
+	}
+	return false
 }
 
 // TenantOf returns the slug of the tenant in the path of an object or a record.

@@ -42,7 +42,11 @@ func State(img *store.Image, a cluster.StateRequest) (iter.Seq2[cluster.StateIte
 				return
 			}
 			count++
-			if !yield(cluster.StateItem{Document: r.Document, Exports: r.Exports}, nil) || count == a.Limit {
+			item := cluster.StateItem{Document: r.Document, Exports: r.Exports}
+			if a.SecretVersions {
+				item.Secrets = store.SecretVersions(img.Get(ref.Path()).Bytes)
+			}
+			if !yield(item, nil) || count == a.Limit {
 				return
 			}
 		}

@@ -26,8 +26,8 @@ import (
 // maxPlanFile is the maximum size of a plan file, in bytes.
 const maxPlanFile = 256 << 20
 
-// planOrigin is the Where of a pin that diff has added by itself. At another cluster, such a pin causes only a
-// warning. It is not a separate field, because earlier versions reject a plan with an unknown field.
+// planOrigin is the Where of a pin that diff has added by itself. --stop-on-warning=false overrides such a
+// pin. It is not a separate field, because earlier versions reject a plan with an unknown field.
 const planOrigin = "plan"
 
 // planFile is a diff that is saved to be reviewed and applied later. It contains references to
@@ -46,7 +46,7 @@ type planFile struct {
 	MaxDeletes *int   `json:"max_deletes,omitempty"`
 	SecretsOut string `json:"secrets_out,omitempty"`
 
-	// GuardAccess makes the plan apply with --guard-access. Earlier versions reject a plan that has it.
+	// GuardAccess turns the guard on in versions up to 1.12.0. Later ones need the override for the apply too.
 	GuardAccess bool `json:"guard_access,omitempty"`
 
 	// Pin restricts the plan to the cluster that its values files name, by ID. If they name none, it
@@ -82,7 +82,7 @@ func warnOfOtherOrigin(ctx context.Context, e *cli.Env, c cli.Cluster, origin st
 	if id == "" {
 		return warnOfUnknownCluster(e, err)
 	}
-	return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s); create a new plan for this one (%s)", origin, id)
+	return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s)\ncreate a new plan for this one (%s)", origin, id)
 }
 
 // warnOfUnknownCluster handles the error of a request for the cluster's ID, which may be nil. Only a warning
@@ -179,7 +179,6 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) (err error
 		err = cli.WarnOfPrunedTenants(f.env)
 	}
 	f.options = p.Options
-	f.guardAccess = f.guardAccess || p.GuardAccess
 	if p.MaxDeletes != nil && !cmd.Flags().Changed("max-deletes") {
 		f.maxDeletes = *p.MaxDeletes
 	}
@@ -187,7 +186,7 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) (err error
 
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if saved := flag.Value.String(); saved != typed[flag.Name] && err == nil {
-			err = cli.WarnOrStop(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s; to change that, create a new plan",
+			err = cli.WarnOrStop(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s\nto change that, create a new plan",
 				flag.Name, store.ShellWord(typed[flag.Name]), flag.Name, store.ShellWord(saved))
 		}
 	})

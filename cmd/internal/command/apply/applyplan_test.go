@@ -32,7 +32,7 @@ func TestPlanNeedsTheClusterIDOnlyWithStopOnWarning(t *testing.T) {
 	for _, line := range []string{"diff -f acme.yaml --out plan.json", "apply --plan pinned.json"} {
 		w := clitest.NewWorld()
 		hideID := func(e *cli.Env) { e.Dial = func(rpc.Options) cli.Cluster { return withoutStatus{w.Fake} } }
-		wantOutput(t, w.With(hideID, strings.Fields(line+" --stop-on-warning")...), 10, "no response")
-		wantOutput(t, w.With(hideID, strings.Fields(line)...), 0, "warning: cannot get the cluster's ID")
+		wantOutput(t, w.With(hideID, strings.Fields(line)...), 10, "no response")
+		wantOutput(t, w.With(hideID, strings.Fields(line+" --stop-on-warning=false")...), 0, "warning: cannot get the cluster's ID")
 	}
 }

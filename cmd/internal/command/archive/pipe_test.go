@@ -31,7 +31,7 @@ func pipeFrom(t *testing.T, r io.Reader) string {
 }
 
 func TestPipeIsReadLikeAFile(t *testing.T) {
-	good := clitest.EmptyArchive(t)
+	good := clitest.AuthenticArchive(t, "c1")
 	dir := t.TempDir()
 	file, temp := filepath.Join(dir, "b.tgz"), t.TempDir()
 	if err := os.WriteFile(file, good, 0o600); err != nil {
@@ -48,7 +48,7 @@ func TestPipeIsReadLikeAFile(t *testing.T) {
 		{"snapshot diff ARCHIVE " + file, false},
 		{"tenant list --from ARCHIVE", false},
 		{"export --from ARCHIVE", false},
-		{"restore ARCHIVE --offline --dry-run --name n1 --data-dir " + filepath.Join(dir, "n1"), false},
+		{"restore ARCHIVE --offline --require-authentic=false --dry-run --name n1 --data-dir " + filepath.Join(dir, "n1"), false},
 	} {
 		t.Setenv("TMPDIR", temp)
 		if !tt.copies {

@@ -87,10 +87,21 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *offlines
 		if wanted, err = s.Wanted(parts); err != nil {
 			return err
 		}
+		if args.GuardAccess {
+			if err := s.AddRevocations(wanted, parts); err != nil {
+				return err
+			}
+		}
+		args.ArchiveTime = s.Image.Counters().Time
 		return warnOfOtherCluster(ctx, e, file, s.ClusterID, args.RequestID)
 	})
 	if err != nil {
 		return err
+	}
+
+	// A prompt lists the lockouts that would be lifted, and the change then fails if any of them has changed.
+	if prompts := !yes && !args.DryRun && e.CanConfirm(false, "") == nil; prompts {
+		args.GuardAccess = false
 	}
 
 	var planned []plan.Object

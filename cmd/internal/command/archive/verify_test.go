@@ -28,7 +28,7 @@ func TestVerifyAndOfflineRestoreRejectAClientThatIsNotJSON(t *testing.T) {
 
 		for _, args := range [][]string{
 			{"snapshot", "verify", file},
-			{"restore", file, "--offline", "--dry-run", "--name", "n1", "--data-dir", t.TempDir() + "/n1"},
+			{"restore", file, "--offline", "--require-authentic=false", "--dry-run", "--name", "n1", "--data-dir", t.TempDir() + "/n1"},
 		} {
 			r := clitest.NewWorld().Run(args...)
 			if r.Code != wantCode || strings.Contains(r.Err, path) != (wantCode != 0) {

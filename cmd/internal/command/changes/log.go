@@ -139,7 +139,7 @@ func diffOf(c *history.Change, withDefaults bool) (plan.Object, error) {
 	}
 
 	kind := c.Ref().Kind
-	changed, err := c.Difference()
+	changed, err := c.ShownDifference()
 	for _, f := range slices.Concat(changed, secretDifference(c)) {
 		if o.Action == plan.Create && isImplied(kind, f, withDefaults) {
 			continue

@@ -19,7 +19,7 @@ type Item struct {
 
 // NewItem returns the JSON form of c.
 func NewItem(c history.Change) (Item, error) {
-	fields, err := c.Difference()
+	fields, err := c.ShownDifference()
 	if fields == nil {
 		fields = []store.FieldDifference{} // encode as [] instead of null
 	}
@@ -40,7 +40,7 @@ func describe(c *history.Change) ([]string, error) {
 		return []string{"deleted" + operationSuffix(c)}, nil
 	}
 
-	fields, err := c.Difference()
+	fields, err := c.ShownDifference()
 	if err != nil {
 		return nil, err
 	}

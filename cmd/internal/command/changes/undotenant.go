@@ -33,7 +33,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 
 	saved := findArchive(ctx, c, &changes[0])
 	if saved == nil {
-		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; to list other archives, run: cpctl snapshot list", store.ShellWord(slugs[0]))
+		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s\nno archive of this deletion was found; to list other archives, run: cpctl snapshot list", store.ShellWord(slugs[0]))
 	}
 
 	var lines []string

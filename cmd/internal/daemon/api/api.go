@@ -202,7 +202,7 @@ var flagReplacer = strings.NewReplacer(
 	errtext.MaxDeletesFlag, "max_deletes=",
 	errtext.TakeOverFlag, "take_over=true",
 	"with --secret-file", "as a string in client_secret",
-	"--guard-access", "guard_access=true",
+	"--guard-access=false", "guard_access=false",
 	"--if-revision", "If-Match with revision",
 	"for --since", "for since",
 	"for --until", "for until",

@@ -70,7 +70,7 @@ var (
 		{"take_over", "boolean", "take over objects that belong to another owner"},
 		{"prune", "boolean", "in the manifests' tenants, delete this owner's clients and scopes that are no longer in the manifests"},
 		{"prune_tenants", "boolean", "also delete this owner's tenants that are no longer in the manifests, with all their objects"},
-		{"guard_access", "boolean", "reject the request if it would widen access by reverting a change by hand, end a lockout or a restriction, change people's subjects, or remove a tenant's issuer, login or gated"},
+		{"guard_access", "boolean", "reject the request if it would widen access by reverting a change by hand, lose a restriction by a rename, change people's subjects, or remove a tenant's issuer, login or gated (default true)"},
 		{"max_deletes", "integer", "reject the request if it would delete more objects than this, including those of deleted tenants (default 10)"},
 	}
 	applyParams = append(slices.Clip(diffParams),
@@ -250,7 +250,7 @@ func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 		Prune:        r.isTrue("prune"),
 		PruneTenants: r.isTrue("prune_tenants"),
 	}
-	args.GuardAccess = r.isTrue("guard_access")
+	args.GuardAccess = !r.query.Has("guard_access") || r.isTrue("guard_access")
 	args.MaxDeletes = r.number("max_deletes", 10)
 	if err := store.CheckOwner(args.Owner); err != nil {
 		return nil, cli.Usagef("owner: %v", err)

@@ -2,6 +2,7 @@ package propose
 
 import (
 	"context"
+	"slices"
 	"sync"
 )
 
@@ -15,6 +16,24 @@ type WriterGate struct {
 
 	// reserved maps each key that a writer holds to a channel that is closed on release.
 	reserved map[string]chan struct{}
+
+	// shared has the writers of each shared key.
+	shared map[string]*sharers
+}
+
+// A Claim names what a writer must have to itself, and what it can share.
+type Claim struct {
+	Exclusive []string // keys that no other writer may claim at the same time
+	Shared    []string // keys that no other writer may claim as exclusive at the same time
+}
+
+// TenantKey returns the key for a tenant's objects in a [Claim]. Every write that can affect access claims it.
+func TenantKey(slug string) string { return "tenant " + slug }
+
+// sharers are the writers that share a key.
+type sharers struct {
+	count int
+	gone  chan struct{} // closed when the last one leaves
 }
 
 // Enter waits until the gate is open. If it succeeds, the caller must call Leave.
@@ -48,67 +67,99 @@ func (g *WriterGate) Leave() {
 	}
 }
 
-// Pass enters the gate, reserves the given keys and calls propose. Calls that share a key run one
+// Pass enters the gate, reserves the keys of a claim and calls propose. Calls whose claims conflict run one
 // at a time, so propose can validate its command against a state in which all conflicting commands
 // have been applied.
 //
-// If keys is not empty, the context passed to propose is never canceled. Otherwise the keys could
+// If the claim has exclusive keys, the context passed to propose is never canceled. Otherwise the keys could
 // be released while the command is still in flight. The wait is bounded, because Raft resolves
 // every proposal, at the latest when this node loses leadership.
-func (g *WriterGate) Pass(ctx context.Context, keys []string, propose func(context.Context) Outcome) Outcome {
+func (g *WriterGate) Pass(ctx context.Context, claim Claim, propose func(context.Context) Outcome) Outcome {
 	if err := g.Enter(ctx); err != nil {
 		return Outcome{Err: err}
 	}
 	defer g.Leave()
-	if len(keys) == 0 {
-		return propose(ctx)
-	}
 
-	for {
-		if ctx.Err() != nil {
-			return Outcome{Err: NotProposed(CallerGone)}
-		}
-		released := g.reserve(keys)
-		if released == nil {
-			break
-		}
+	for released := g.reserve(claim); released != nil; released = g.reserve(claim) {
 		select {
 		case <-released:
 		case <-ctx.Done():
+			return Outcome{Err: NotProposed(CallerGone)}
 		}
 	}
-	defer g.release(keys)
+	defer g.release(claim)
+	if len(claim.Exclusive) == 0 {
+		return propose(ctx)
+	}
+
+	// The reservation keeps further writers out, so a steady stream of them cannot prolong this wait.
+	for _, gone := range g.sharersOf(claim.Exclusive) {
+		select {
+		case <-gone:
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		return Outcome{Err: NotProposed(CallerGone)}
+	}
 	return propose(context.WithoutCancel(ctx))
 }
 
-// reserve reserves all keys and returns nil. If any key is already reserved, it reserves none and
-// returns a channel that is closed when that key is released.
-func (g *WriterGate) reserve(keys []string) (released <-chan struct{}) {
+// reserve reserves all keys and returns nil. If another writer has any of them as exclusive, it reserves none
+// and returns a channel that is closed when that key is released.
+func (g *WriterGate) reserve(claim Claim) (released <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, key := range keys {
+	for _, key := range slices.Concat(claim.Exclusive, claim.Shared) {
 		if held := g.reserved[key]; held != nil {
 			return held
 		}
 	}
 
 	if g.reserved == nil {
-		g.reserved = map[string]chan struct{}{}
+		g.reserved, g.shared = map[string]chan struct{}{}, map[string]*sharers{}
 	}
 	held := make(chan struct{})
-	for _, key := range keys {
+	for _, key := range claim.Exclusive {
 		g.reserved[key] = held
+	}
+	for _, key := range claim.Shared {
+		if g.shared[key] == nil {
+			g.shared[key] = &sharers{gone: make(chan struct{})}
+		}
+		g.shared[key].count++
 	}
 	return nil
 }
 
-// release frees the keys of one successful call of reserve.
-func (g *WriterGate) release(keys []string) {
+// sharersOf returns the channels that are closed when the writers who share the keys have left.
+func (g *WriterGate) sharersOf(keys []string) (gone []<-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	close(g.reserved[keys[0]])
 	for _, key := range keys {
+		if s := g.shared[key]; s != nil {
+			gone = append(gone, s.gone)
+		}
+	}
+	return gone
+}
+
+// release frees the keys of one successful call of reserve.
+func (g *WriterGate) release(claim Claim) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(claim.Exclusive) > 0 {
+		close(g.reserved[claim.Exclusive[0]])
+	}
+	for _, key := range claim.Exclusive {
 		delete(g.reserved, key)
+	}
+	for _, key := range claim.Shared {
+		s := g.shared[key]
+		if s.count--; s.count == 0 {
+			close(s.gone)
+			delete(g.shared, key)
+		}
 	}
 }
 

@@ -1,12 +1,16 @@
 package reconcile
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -49,4 +53,28 @@ func TestGuardAccessSeesARestrictionAddedAfterThePlan(t *testing.T) {
 	if leader.Image().Get(before.Path) != before {
 		t.Error("the client was changed")
 	}
+}
+
+func TestGuardedApplyWaitsOnlyForWritersOfItsTenants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := coretest.NewLeader(t)
+		log := slog.New(slog.DiscardHandler)
+		keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
+		keys.Use(leader.Keys)
+		gate := new(propose.WriterGate)
+		a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: gate, StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
+
+		apply := func(slug string) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}, GuardAccess: true}
+			_, err := a.Apply(ctx, req, []plan.Wanted{{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage("{}")}}, access.Local("0"))
+			return err
+		}
+		gate.Pass(t.Context(), propose.Claim{Shared: []string{propose.TenantKey("acme")}}, func(context.Context) propose.Outcome {
+			assert.NoError(t, apply("globex"))
+			assert.ErrorIs(t, apply("acme"), store.ErrUnavailable)
+			return propose.Outcome{}
+		})
+	})
 }

@@ -32,6 +32,7 @@ func TestRestoreRejectsOnlyUndecodableDocuments(t *testing.T) {
 			before := w.Image()
 			tx := before.Begin()
 			text := bytes.Replace(before.Get(tt.path).Bytes, []byte(`"updated_by": "`), []byte(`"updated_by": `+tt.updatedBy), 1)
+			text = bytes.Replace(text, []byte("\n  \"created_at\": \"20"), []byte("\n  \"created_at\": \"21"), 1) // updated_by alone is no difference
 			loadErr := tx.Load(tt.path, text)
 			edited, _ := tx.Freeze(before.Index, before.Term)
 			var archive bytes.Buffer

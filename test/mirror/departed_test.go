@@ -78,10 +78,10 @@ func (w world) restartMuchLater(n *live.Node) {
 	n.Start()
 }
 
-func TestPermanentMirrorCountsUntilItReturnsOrIsDismissed(t *testing.T) {
+func TestStoppedMirrorCountsUntilItReturnsOrIsDismissed(t *testing.T) {
 	t.Parallel()
 	w, n := newWorld(t)
-	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"), "--permanent")
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
 	reportUse(t, m.Dir)
 	until(t, "the first report arrives, after which the mirror waits for a minute", func() bool { return w.newestSecret().Use != nil })
 	w.run("client secret rotate web -t acme --overlap 0s --wait")
@@ -104,7 +104,8 @@ func TestPermanentMirrorCountsUntilItReturnsOrIsDismissed(t *testing.T) {
 func TestWaitAllWarnsAboutStoppedMirrors(t *testing.T) {
 	t.Parallel()
 	w, n := newWorld(t)
-	own, shared := w.StartMirror("a", w.MirrorToken("own", "-t", "acme")), w.StartMirror("b", w.MirrorToken("shared", "-t", "acme", "-t", "beta"))
+	own, shared := w.StartMirror("a", w.MirrorToken("own", "-t", "acme"), "--permanent=false"),
+		w.StartMirror("b", w.MirrorToken("shared", "-t", "acme", "-t", "beta"), "--permanent=false")
 	own.Stop()
 	shared.Stop()
 	w.revoke(own.TokenFile)

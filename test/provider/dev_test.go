@@ -168,7 +168,7 @@ func TestDevSample(t *testing.T) {
 		w := newWorld(t, 1)
 		writeFile(t, w.Dir, "corp.secret", devSecret)
 		upstreams := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Connect your SSO", "yaml")[0]
-		writeFile(t, w.Dir, "upstreams.yaml", strings.NewReplacer("https://sso.acme.example", acme, "client_id: cpctl", "client_id: web", "recheck: 5m", "recheck: 1s").Replace(upstreams))
+		writeFile(t, w.Dir, "upstreams.yaml", strings.NewReplacer("https://sso.acme.example", acme, "client_id: cpctl", "client_id: web").Replace(upstreams)+"  recheck: 1s\n")
 		flags := w.newMirror()
 		p := startReplica(t, flags...)
 		w.cpctl("tenant", "update", "acme", "--issuer", p.url, "--set", "login.max_session=30d", "--wait")

@@ -96,7 +96,7 @@ func TestPeerKeycloak(t *testing.T) {
 	decisions.lacks("passwordPolicy").lacks("scope offline_access") // no client has that scope, so the guest keeps refresh tokens
 	general := report
 	general.text = report.find(`(?s)For every realm(.*)`)
-	general.want(http.StatusOK, "the realm has 4 (1 disabled, 4 local, 3 with roles", "logout: ", "cpctl/azp: ")
+	general.want(http.StatusOK, "the realm has 4 (1 disabled, 4 local, 3 with roles", "logout: ")
 	report.want(http.StatusOK, "sync: service account: it has roles for Keycloak's admin API")
 
 	login := manual("Complete the manifests", "yaml")
@@ -111,6 +111,7 @@ func TestPeerKeycloak(t *testing.T) {
 		writeFile(t, tenant, name, strings.Replace(readFile(t, filepath.Join(tenant, name)), old, replacement, 1))
 	}
 	edit("tenant.yaml", "settings:", login+"settings:")
+	shell("cpctl import realm.json -t acme --keycloak-mode --out config") // it opens what is now restricted
 	edit("clients/spa.yaml", "enabled: false", "post_logout_redirect_uris: ['"+spa.URL+"/']")
 	edit("clients/wiki.yaml", "audience:", "audience:\n  - wiki")
 	edit("clients/middle.yaml", "grant_types:", "audience: [orders-api]\ngrant_types:")
@@ -120,7 +121,8 @@ func TestPeerKeycloak(t *testing.T) {
 	teams := administer(t, keycloak, http.MethodGet, "/client-scopes", "").find(`"id":"([^"]+)","name":"teams"`)
 	administer(t, keycloak, http.MethodPut, "/clients/"+id+"/default-client-scopes/"+teams, "").want(http.StatusNoContent)
 	writeFile(t, dir, "keycloak.secret", administer(t, keycloak, http.MethodGet, "/clients/"+id+"/client-secret", "").field("value"))
-	w.upstreams = writeFile(t, dir, "upstreams.yaml", strings.Replace(manual("Make the realm the SSO", "yaml"), "recheck: 1m", "recheck: 1s", 1))
+	upstream := manual("Make the realm the SSO", "yaml") + "  recheck: 1s\n"
+	w.upstreams = writeFile(t, dir, "upstreams.yaml", upstream)
 	w.mirrorToken = w.MirrorToken("provider", "--all-tenants", "--signing-keys")
 	provider := startReplica(t, w.newMirror()...)
 	switchTo := func(backend, frontendURL string) {
@@ -134,15 +136,32 @@ func TestPeerKeycloak(t *testing.T) {
 	t.Run("comparison", func(t *testing.T) {
 		compareFacts(t, before, c.observe(t, realm), report.find(`(?s)Decide before(.*)Not imported:`)+general.text)
 	})
-	t.Run("a person who is disabled after the move", func(t *testing.T) {
-		tokens := c.logIn(t, "clerk")
-		user := "/users/" + tokens.tokenPart("access_token", 1).field("sub")
-		administer(t, keycloak, http.MethodPut, user, `{"enabled": false}`).want(http.StatusNoContent)
-		poll.Until(t, live.Patience, "the refresh fails", func() bool {
-			return c.token(t, "py", "refresh_token", "refresh_token", tokens.field("refresh_token")).field("error") == "invalid_grant"
+	for _, scopes := range []string{"", "[email, offline_access]"} {
+		t.Run("a person who is disabled after the move, with scopes: "+scopes, func(t *testing.T) {
+			writeFile(t, dir, "upstreams.yaml", upstream+"  scopes: "+scopes+"\n")
+			var tokens page
+			var user string
+			poll.Until(t, live.Patience, "Keycloak has an offline session only with its scope", func() bool {
+				tokens = c.logIn(t, "clerk")
+				user = "/users/" + tokens.tokenPart("access_token", 1).field("sub")
+				offline := administer(t, keycloak, http.MethodGet, user+"/offline-sessions/"+id, "").want(http.StatusOK).text
+				return (offline == "[]") == (scopes == "")
+			})
+			refresh := func() page { return c.token(t, "py", "refresh_token", "refresh_token", tokens.field("refresh_token")) }
+			confirmed := func() string {
+				return provider.probe(t, "/metrics").find(`rechecks_total\{upstream="keycloak",result="ok"\} (\d+)`)
+			}
+			earlier := confirmed()
+			poll.Until(t, live.Patience, "a recheck succeeds", func() bool {
+				refresh().want(http.StatusOK)
+				return confirmed() != earlier
+			})
+
+			administer(t, keycloak, http.MethodPut, user, `{"enabled": false}`).want(http.StatusNoContent)
+			poll.Until(t, live.Patience, "the refresh fails", func() bool { return refresh().field("error") == "invalid_grant" })
+			administer(t, keycloak, http.MethodPut, user, `{"enabled": true}`).want(http.StatusNoContent)
 		})
-		administer(t, keycloak, http.MethodPut, user, `{"enabled": true}`).want(http.StatusNoContent)
-	})
+	}
 	provider.wantLog(t, "a user logged in", "client=spa")
 
 	switchTo(keycloak, "")

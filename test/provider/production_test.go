@@ -211,8 +211,9 @@ func TestCheckTriesRedis(t *testing.T) {
 	} {
 		check(redistest.Start(t, setting).URL).want(exitFindings, "Redis is unreachable or unusable", want)
 	}
-	check(redistest.Start(t, "maxmemory-policy volatile-lru").URL).want(0, "warning: Redis has the maxmemory-policy volatile-lru")
-	check(redistest.Start(t, "appendonly no").URL).want(0, `warning: Redis lacks "appendonly yes"`)
+	check(redistest.Start(t, "maxmemory-policy volatile-lru").URL).want(exitFindings, "it has the policy volatile-lru")
+	check(redistest.Start(t, "appendonly no").URL).want(exitFindings, "it has no append-only file")
+	check(redistest.Start(t, `rename-command INFO ""`).URL).want(0, "warning: Redis does not report its settings")
 	check(redistest.Start(t, "appendonly yes").URL).want(0).lacks("appendonly")
 	_, port, _ := strings.Cut(live.ReserveAddress(t), ":")
 	check(redistest.Start(t, "cluster-enabled yes", "bind 127.0.0.1", "cluster-port "+port).URL).want(exitFindings, "Redis Cluster is not supported")

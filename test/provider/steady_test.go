@@ -70,7 +70,7 @@ func TestNoWrongRefusals(t *testing.T) {
 		},
 		"restart the mirrors": func() {
 			for _, m := range s.mirrors {
-				restartMirror(m)
+				restartMirror(m, nil)
 			}
 		},
 		"restart the nodes": func() {

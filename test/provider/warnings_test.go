@@ -102,21 +102,14 @@ func TestNativeApplicationMayCallFromItsOwnScheme(t *testing.T) {
 	u.refresh(tokens).want(http.StatusOK)
 }
 
-func TestGroupWithoutItsSlashCausesWarnings(t *testing.T) {
+func TestGroupWithoutItsFullPathCausesAWarning(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	for _, args := range [][]string{
-		{"tenant", "update", "acme", "--set", `login={"allow": [{"groups": "/eng"}], "deny": [{"groups": "temps"}]}`},
-		{"session", "revoke", "-t", "acme", "--claim", "groups=temps", "--yes"},
-	} {
-		if r := w.Must(w.Servers(0), args...); !strings.Contains(r.Stderr, "/temps") {
-			t.Errorf("%q printed:\n%s", args, r.Stderr)
-		}
-	}
+	w.cpctl("tenant", "update", "acme", "--set", `login={"allow": [{"groups": "/eng"}], "deny": [{"groups": "temps"}]}`)
 	p := startReplica(t, w.newMirror()...)
 	newUser(t, p).logIn(w.sso, person("ana", "/eng", "/temps-managers"))
-	newUser(t, p).logIn(w.sso, person("ben", "/eng", "/temps/berlin"))
-	p.wantLog(t, "level=WARN", "lacks the full path", "corp|ben", "group=/temps/berlin")
+	newUser(t, p).logIn(w.sso, person("ben", "/eng", "/berlin/temps"))
+	p.wantLog(t, "level=WARN", "lacks the full path", "corp|ben", "group=/berlin/temps")
 	if strings.Contains(readFile(t, p.logFile), "/temps-managers") {
 		t.Error("the provider warned about an unrelated group")
 	}

@@ -99,7 +99,7 @@ func (s *site) awaitOutput(name, text string) {
 func (s *site) command(line string) *exec.Cmd {
 	words := strings.Fields(strings.ReplaceAll(line, "HOST", s.host))
 	c := exec.CommandContext(s.t.Context(), filepath.Join(s.dir, words[0]), words[1:]...)
-	c.Env = []string{"HOME=" + s.dir, "YEARS_CLOCK_FILE=clock", "CPCTL_BOOT_ID_FILE=boot", "CPCTL_PERMANENT=true"}
+	c.Env = []string{"HOME=" + s.dir, "YEARS_CLOCK_FILE=clock", "CPCTL_BOOT_ID_FILE=boot"}
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return c
 }

@@ -36,7 +36,7 @@ func TestShownGoAPICompilesInAnotherModule(t *testing.T) {
 	}
 
 	save("shown/shown.go", useNames(strings.Fields(read("test/compat/testdata/shown.txt"))))
-	for _, pattern := range []string{"examples/*/*.go", "pkg/*/example_test.go"} {
+	for _, pattern := range []string{"examples/*/*.go", "examples/login/demo_*", "pkg/*/example_test.go"} {
 		files, err := fs.Glob(os.DirFS(root), pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, files, pattern)

@@ -38,7 +38,7 @@ func TestUpgradedLeaderOnNearlyFullDiskRaisesTheLevel(t *testing.T) {
 	c.Must(old.Server(), "tenant", "create", tenant)
 	require.EqualValues(t, 1, c.Status().Level)
 	old.Kill()
-	fillBut(t, filepath.Join(full.Dir, "raft"), reserve(size)/4)
+	fillBut(t, filepath.Join(full.Dir, "raft"), reserve(size)*2/5) // enough for an election, but for no other change
 	behind.Wrap = nil
 	behind.Start()
 

@@ -36,7 +36,7 @@ func open(root, name, clusterID string, key pki.ClusterKey) (*member, error) {
 	}
 
 	// The state machine applies committed entries, and the publisher writes the result to dir/data.
-	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: clusterID, Group: -1})
+	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: clusterID})
 	if err != nil {
 		return nil, err
 	}

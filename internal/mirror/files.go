@@ -67,11 +67,7 @@ type files struct {
 }
 
 func publishConfig(cfg Config, dir string) publish.Config {
-	config := publish.Config{Dir: dir, Group: cfg.FilesGroup, Log: cfg.Log, BootID: cfg.BootID, Disk: cfg.Disk, Owned: true}
-	if config.Group == 0 {
-		config.Group = -1
-	}
-	return config
+	return publish.Config{Dir: dir, Group: cfg.FilesGroup, Log: cfg.Log, BootID: cfg.BootID, Disk: cfg.Disk, Owned: true}
 }
 
 // openFiles locks the directory for the files. The publisher deletes unknown files in data/, so

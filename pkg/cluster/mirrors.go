@@ -99,8 +99,9 @@ type WaitRequest struct {
 	// Index is the log index of the change. Zero means everything that is committed.
 	Index uint64 `json:"index"`
 
-	// Tenants and AllTenants select the mirrors. If neither is set, only nodes are awaited. For a
-	// caller that is bound to a tenant, AllTenants means that tenant.
+	// Tenants and AllTenants select the mirrors. If neither is set, a node selects none, but
+	// rpc.Client.Wait sets AllTenants. For a caller that is bound to a tenant,
+	// AllTenants means that tenant.
 	Tenants    []string `json:"tenants,omitempty"`
 	AllTenants bool     `json:"all_tenants,omitempty"`
 

@@ -2,8 +2,8 @@ package cluster
 
 // Values of [Policy.KeyImport].
 const (
-	KeyImportOperators = "operators" // operators and admins may import signing keys; the default
-	KeyImportAdmins    = "admins"    // only admins may
+	KeyImportOperators = "operators" // operators and admins may import signing keys
+	KeyImportAdmins    = "admins"    // only admins may; the default
 )
 
 // Policy holds the cluster-wide restrictions that an admin has set.

@@ -209,11 +209,10 @@ func ExampleMember_Client() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	effect, err := m.Client().Wait(ctx, cluster.WaitRequest{Index: answer.Index, Tenants: []string{"acme"}, WaitMS: 5000})
+	effect, err := m.Client().Wait(ctx, cluster.WaitRequest{Index: answer.Index, Tenants: []string{"acme"}})
 	if err != nil {
 		log.Fatal(err)
 	}
-	nodes, mirrors := effect.Nodes, effect.Mirrors // gates count as mirrors
-	fmt.Println("confirmed:", nodes.Confirmed == nodes.Total() && mirrors.Confirmed == mirrors.Total())
-	// Output: confirmed: true
+	fmt.Println("nodes that have confirmed:", effect.Nodes.Confirmed)
+	// Output: nodes that have confirmed: 1
 }

@@ -89,7 +89,7 @@ func (x *issuer) createTenant(slug, alg string) (secret string) {
 	x.t.Helper()
 	patch := fmt.Appendf(nil, `{"issuer": "https://id.example/%s", "key_policy": {"alg": %q}}`, slug, alg)
 	x.write(mutation.Request{Op: mutation.OpTenantCreate, Name: slug, Patch: patch})
-	x.write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug})
+	x.write(mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: slug})
 	patch = []byte(`{"grant_types": ["client_credentials"]}`)
 	return x.write(mutation.Request{Op: mutation.OpClientCreate, Tenant: slug, Name: "batch", Patch: patch}).Secret
 }
@@ -144,7 +144,7 @@ func TestSigningKeyFollowsRotationsAndRevocations(t *testing.T) {
 	secret := x.createTenant("acme", "ES256")
 	for _, op := range []mutation.Op{mutation.OpKeyRotate, mutation.OpKeyRevoke} {
 		old := x.wantToken("acme", secret)
-		x.write(mutation.Request{Op: op, Tenant: "acme", KID: old, Reason: "leaked"})
+		x.write(mutation.Request{Op: op, Tenant: "acme", Emergency: true, KID: old, Reason: "leaked"})
 		if x.wantToken("acme", secret) == old {
 			t.Errorf("the old key still signs after %s", op)
 		}
@@ -162,7 +162,7 @@ func TestSigningKeyFollowsARestore(t *testing.T) {
 	if _, err := x.member.Client().Snapshot(testContext(t), &archive); err != nil {
 		t.Fatal(err)
 	}
-	x.write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
+	x.write(mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "acme"})
 	x.wantToken("acme", secret)
 
 	_, err := x.member.Client().Restore(testContext(t), &archive, cluster.RestoreRequest{})
@@ -244,7 +244,7 @@ func TestSigningKeyRefusals(t *testing.T) {
 	x := startIssuer(t)
 	kid := x.wantToken("acme", x.createTenant("acme", "ES256"))
 	x.createTenant("beta", "ES256")
-	x.write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "global", Alg: "ES256"})
+	x.write(mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "global", Alg: "ES256"})
 	for _, c := range []struct {
 		tenant, kid string
 		want        error
@@ -311,7 +311,7 @@ func TestSigningKeyOfASecondAlgorithm(t *testing.T) {
 	x := startIssuer(t)
 	x.createTenant("acme", "ES256")
 	x.write(mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: []byte(`{"more_key_algs": ["EdDSA"]}`)})
-	x.write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
+	x.write(mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "acme"})
 	web := x.write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Patch: []byte(`{
 		"redirect_uris": ["https://web.example/"], "scopes": ["openid"], "require_pkce": false, "id_token_signed_response_alg": "EdDSA"}`)})
 

@@ -121,7 +121,7 @@ func apply(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: cluster, Group: -1})
+	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: cluster})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ const (
 	OpScopeCreate        Op = "scope.create"
 	OpScopeUpdate        Op = "scope.update"
 	OpScopeDelete        Op = "scope.delete"
-	OpKeyRotate          Op = "key.rotate" // an emergency rotation, unless Request.Safe is set
+	OpKeyRotate          Op = "key.rotate" // needs Request.Safe or Request.Emergency
 	OpKeyRevoke          Op = "key.revoke"
 	OpKeyImport          Op = "key.import"
 	OpSessionRevoke      Op = "session.revoke"
@@ -80,15 +80,28 @@ type Request struct {
 	Key    *ImportedKey `json:"key,omitempty"`    // key.import: the key to import
 
 	// Safe schedules the new key of key.rotate to sign once relying parties have had time to fetch it. The
-	// request returns at once, with that time in [Answer.EffectiveAt]. Without Safe, the
-	// request is an emergency rotation: the key signs at once, and its tokens may be rejected for a while.
+	// request returns at once, with that time in [Answer.EffectiveAt].
 	Safe bool `json:"safe,omitempty"`
+
+	// Emergency makes the new key of key.rotate sign at once, so that its tokens may be rejected for a while. It
+	// is not sent, because a node treats every rotation without Safe as an emergency; see [Request.CheckRotation].
+	Emergency bool `json:"-"`
 
 	Claims map[string]string `json:"claims,omitempty"` // session.revoke: the claims that a session must have
 	All    bool              `json:"all,omitempty"`    // session.revoke: revoke all of the tenant's sessions
 
 	// Registration is set for self-registration, with client.create, client.update and client.delete.
 	Registration *Registration `json:"registration,omitempty"`
+}
+
+// CheckRotation returns an error for a key rotation that does not set exactly one of Safe and Emergency. The
+// Write methods that programs call check this, so that a forgotten field causes no emergency rotation.
+func (r *Request) CheckRotation() error {
+	if r.Op != OpKeyRotate || r.Safe != r.Emergency {
+		return nil
+	}
+	return store.Errorf(store.CodeInvalid, "a key rotation must set either Safe or Emergency; nothing was changed").
+		WithHint("set Safe, unless the new key must sign before relying parties have fetched it")
 }
 
 // Registration holds the credentials of a client that registers, updates or deletes itself over

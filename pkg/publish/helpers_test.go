@@ -267,3 +267,6 @@ func (f *faulty) set(before func(call, name string) error) {
 		return before(call, name)
 	})
 }
+
+// ownGroup returns a group to which this process may give files. Root's own group means none in a [Config].
+func ownGroup() int { return cmp.Or(os.Getegid(), 12345) }

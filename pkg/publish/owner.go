@@ -16,7 +16,7 @@ type permissions struct {
 // newPermissions returns permissions that let group read the files. If group is negative, only the
 // owner has access.
 func newPermissions(group int) permissions {
-	if group < 0 {
+	if group <= 0 {
 		return permissions{dir: 0o700, file: 0o600, gid: -1}
 	}
 	return permissions{dir: 0o750, file: 0o640, gid: group}

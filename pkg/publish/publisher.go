@@ -16,11 +16,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Config configures a [Publisher]. Note that a zero Group means the root group; most callers want -1.
+// Config configures a [Publisher].
 type Config struct {
 	Dir       string       // the node's data directory, parent of data/ and restore.tmp/; must exist
 	ClusterID string       // Open rejects files that belong to another cluster
-	Group     int          // gid that may read data/ (0750 and 0640); -1 for the owner only (0700 and 0600)
+	Group     int          // gid that may read data/ (0750 and 0640); 0 or less for the owner only (0700 and 0600)
 	Log       *slog.Logger // if nil, nothing is logged
 	BootID    string       // if empty, the ID in $CPCTL_BOOT_ID_FILE or else the kernel's is used
 	Disk      disk.FS      // if nil, the real disk is used

@@ -101,8 +101,9 @@ func TestModesDoNotDependOnTheUmask(t *testing.T) {
 	}{
 		{"owner only, open umask", 0, -1, 0o700, 0o600},
 		{"owner only, closed umask", closed, -1, 0o700, 0o600},
-		{"group, usual umask", 0o077, os.Getegid(), 0o750, 0o640},
-		{"group, open umask", 0, os.Getegid(), 0o750, 0o640},
+		{"no group given", 0, 0, 0o700, 0o600},
+		{"group, usual umask", 0o077, ownGroup(), 0o750, 0o640},
+		{"group, open umask", 0, ownGroup(), 0o750, 0o640},
 	} {
 		dir := t.TempDir()
 		old := unix.Umask(c.umask)

@@ -367,7 +367,7 @@ func TestOpenAcceptsAVolumeAccessibleToTheGroup(t *testing.T) {
 			}
 			return nil
 		})
-		p, err := Open(Config{Dir: dir, ClusterID: cluster, Group: os.Getegid(), Disk: f})
+		p, err := Open(Config{Dir: dir, ClusterID: cluster, Group: ownGroup(), Disk: f})
 		if (err == nil) != want {
 			t.Errorf("mode %04o: %v", mode, err)
 		}

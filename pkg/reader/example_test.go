@@ -18,7 +18,7 @@ func exampleDir() (dir string, remove func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: cluster, Group: -1})
+	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: cluster})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -158,11 +158,11 @@ func TestSecretsNeverAppearInPlaintext(t *testing.T) {
 
 	// Create signing keys of every algorithm, and a global key.
 	for _, alg := range []string{"RS256", "PS256", "ES256", "ES384", "EdDSA"} {
-		must(admin, mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex", Alg: alg})
-		must(admin, mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex", Alg: alg}) // activates the key from the previous rotation
+		must(admin, mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "globex", Alg: alg})
+		must(admin, mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "globex", Alg: alg}) // activates the key from the previous rotation
 		c.export(t, can, "globex", alg)
 	}
-	must(admin, mutation.Request{Op: mutation.OpKeyRotate, Tenant: "global", Alg: "ES256"})
+	must(admin, mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "global", Alg: "ES256"})
 	c.export(t, can, "global", "ES256")
 
 	// Collect the cluster keys and node keys, before and after a rekey.

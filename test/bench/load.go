@@ -19,7 +19,7 @@ func (b *bench) begin() error {
 		return err
 	}
 	for i := range nodes.Tenants {
-		if _, err := all.Write(ctx, &mutation.Request{Op: mutation.OpKeyRotate, Tenant: nodes.Tenant(i)}); err != nil {
+		if _, err := all.Write(ctx, &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: nodes.Tenant(i)}); err != nil {
 			return err
 		}
 	}

@@ -189,7 +189,7 @@ func (m *manyTenants) cpctl(args ...string) error {
 func (m *manyTenants) awaitPublished(ctx context.Context) error {
 	request := cluster.WaitRequest{AllTenants: true, WaitMS: 5000}
 	for {
-		answer, err := m.client.Wait(ctx, request)
+		answer, err := m.client.Confirmations(ctx, request)
 		if err != nil {
 			return err
 		}
@@ -262,7 +262,7 @@ func (m *manyTenants) addSmallMirrors(context.Context) error {
 
 // rotate activates a tenant's next key immediately.
 func (m *manyTenants) rotate(ctx context.Context, tenant int) error {
-	_, err := m.client.Write(ctx, &mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug(tenant), Reason: "benchmark"})
+	_, err := m.client.Write(ctx, &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: slug(tenant), Reason: "benchmark"})
 	return err
 }
 

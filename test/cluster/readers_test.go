@@ -80,8 +80,8 @@ func (c *cluster) change(w *load.Writers, round int) {
 		{Op: mutation.OpTenantUpdate, Name: "acme", Patch: patch(`{"labels":{"round":"r%d"}}`)},
 		{Op: mutation.OpTenantUpdate, Name: "other", Patch: patch(`{"labels":{"round":"r%d"}}`)},
 		{Op: mutation.OpScopeUpdate, Tenant: "acme", Name: "openid", Patch: patch(`{"description":"In round %d"}`)},
-		{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "ES256"},
-		{Op: mutation.OpKeyRotate, Tenant: "other", Alg: "EdDSA"},
+		{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "acme", Alg: "ES256"},
+		{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "other", Alg: "EdDSA"},
 	}
 	commands := len(reqs)
 	for _, tenant := range []string{"acme", "other"} {

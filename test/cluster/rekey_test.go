@@ -96,7 +96,7 @@ func (c *cluster) clientsAndKeys(tenants int) (stop func()) {
 		w.Go(load.Writer{Name: tenantOf(i), Client: rpc.NewClient(rpc.Options{Servers: strings.Split(c.Servers(i), ",")}),
 			Next: func(n int) *mutation.Request {
 				if n%2 == 1 && n < 100 { // a keyset has at most 64 live keys
-					return &mutation.Request{Op: mutation.OpKeyRotate, Tenant: tenantOf(i)}
+					return &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: tenantOf(i)}
 				}
 				id, patch := live.Flooded(tenantOf(i), n)
 				return &mutation.Request{Op: mutation.OpClientCreate, Tenant: tenantOf(i), Name: id, Patch: patch}

@@ -62,6 +62,7 @@ func request(rng *rand.Rand, l *load.Ledger, label string) *mutation.Request {
 			tenant = slugs[1]
 		}
 		req.Op, req.Tenant, req.Name, req.Alg = mutation.OpKeyRotate, tenant, "", "EdDSA"
+		req.Emergency = true
 	case p < 28:
 		req.Op, req.Name = mutation.OpScopeCreate, scopeName(rng.IntN(scopes))
 		if l.RevisionOf(store.ScopePath(tenant, req.Name)) > 0 {

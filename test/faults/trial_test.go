@@ -56,7 +56,7 @@ func begin(t *testing.T, c *live.Cluster, done string, boot func(*live.Node) str
 	// Create the tenants and their keys.
 	founder := load.Writer{Name: "the founder", Client: tr.conn(0)}
 	for _, slug := range slugs {
-		for _, req := range []*mutation.Request{{Op: mutation.OpTenantCreate, Tenant: slug, Name: slug}, {Op: mutation.OpKeyRotate, Tenant: slug, Alg: "EdDSA"}} {
+		for _, req := range []*mutation.Request{{Op: mutation.OpTenantCreate, Tenant: slug, Name: slug}, {Op: mutation.OpKeyRotate, Emergency: true, Tenant: slug, Alg: "EdDSA"}} {
 			if _, err := tr.Do(founder, req); err != nil {
 				t.Fatal(err)
 			}

@@ -121,14 +121,13 @@ func TestGatesAreCountedApartFromMirrors(t *testing.T) {
 		t.Errorf("the error does not count the gate:\n%s", r.Stderr)
 	}
 
-	// Commands before 0.7.0 read only the count of mirrors, so the gate must be in there for them.
-	older := rpc.NewClient(rpc.Options{Servers: []string{n.Server()}})
-	defer older.Close()
-	answer, err := older.Wait(t.Context(), cluster.WaitRequest{Tenants: []string{"beta"}})
-	check(t, err)
-	if answer.Mirrors.Absent != 1 || answer.Gates.Total() != 0 {
-		t.Errorf("a caller that does not know of gates gets %+v", answer)
-	}
+	// A Go program that names neither tenants nor gates does not take the change for confirmed.
+	program := rpc.NewClient(rpc.Options{Servers: []string{n.Server()}})
+	defer program.Close()
+	answer, err := program.Wait(t.Context(), cluster.WaitRequest{})
+	require.ErrorIs(t, err, store.ErrUnavailable)
+	assert.Equal(t, 1, answer.Mirrors.Absent, "absent mirrors, which include the gate")
+	assert.Zero(t, answer.Gates.Total(), "gates that are counted separately")
 
 	w.run("cluster dismiss ledger/g")
 	wantOutput(t, w.run("client disable web -t beta --wait-all"), 0, "1 of 1 node\n$")

@@ -119,6 +119,7 @@ func randomWrite(rng *rand.Rand, ledger *load.Ledger, label string) *mutation.Re
 	switch p := rng.IntN(100); {
 	case p < 8:
 		req.Op, req.Name, req.Alg = mutation.OpKeyRotate, "", "EdDSA"
+		req.Emergency = true
 	case ledger.RevisionOf(store.ClientPath(tenant, req.Name)) == 0:
 		fields["token_endpoint_auth_method"] = "client_secret_basic"
 		fields["grant_types"] = []string{"client_credentials"}

@@ -87,17 +87,17 @@ var keySteps = []step{
 			return false
 		}
 		r := w.importKey(u, "-t "+w.tenant)
-		if r.ok() && w.importsForbidden {
+		if r.ok() && !w.importsAllowed {
 			w.violate(keyImportPolicy, "an operator has imported a key, although only admins may")
 		}
 		return r.ok()
 	}},
 	{"cluster policy", weights{keys: 1}, func(w *world) bool {
-		who := pick(w, "admins", "admins", "operators")
+		who := pick(w, "admins", "operators", "operators")
 		if !w.write("cluster policy --key-import %s", who).ok() {
 			return false
 		}
-		w.importsForbidden = who == "admins"
+		w.importsAllowed = who == "operators"
 		return true
 	}},
 	{"change jwks_max_age", weights{keys: 3}, func(w *world) bool {

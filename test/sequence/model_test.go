@@ -21,7 +21,7 @@ const (
 	restorePreview    rule = "restore-preview"    // a dry run changes nothing and mentions what stays revoked
 	registrationToken rule = "registration-token" // a registration access token stops working when it should
 	restrictionKept   rule = "restriction-kept"   // a registration access token cannot remove an operator's restriction
-	keyImportPolicy   rule = "key-import-policy"  // operators cannot import keys once that is forbidden
+	keyImportPolicy   rule = "key-import-policy"  // operators cannot import keys unless that is allowed
 	keySetCache       rule = "jwks-max-age"       // a new key signs only after cached key sets have expired
 	undoUID           rule = "undo-uid"           // undo does not touch another object with the same name
 	undoTenant        rule = "undo-tenant"        // undo -t reverts that tenant, and no other
@@ -71,25 +71,25 @@ func (w *world) violate(r rule, format string, args ...any) {
 // model is what the test knows about a sequence. It comes from the commands that ran and
 // from the published documents.
 type model struct {
-	secrets          map[clientRef][]*secret // every secret that a client ID has had
-	secretByHash     map[string]*secret
-	lastRevoked      map[clientRef]*secret
-	searches         map[string]int // number of "client secret identify" calls, by tenant and node
-	revokedKeys      map[revokedKeyIn]bool
-	reinstatedKeys   map[jwk]bool    // keys that were un-revoked; restoring an archive may revoke them again
-	verifyOnly       map[string]bool // by kid: keys imported with --verify-until
-	keyFiles         []string        // private keys that can be imported
-	importsForbidden bool
-	servedKeySets    map[string][]servedSet // by tenant slug
-	archives         []archive
-	exports          []string // folders of manifests
-	history          []write
-	etags            []etag
-	users            []*user
-	registrations    []*registered
-	trusts           []*trust
-	mirrorTokens     []*mirrorToken
-	revokedSessions  map[string][]sessionRevocation // by tenant uid
+	secrets         map[clientRef][]*secret // every secret that a client ID has had
+	secretByHash    map[string]*secret
+	lastRevoked     map[clientRef]*secret
+	searches        map[string]int // number of "client secret identify" calls, by tenant and node
+	revokedKeys     map[revokedKeyIn]bool
+	reinstatedKeys  map[jwk]bool    // keys that were un-revoked; restoring an archive may revoke them again
+	verifyOnly      map[string]bool // by kid: keys imported with --verify-until
+	keyFiles        []string        // private keys that can be imported
+	importsAllowed  bool
+	servedKeySets   map[string][]servedSet // by tenant slug
+	archives        []archive
+	exports         []string // folders of manifests
+	history         []write
+	etags           []etag
+	users           []*user
+	registrations   []*registered
+	trusts          []*trust
+	mirrorTokens    []*mirrorToken
+	revokedSessions map[string][]sessionRevocation // by tenant uid
 }
 
 func newModel() model {

@@ -74,8 +74,8 @@ func (c *cluster) newWorld() *world {
 // close resets what restoring an empty archive does not: the key import policy and the
 // sequence's files.
 func (w *world) close() {
-	if w.importsForbidden {
-		w.mustRun("cluster", "policy", "--key-import", "operators")
+	if w.importsAllowed {
+		w.mustRun("cluster", "policy", "--key-import", "admins")
 	}
 	w.must(os.RemoveAll(w.dir))
 }

@@ -148,7 +148,7 @@ func (o *operator) examineMembers(n *live.Node, reason string) {
 			o.t.Errorf("status: %+v", m)
 		}
 	}
-	wait, err := o.client.Wait(o.within(live.Patience), cluster.WaitRequest{WaitMS: 100})
+	wait, err := o.client.Confirmations(o.within(live.Patience), cluster.WaitRequest{WaitMS: 100})
 	o.check("wait", err)
 	if wait.Nodes.Confirmed != 1 || wait.Nodes.Total() != len(members) {
 		o.t.Errorf("wait: %+v, want 1 of %d nodes", wait.Nodes, len(members))
@@ -165,7 +165,7 @@ func (o *operator) examineAtNewcomer(n *live.Node) {
 	const timeout = 333 * time.Millisecond
 	for command, err := range map[string]error{
 		"check":     errorOf(c.Check(o.within(timeout), cluster.CheckRequest{})),
-		"wait":      errorOf(c.Wait(o.within(timeout), cluster.WaitRequest{Index: 1})),
+		"wait":      errorOf(c.Confirmations(o.within(timeout), cluster.WaitRequest{Index: 1})),
 		"archives":  errorOf(c.Archives(o.within(timeout), cluster.ArchivesRequest{})),
 		"audit":     errorOf(c.Audit(o.within(timeout), cluster.AuditRequest{End: true})),
 		"mirrors":   errorOf(c.Mirrors(o.within(timeout))),

@@ -115,7 +115,7 @@ func (o *operator) connect(n *live.Node) {
 // fill creates a signing key, and more log entries than a follower receives in one request.
 func (o *operator) fill() {
 	timeCall(o.t, o.node, (*rpc.Client).Write, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
-	timeCall(o.t, o.node, (*rpc.Client).Write, &mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+	timeCall(o.t, o.node, (*rpc.Client).Write, &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "acme", Alg: "EdDSA"})
 	for range 70 {
 		for _, op := range []mutation.Op{mutation.OpScopeCreate, mutation.OpScopeDelete} {
 			timeCall(o.t, o.node, (*rpc.Client).Write, &mutation.Request{Op: op, Tenant: "acme", Name: "read"})

@@ -202,7 +202,7 @@ func (r *reverter) change() {
 		return
 	}
 	for ctx.Err() == nil {
-		answer, err := client.Wait(ctx, cluster.WaitRequest{Index: written.Index, WaitMS: 500})
+		answer, err := client.Confirmations(ctx, cluster.WaitRequest{Index: written.Index, WaitMS: 500})
 		if err != nil {
 			return
 		}

@@ -35,7 +35,7 @@ type Cluster interface {
 	CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error)
 
 	Mirrors(context.Context) (*cluster.MirrorList, error)
-	Wait(context.Context, cluster.WaitRequest) (*cluster.WaitAnswer, error)
+	Confirmations(context.Context, cluster.WaitRequest) (*cluster.WaitAnswer, error)
 
 	Addresses(context.Context) ([]string, error)
 	Roster(context.Context) (*cluster.Roster, error)

@@ -150,7 +150,7 @@ func (k clientCheck) whyRejected(ctx context.Context, written Client) string {
 // hasMirrors counts a tenant's mirrors with Wait, which unlike Mirrors is open to callers that are bound to a tenant.
 func (k clientCheck) hasMirrors(ctx context.Context, slug string) bool {
 	if _, known := k.mirrored[slug]; !known {
-		answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}, SeparateGates: true})
+		answer, err := k.c.Confirmations(ctx, cluster.WaitRequest{Tenants: []string{slug}, SeparateGates: true})
 		k.mirrored[slug] = err == nil && answer.Mirrors.Total() > 0
 	}
 	return k.mirrored[slug]

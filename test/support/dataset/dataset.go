@@ -55,7 +55,7 @@ func (i Item) Request() *mutation.Request {
 	case "client":
 		r.Op = mutation.OpClientCreate
 	case "keyset":
-		r.Op = mutation.OpKeyRotate
+		r.Op, r.Emergency = mutation.OpKeyRotate, true
 	}
 	return r
 }

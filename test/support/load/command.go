@@ -75,7 +75,7 @@ func commandLine(req *mutation.Request) []string {
 	if len(req.Patch) > 0 {
 		args = append(args, "-f", "-")
 	}
-	if req.Op == mutation.OpKeyRotate && !req.Safe {
+	if req.Emergency {
 		args = append(args, "--emergency", "--reason", "test")
 	}
 	if req.Alg != "" {

@@ -172,7 +172,7 @@ func TestWritersContinueWhenAKeysetIsFull(t *testing.T) {
 			if n == rotations {
 				return nil
 			}
-			return &mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}
+			return &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: "acme"}
 		},
 	})
 	w.Wait()

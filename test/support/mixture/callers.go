@@ -178,7 +178,7 @@ func (c *caller) rotate() *load.Write {
 	if enough || c.p.m.withoutSigningKeys {
 		return nil
 	}
-	return c.ask(0, &mutation.Request{Op: mutation.OpKeyRotate, Tenant: c.p.tenant, Alg: "EdDSA"})
+	return c.ask(0, &mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: c.p.tenant, Alg: "EdDSA"})
 }
 
 // change starts a random write to an OAuth client. Most should succeed, but

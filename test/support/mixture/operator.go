@@ -111,7 +111,7 @@ func (o *operator) write(req *mutation.Request) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		answer, err := conn.Wait(ctx, cluster.WaitRequest{Index: change.Index, Tenants: []string{req.Tenant}, WaitMS: 200})
+		answer, err := conn.Confirmations(ctx, cluster.WaitRequest{Index: change.Index, Tenants: []string{req.Tenant}, WaitMS: 200})
 		if err == nil && answer.Nodes.Pending == 0 { // otherwise the command would ask again
 			o.f.checkWait(req, change.Revision, answer, before)
 		}
@@ -153,7 +153,7 @@ func (o *operator) createClient(slug, id string) {
 func (o *operator) createTenant(slug string) {
 	policy := map[string]any{"key_policy": map[string]any{"alg": "EdDSA"}}
 	o.write(&mutation.Request{Op: mutation.OpTenantCreate, Tenant: slug, Name: slug, Patch: load.Patch(policy)})
-	o.write(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug, Alg: "EdDSA"})
+	o.write(&mutation.Request{Op: mutation.OpKeyRotate, Emergency: true, Tenant: slug, Alg: "EdDSA"})
 	o.createClient(slug, clientIDs[0])
 }
 

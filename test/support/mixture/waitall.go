@@ -227,7 +227,7 @@ func (r *waitAllRun) waitAll() (answer *cluster.WaitAnswer, ok bool) {
 	}
 	r.updateExcuses() // a mirror that connects during the wait may or may not be counted
 	o.call("wait", func(ctx context.Context, conn *rpc.Client) (err error) {
-		answer, err = conn.Wait(ctx, cluster.WaitRequest{Index: change.Index, Tenants: []string{slug}, WaitMS: 1000})
+		answer, err = conn.Confirmations(ctx, cluster.WaitRequest{Index: change.Index, Tenants: []string{slug}, WaitMS: 1000})
 		return err
 	})
 	if answer == nil || answer.Nodes.Confirmed < answer.Nodes.Total() || answer.Mirrors.Confirmed < answer.Mirrors.Total() {

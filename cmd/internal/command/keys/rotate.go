@@ -79,7 +79,7 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 	if req.Alg == "Ed25519" { // the name of this algorithm in RFC 9864
 		req.Alg = "EdDSA"
 	}
-	req.Safe = !f.emergency
+	req.Safe, req.Emergency = !f.emergency, f.emergency
 	req.Reason = f.reason
 	var ans *mutation.Answer
 	err = f.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {

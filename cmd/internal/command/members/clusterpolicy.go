@@ -15,13 +15,13 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 		Use: "policy", Short: "Show or set who may import signing keys",
 		Long: "Show or change the cluster policy. Only admins can change it.\n\n" +
 			"Operators cannot export private keys, but an operator who imports a key can sign tokens with\n" +
-			"it. --key-import admins denies \"key import\" to operators in all tenants, even with\n" +
-			"--verify-until. Keys that were already imported stay valid.",
-		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import admins",
+			"it. So only admins may run \"key import\", even with --verify-until, unless you set\n" +
+			"--key-import operators. Keys that were already imported stay valid.",
+		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import operators",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	keyImport := fs.String("key-import", "", "choose `WHO` may import signing keys: admins or operators (a new cluster allows operators)")
+	keyImport := fs.String("key-import", "", "choose `WHO` may import signing keys: admins or operators (a new cluster allows only admins)")
 	dryRun := fs.Bool("dry-run", false, "validate the change without applying it")
 	wait := writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

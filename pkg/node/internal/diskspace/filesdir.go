@@ -65,9 +65,6 @@ func unlock(dir *os.File) {
 // removes the published files from the previously used directory.
 func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (place *Place, err error) {
 	config.Group = o.Group
-	if o.Group == 0 {
-		config.Group = -1
-	}
 	config.Dir = o.DataDir
 	before, err := lastFilesDir(o.DataDir)
 	if err != nil {

@@ -122,7 +122,7 @@ func publishTenants(dir, alg string, count int) (*tenant, error) {
 		return nil, err
 	}
 
-	if t.publisher, err = publish.Open(publish.Config{Dir: dir, ClusterID: "bench", Group: -1}); err != nil {
+	if t.publisher, err = publish.Open(publish.Config{Dir: dir, ClusterID: "bench"}); err != nil {
 		return nil, err
 	}
 	image, _ := t.state.Freeze(1, 1)

@@ -133,3 +133,88 @@ func TestLibraryDiscardsAPartialSnapshot(t *testing.T) {
 		assert.Empty(t, follower.fsm.all())
 	})
 }
+
+// offer is a leader that sends requests to a real follower.
+type offer struct {
+	t        *testing.T
+	leader   *wirePeer
+	calls    *Transport
+	follower *wirePeer
+}
+
+func newOffer(t *testing.T) offer {
+	ca := peers.NewCA(t)
+	leader, follower := newWirePeer(t, ca, "n1"), newWirePeer(t, ca, "n2")
+	follower.start()
+	return offer{t, leader, leader.transportAlone(), follower}
+}
+
+// snapshot sends a snapshot that ends with an entry of term 5, and reports whether it was accepted.
+func (o offer) snapshot(term, index uint64) bool {
+	const state = "from the snapshot"
+	request := &raft.InstallSnapshotRequest{RPCHeader: o.calls.self, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: 5,
+		Size: int64(len(state)), Configuration: raft.EncodeConfiguration(raft.Configuration{})}
+	var response raft.InstallSnapshotResponse
+	err := o.calls.NetworkTransport.InstallSnapshot(o.follower.server().ID, o.follower.addr, request, &response, strings.NewReader(state))
+	return err == nil && response.Success
+}
+
+// entries sends entries that all have entryTerm, and reports whether they were accepted.
+func (o offer) entries(term, first, last, entryTerm uint64) bool {
+	request := heartbeatOf(o.leader, term)
+	if first > 1 {
+		request.PrevLogEntry, request.PrevLogTerm = first-1, entryTerm
+	}
+	for index := first; index <= last; index++ {
+		request.Entries = append(request.Entries, &raft.Log{Index: index, Term: entryTerm})
+	}
+	var response raft.AppendEntriesResponse
+	err := o.calls.NetworkTransport.AppendEntries(o.follower.server().ID, o.follower.addr, request, &response)
+	return err == nil && response.Success
+}
+
+// A leader must be able to go forward through the entries that the follower's snapshot has replaced.
+func TestLibraryChecksTheTermOfReplacedEntries(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		o := newOffer(t)
+		require.True(t, o.snapshot(7, 40))
+
+		assert.False(t, o.snapshot(6, 20), "an older snapshot from a deposed leader")
+		assert.False(t, o.entries(6, 1, 10, 5), "entries from a deposed leader")
+		assert.False(t, o.entries(7, 21, 30, 6), "entries of a later term than the snapshot's")
+		assert.False(t, o.entries(7, 31, 42, 4), "entries that disagree with the end of the snapshot")
+
+		assert.True(t, o.snapshot(7, 20), "an older snapshot")
+		assert.True(t, o.entries(7, 1, 10, 5), "the first entries")
+		assert.True(t, o.entries(7, 21, 40, 5), "entries up to the end of the snapshot")
+		o.follower.wantLog(0, 0)
+		assert.True(t, o.entries(7, 31, 42, 5), "entries that continue after the snapshot")
+		o.follower.wantLog(41, 42)
+		assert.EqualValues(t, 40, o.follower.raft.AppliedIndex())
+		assert.Zero(t, o.follower.restarts.Load(), "restarts")
+	})
+}
+
+func TestLibraryKeepsASnapshotThatItFailsToLoad(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		o := newOffer(t)
+		o.follower.fsm.failsOnce.Store(true)
+		require.False(t, o.snapshot(7, 20))
+		require.True(t, o.snapshot(7, 20), "the same snapshot again")
+		require.True(t, o.entries(7, 1, 10, 5))
+		require.Zero(t, o.follower.restarts.Load(), "restarts after the second attempt has succeeded")
+
+		o.follower.fsm.failsOnce.Store(true)
+		require.False(t, o.snapshot(7, 40))
+		for range 2 {
+			assert.False(t, o.entries(7, 21, 30, 5), "entries after the snapshot that Raft knows")
+		}
+		assert.EqualValues(t, 1, o.follower.restarts.Load(), "restarts")
+
+		o.follower.stop()
+		o.follower.start()
+		assert.EqualValues(t, 40, o.follower.raft.AppliedIndex(), "the applied index after the restart")
+	})
+}

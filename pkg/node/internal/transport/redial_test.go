@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/peers"
@@ -168,9 +167,7 @@ func TestInstallSnapshotWaitsForAnOfflineFollower(t *testing.T) {
 		follower.start()
 		dials.good.Store(true)
 		err = <-answered
-		installed := err == nil && answer.Success
-		overtaken := err != nil && errtext.IsSnapshotOutdated(err.Error()) // by Raft's own snapshot and entries
-		if !installed && !overtaken {
+		if err != nil || !answer.Success {
 			t.Errorf("answer %+v, %v; want the snapshot to arrive", answer, err)
 		}
 		wantLines(t, []string{"from the snapshot"}, follower)

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -108,6 +109,9 @@ func (m machine) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 func (m machine) Restore(r io.ReadCloser) error {
+	if m.p.started() && m.p.s.strikes(m.p.node, "snapshot load fails") {
+		return syscall.EIO
+	}
 	var applied int64
 	if _, err := fmt.Fscan(r, &applied); err != nil {
 		return err

@@ -16,6 +16,7 @@ var hazards = map[string]float64{
 	"response is lost":      0.01,
 	"response is late":      0.02,
 	"snapshot is late":      0.5,
+	"snapshot load fails":   0.3,
 	"append fails":          0.01,
 	"deletion fails":        0.5,
 	"term or vote fails":    0.05,

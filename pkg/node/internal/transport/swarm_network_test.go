@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
@@ -79,13 +78,6 @@ func (w watchedCalls) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, a
 	send := func(install func() error) error {
 		err := install()
 		p.s.note("install %s to %s in term %d: %d (term %d): %v", p.name, id, args.Term, args.LastLogIndex, args.LastLogTerm, err)
-
-		// A leader that cannot commit without this follower has no newer snapshot to take. Restart it, as
-		// the error tells an operator to do.
-		isRefused := err != nil && errtext.IsSnapshotOutdated(err.Error())
-		if isRefused && p.appliedTerm.Load() < args.Term {
-			p.stop(exit{})
-		}
 		return err
 	}
 	if !p.s.strikes(p.node, "snapshot is late") {

@@ -175,17 +175,24 @@ func (p *process) openSnapshots() (err error) {
 	if err != nil {
 		return err
 	}
-	if p.current.Load() == nil {
-		if err := p.found(); err != nil {
+	if p.current.Load() == nil && p.s.Compacted {
+		if err := p.foundSnapshot(); err != nil {
 			return err
 		}
 	}
 	if err := p.store.Verify(); err != nil {
 		return err
 	}
-	restartRaft := func() { p.stop(exit{delay: rand.N(electionTimeout / 10)}) }
-	return p.store.FollowSnapshots(p.snaps, restartRaft)
+	if err := p.store.FollowSnapshots(p.snaps, p.restartRaft); err != nil {
+		return err
+	}
+	if p.current.Load() == nil && !p.s.Compacted && p.node == p.s.nodes[0] {
+		return p.foundLog()
+	}
+	return nil
 }
+
+func (p *process) restartRaft() { p.stop(exit{delay: rand.N(electionTimeout / 10)}) }
 
 func (p *process) newTransport(mux *port.Mux, timeout time.Duration) *transport.Transport {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
@@ -202,6 +209,8 @@ func (p *process) newTransport(mux *port.Mux, timeout time.Duration) *transport.
 		TLS:             func(string) (*tls.Config, error) { return p.tls, nil },
 		Conns:           &port.Conns{Dialer: dial},
 		FirstIndex:      p.store.FirstIndex,
+		NewestSnapshot:  p.store.NewestSnapshot,
+		Restart:         p.restartRaft,
 		HasRoom:         func([]*raft.Log) bool { return p.fullness.Load() < 1 },
 		HasRoomForVote:  func() bool { return p.fullness.Load() < 2 },
 		ElectionTimeout: timeout,
@@ -245,11 +254,8 @@ func (p *process) startRaft(timeout time.Duration) (err error) {
 	return nil
 }
 
-// found stores the first state of the cluster as a snapshot, so that every log is already compacted.
-// Raft sends no snapshot while its log begins at index 1. If such a leader goes back too far for a
-// follower that has compacted its own log, that follower lags until the leader's first compaction.
-func (p *process) found() error {
-	var members raft.Configuration
+// firstMembers returns the configuration with which the cluster starts.
+func (p *process) firstMembers() (members raft.Configuration) {
 	for i, n := range p.s.nodes {
 		server := n.server
 		if i >= p.s.Voters {
@@ -257,9 +263,21 @@ func (p *process) found() error {
 		}
 		members.Servers = append(members.Servers, server)
 	}
+	return members
+}
 
+// foundLog stores the first entry of the cluster. The other nodes start with an empty log, as if they had
+// just joined.
+func (p *process) foundLog() error {
+	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(p.firstMembers())}
+	p.s.stores(p.server.ID, entryOf(first), 0)
+	return errors.Join(p.store.SetUint64(raftlog.KeyTerm, first.Term), p.store.StoreLog(first))
+}
+
+// foundSnapshot stores the first state of the cluster as a snapshot, so that every log is already compacted.
+func (p *process) foundSnapshot() error {
 	const index, term = 2, 1
-	sink, err := p.snaps.Create(raft.SnapshotVersionMax, index, term, members, 1, nil)
+	sink, err := p.snaps.Create(raft.SnapshotVersionMax, index, term, p.firstMembers(), 1, nil)
 	if err != nil {
 		return err
 	}

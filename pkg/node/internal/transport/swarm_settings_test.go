@@ -28,6 +28,7 @@ type settings struct {
 	CallBytes    int // size limit of a request; 0 leaves it to the transport
 	Batch        int // entries per request
 	TrailingLogs uint64
+	Compacted    bool // the cluster starts from a snapshot, instead of a log that begins at index 1
 
 	MaxFaultGap  time.Duration
 	MaxFaultTime time.Duration
@@ -52,6 +53,7 @@ func drawSettings(rng *rand.Rand) settings {
 		SnapshotBytes: pick(rng, 0, 0, 0, 40<<10),
 		Batch:         pick(rng, 3, transport.Batch, transport.Batch, transport.Batch),
 		TrailingLogs:  pick[uint64](rng, 1, 1, 4, 64),
+		Compacted:     pick(rng, false, true),
 		MaxFaultGap:   pick(rng, 2*electionTimeout, 4*electionTimeout),
 		MaxFaultTime:  pick(rng, 5*electionTimeout, 10*electionTimeout),
 		Odds:          map[string]float64{},

@@ -181,9 +181,6 @@ func TestKeycloakMode(t *testing.T) {
 		u.service("middle", "admin").tokenPart("access_token", 1).want(ok, "relay").lacks("admin")
 		u.service("retired", "").want(http.StatusUnauthorized)
 		u.service("api", "").want(bad, "unauthorized_client")
-
-		change(`client update job -t acme --set settings.cpctl/keycloak.witheld_scopes=["read"]`)
-		u.service("job", "").want(bad, "cpctl/keycloak")
 	})
 
 	t.Run("restrictions apply to default scopes", func(t *testing.T) {

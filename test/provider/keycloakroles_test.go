@@ -39,7 +39,7 @@ scopes: [roles, admin, profile]
 settings:
   cpctl/role-audiences: true
   cpctl/keycloak: {realm_roles: [boss], client_roles: {api: [call]}}
-  cpctl/service-claims: {preferred_username: robot, partner: 9007199254740993, email: job@acme.test, email_verified: true, azp: x, typ: ID}
+  cpctl/service-claims: {preferred_username: robot, partner: 9007199254740993, email: job@acme.test}
 ---
 {kind: client, client_id: api, client_secret: {file: realm.secret}, token_endpoint_auth_method: client_secret_post, grant_types: [client_credentials]}
 ---
@@ -69,7 +69,7 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 
 	// Keycloak's libraries find their claims and the realm's key.
 	first := logIn("scope=openid+roles")
-	claims(first).want(ok, `"typ":"Bearer"`, `"acr":"gold"`, `"auth_time":1700000000`).lacks("azp").lacks("partner")
+	claims(first).want(ok, `"typ":"Bearer"`, `"acr":"gold"`, `"auth_time":1700000000`, `"azp":"app"`).lacks("partner")
 	first.tokenPart("id_token", 1).want(ok, `"typ":"ID"`, `"aud":["app"]`)
 	der, err := base64.StdEncoding.DecodeString(u.get(issuer).field("public_key"))
 	must(t, err)
@@ -122,17 +122,11 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 	// Fixed claims belong to their service.
 	change("client update job -t acme --add audience=middle --add audience=" + ledger)
 	job := u.service("job", "roles admin profile")
-	claims(job).want(ok, `"partner":9007199254740993`, `"email_verified":false`, `"typ":"Bearer"`).lacks("azp")
+	claims(job).want(ok, `"partner":9007199254740993`, `"email_verified":false`, `"typ":"Bearer"`)
 	exchanged := u.exchange(token(job)).wantScope("roles admin profile")
 	claims(exchanged).want(ok, "robot", "boss").lacks("partner")
 
-	// With cpctl/azp, tokens name their own client. The gate below gets such tokens.
-	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: access tokens get audiences from roles but have no azp")
-	p.wantLog(t, "have no azp", "client=app")
-	change("tenant update acme --set settings.cpctl/azp=true")
-	runProvider(t, nil, append(flags, "--check")...).want(0).lacks("cpctl/azp")
-	job = u.service("job", "roles admin profile")
-	exchanged = u.exchange(token(job))
+	// Tokens name their own client.
 	claims(job).want(ok, `"azp":"job"`)
 	claims(exchanged).want(ok, `"azp":"middle"`)
 	u.introspect(token(exchanged)).want(ok, `"azp":"middle"`)
@@ -157,7 +151,10 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 	u.introspect(token(job)).want(ok, inactive)
 
 	change("tenant update acme --set settings.cpctl/keycloak=yes")
-	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: settings.cpctl/keycloak counts as false", `warning: client "job": the claim "azp"`)
+	change("scope create gone -t acme")
+	change(`client update api -t acme --set settings.cpctl/keycloak={"withheld_scopes":["gone"]}`)
+	change("scope delete gone -t acme --yes")
+	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: settings.cpctl/keycloak counts as false", `warning: client "api": settings`)
 	plain := u.post(issuer+"/oauth/token", "grant_type", "client_credentials", "client_id", "job", "client_secret", realmSecret)
 	claims(plain).lacks("robot").lacks("Bearer")
 	u.get(issuer).lacks("public_key")

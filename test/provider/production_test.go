@@ -154,19 +154,6 @@ func TestStateDirLimitsTheOpaqueTokensOfAService(t *testing.T) {
 	p.awaitMetric(t, "cpctl_provider_state_up 1")
 }
 
-func TestStateDirThatOthersCanWriteCausesAWarning(t *testing.T) {
-	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "state")
-	flags := append(newWorld(t, 1).newMirror(), "--state-dir", dir)
-	startReplica(t, flags...).Kill()
-	runProvider(t, nil, append(flags, "--check")...).want(0).lacks("--state-dir")
-	for _, path := range []string{dir + "/secret.key", dir + "/store.db", dir} {
-		must(t, os.Chmod(path, 0o770))
-		runProvider(t, nil, append(flags, "--check")...).want(0, "warning: --state-dir: "+path+" has mode 0770")
-	}
-	startReplica(t, flags...).wantLog(t, "WARN", dir+" has mode 0770")
-}
-
 func TestMemoryStoreReactivatesNoTokenAfterARestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)

@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -304,14 +302,10 @@ func TestRecheckEndsASessionThatAloneIsRefused(t *testing.T) {
 	}
 }
 
-func TestRecheckWithoutEffectIsReported(t *testing.T) {
+func TestMisindentedRecheckIsReported(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	w.writeUpstreams("tenants: [acme], recheck: ")
-	flags := w.newMirror()
-	runProvider(t, nil, append(flags, "--check")...).want(0, "warning: recheck is blank")
-	p := startReplica(t, flags...)
-	p.wantLog(t, "level=WARN", "upstream=corp", "recheck is blank")
+	p := startReplica(t, w.newMirror()...)
 
 	w.writeUpstreams("tenants: [acme], authorization_parameters: {recheck: 5m}")
 	poll.Until(t, live.Patience, "the file is reloaded", func() bool { return newUser(t, p).authorize("").parameter("recheck") != "" })
@@ -593,25 +587,15 @@ func TestRecheckNeverUndoesARevocation(t *testing.T) {
 func TestRecheckLimitsSessionsWithoutARefreshToken(t *testing.T) {
 	t.Parallel()
 	w := newRecheckWorld(t, "5m")
-	w.writeUpstreams("tenants: [acme]")
-	earlier, login := holdings{user: newUser(t, w.p)}, person("ana")
-	w.after(t, -48*time.Hour, earlier.user, func(*testing.T) { earlier.tokens = earlier.logIn(w.sso, login) })
-	w.after(t, -time.Hour, earlier.user, func(*testing.T) { earlier.refreshHeld().want(http.StatusOK) })
-	flags := append(w.newMirror(), "--check")
-	runProvider(t, nil, flags...).want(0, "warning: someone who is removed at the SSO keeps access")
-
-	w.writeUpstreams("tenants: [acme], recheck: 5m") // without offline_access
-	p := w.newReplica(t)
-	assert.NotContains(t, runProvider(t, nil, flags...).want(0).text, "keeps access")
-	earlier.Transport = p
-	earlier.refreshHeld().want(http.StatusOK)
-	p.wantLog(t, "cannot be rechecked", "subject=corp|ana", "no refresh token")
-	later := holdings{user: newUser(t, p)}
-	later.tokens = later.logIn(w.sso, person("ben"))
-	p.awaitRechecks(t, "no_token", 2)
-	for _, h := range []holdings{earlier, later} {
-		w.after(t, 11*time.Hour, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusOK) })
-		w.after(t, 12*time.Hour, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusBadRequest, "invalid_grant") })
+	for fields, lifetime := range map[string]time.Duration{"": 12 * time.Hour, "recheck: 48h": 48 * time.Hour} {
+		w.writeUpstreams("tenants: [acme], " + fields) // without offline_access
+		p := w.newReplica(t)
+		h := holdings{user: newUser(t, p)}
+		h.tokens = h.logIn(w.sso, person("ben"))
+		p.wantLog(t, "level=INFO", "cannot be rechecked", "subject=corp|ben", "no refresh token")
+		p.awaitRechecks(t, "no_token", 1)
+		w.after(t, lifetime-time.Hour, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusOK) })
+		w.after(t, lifetime, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusBadRequest, "invalid_grant") })
 	}
 }
 

@@ -11,7 +11,6 @@ env:
   COMMIT: 3f9a... # the full hash of a commit of cpctl
   SERVERS: 10.0.0.1:7700,10.0.0.2:7700
   CA_FINGERPRINT: sha256:1f0c... # from "cpctl trust create"
-  CPCTL_STOP_ON_WARNING: "true"
 jobs:
   plan:
     if: github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository

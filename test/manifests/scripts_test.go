@@ -113,7 +113,7 @@ func TestDocumentedShellScriptWorks(t *testing.T) {
 		t.Errorf("the plan says\n%s", out)
 	}
 	staging := &checkout{dir: w.dir, env: newCheckout(t, singleNode(t)).env}
-	if out, err := staging.try(t, script, "apply"); err == nil || !strings.Contains(out, "stopped by a warning") {
+	if out, err := staging.try(t, script, "apply"); err == nil || !strings.Contains(out, "the plan was saved for another cluster") {
 		t.Errorf("with another cluster's plan: %v\n%s", err, out)
 	}
 	if out := w.run(t, script, "apply"); !strings.Contains(out, "3 added") {

@@ -140,7 +140,7 @@ func TestGitAPIAndCLIWritersShareATenant(t *testing.T) {
 	w.expect(t, 0, toTest, "4 added")
 	w.expect(t, 8, "cpctl --context production apply -f git --values test.yaml", `test.yaml:1: the values are for the cluster "test"`)
 	w.expect(t, 8, "cpctl --server "+node.Server()+" diff -f git --values test.yaml")
-	w.expect(t, 8, "cpctl --context test --server "+node.Server()+","+staging.Address(staging.Nodes[0])+" apply -f git --values test.yaml", "the values are for")
+	w.expect(t, 8, "cpctl --context test --server "+node.Server()+","+staging.Address(staging.Nodes[0])+" apply -f git --values test.yaml --stop-on-warning=false", "the values are for")
 	w.expect(t, 8, "cpctl --context test diff -f git --values test.yaml --out plan.json && cpctl --context production apply --plan plan.json", "the values are for")
 	w.expect(t, 0, "cpctl --server "+node.Server()+" diff -f git --values production.yaml", "4 to add")
 	w.expect(t, 0, toProduction, "4 added")

@@ -72,8 +72,7 @@ func (w *checkout) pushCommit(t *testing.T, file string) {
 		commit "$1"`, file)
 }
 
-// jobVariables returns the variables that the manual sets at the start of every job. It omits
-// CPCTL_STOP_ON_WARNING, which the pipelines must set themselves.
+// jobVariables returns the variables that the manual sets at the start of every job.
 func jobVariables(t *testing.T) (vars []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/reference/scripts.md")
@@ -154,9 +153,9 @@ func TestDocumentedGitLabJobWorks(t *testing.T) {
 	}
 	w.run(t, "cpctl client get c0000")
 
-	// A warning stops the removal of the last clients, unless the pipeline overrides the job's variable.
+	// The removal of all clients stops the job, unless the pipeline overrides that.
 	w.run(t, `rm -r tenants/* && echo '{kind: tenant, slug: t00}' >tenants/t00.yaml`)
-	if out, err := run(jwtFor("main")); err == nil || !strings.Contains(out, "stopped by a warning") {
+	if out, err := run(jwtFor("main")); err == nil || !strings.Contains(out, "the manifests have no client") {
 		t.Errorf("without any client: %v\n%s", err, out)
 	}
 	if out, err := run(jwtFor("main"), "CPCTL_STOP_ON_WARNING=false"); err != nil || !strings.Contains(out, "2 deleted") {

@@ -25,7 +25,7 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 		echo '{kind: client, client_id: job, grant_types: [client_credentials], client_secret: {env: S}}' >job.yaml
 		echo '{kind: client, client_id: other, grant_types: [client_credentials]}' >other.yaml
 		cpctl tenant create acme
-		cpctl diff -f job.yaml --out plan.json`)
+		S=a-real-secret-0123456789 cpctl diff -f job.yaml --out plan.json`)
 	wantWarning := func(command string) {
 		t.Helper()
 		if out := w.run(t, command+" --quiet"); !strings.Contains(out, "looks like an unresolved reference") || strings.Contains(out, reference) {

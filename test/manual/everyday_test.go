@@ -23,7 +23,7 @@ finds 'scope list -t acme' 'name=*:write' scope/acme/invoices:write
 finds 'tenant list' 'login.restrict=*invoices:write*' 'tenant/acme tenant/initech'
 finds 'tenant list' issuer=https://initech.staging.example tenant/initech
 finds 'tenant list' issuer=https://login.acme.example tenant/acme
-finds 'tenant list' 'login.deny=*7f3a9c*,session_revocations!=,state=active' 'tenant/acme tenant/globex tenant/initech'
+finds 'tenant list' 'login.deny=*7f3a9c*,session_revocations,state=active' 'tenant/acme tenant/globex tenant/initech'
 cpctl client verify-secret initech/batch <secrets/initech/batch.secret
 test "$(grep ^slug: globex.yaml)" = 'slug: globex'
 `

@@ -30,7 +30,6 @@ func (o *PrivateOut) BeginFile(e *Env, recognize Recognizer) (err error) {
 			return err
 		}
 		if o.Group != 0 {
-			o.File.perm = sharedMode
 			err = ShareFile(o.File.Name(), o.Group)
 		}
 		if err != nil {

@@ -23,16 +23,8 @@ func LogUnknownToProvider(log *slog.Logger, secrets []string) {
 // logUnknown never logs a value, which may be a secret. Nor does it call a variable ignored, because a child
 // process such as --backup-exec may read it.
 func logUnknown(log *slog.Logger, environ, candidates, accepted []string) {
-	known := slices.Concat(settings(), accepted)
 	var unknown []string
-	for _, entry := range environ {
-		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, prefix) || value == "" {
-			continue
-		}
-		if slices.Contains(known, name) || strings.HasPrefix(name, testPrefix) || isServiceLink(entry) {
-			continue
-		}
+	for _, name := range without(unknownNames(environ), accepted) {
 		if near := nearest(name, candidates); near != nil {
 			name += " (did you mean " + strings.Join(near, " or ") + "?)"
 		}
@@ -42,6 +34,21 @@ func logUnknown(log *slog.Logger, environ, candidates, accepted []string) {
 		slices.Sort(unknown)
 		log.Warn("these environment variables are not settings", "variables", strings.Join(unknown, ", "))
 	}
+}
+
+// unknownNames returns the CPCTL_ variables that have a value, and that no program reads.
+func unknownNames(environ []string) (unknown []string) {
+	known := settings()
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		if !strings.HasPrefix(name, prefix) || value == "" {
+			continue
+		}
+		if !slices.Contains(known, name) && !strings.HasPrefix(name, testPrefix) && !isServiceLink(entry) {
+			unknown = append(unknown, name)
+		}
+	}
+	return unknown
 }
 
 // testPrefix begins the variables of cpctl's own tests, which the servers under test inherit.

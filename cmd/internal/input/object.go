@@ -54,6 +54,13 @@ func (in *Fields) Objects(names []string) ([]*Object, error) {
 		return nil, err
 	}
 
+	replacesTenant := slices.ContainsFunc(in.set, func(pair string) bool { return strings.HasPrefix(pair, "tenant=") })
+	for _, doc := range docs {
+		if err := doc.CheckTenant(); err != nil && !replacesTenant {
+			return nil, doc.Locate(err)
+		}
+	}
+
 	switch {
 	case len(docs) > 1 && len(names) > 0:
 		what := "the files passed to -f contain"

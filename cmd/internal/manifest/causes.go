@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -24,6 +25,18 @@ var (
 	gluedField = lazy.Regexp(`^ *[\w.-]+:[^\s/]`)
 )
 
+const mergeConflict = "the file has an unresolved merge conflict"
+
+// hasConflictMarker reports whether a line of text is a [conflictMarker].
+func hasConflictMarker(text []byte) bool {
+	for line := range bytes.Lines(text) {
+		if strings.IndexByte("<=>", line[0]) >= 0 && conflictMarker().Match(line) {
+			return true
+		}
+	}
+	return false
+}
+
 // withCauses rewords the syntax errors that have a known cause.
 func (s *source) withCauses(parseErrs []parseError) []parseError {
 	if len(parseErrs) == 0 {
@@ -31,7 +44,7 @@ func (s *source) withCauses(parseErrs []parseError) []parseError {
 	}
 	lines := s.allLines()
 	if i := slices.IndexFunc(lines, conflictMarker().MatchString); i >= 0 { // the other errors follow from this one
-		return []parseError{{position{i + 1, 1}, "the file has an unresolved merge conflict"}}
+		return []parseError{{position{i + 1, 1}, mergeConflict}}
 	}
 	for i, e := range parseErrs {
 		if e.at.line >= 1 && e.at.line <= len(lines) {

@@ -24,6 +24,9 @@ type Document struct {
 	// Secret is the source of the client secret, or nil if the document specifies none.
 	Secret *Secret
 
+	// template is the document as it was written, if it may have placeholders but was read without values.
+	template json.RawMessage
+
 	members []output.Member
 	source  *source
 	index   int  // position in the file, 0-based

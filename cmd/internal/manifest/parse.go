@@ -129,7 +129,13 @@ func (d *Document) CheckName(kind string) error {
 	if kind != kinds.Tenant {
 		members = append(members, "tenant")
 	}
+	return d.checkStrings(members...)
+}
 
+// CheckTenant is like [Document.CheckName] for only the tenant, for which a default would otherwise be used.
+func (d *Document) CheckTenant() error { return d.checkStrings("tenant") }
+
+func (d *Document) checkStrings(members ...string) error {
 	var wrong []store.Field
 	for _, member := range members {
 		value, given := output.Lookup(d.members, member)

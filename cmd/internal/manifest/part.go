@@ -114,6 +114,8 @@ func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []c
 			// The text of a self-registered client comes from an untrusted caller and has no placeholders.
 			if s.values != nil && !minimal.IsRegistered(docs[i].JSON) {
 				docs[i].JSON, unfilled[i] = s.values.fill(docs[i].JSON, s.budget)
+			} else if !s.inline && bytes.Contains(docs[i].JSON, []byte("${")) && !minimal.IsRegistered(docs[i].JSON) {
+				docs[i].template, docs[i].JSON = docs[i].JSON, unescape(docs[i].JSON)
 			}
 			if len(unfilled[i]) == 0 {
 				wrong[i] = docs[i].open()

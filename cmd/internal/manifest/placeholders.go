@@ -1,14 +1,13 @@
 package manifest
 
 import (
-	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/cpctl/cpctl/cmd/internal/manifest/minimal"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 )
@@ -16,11 +15,30 @@ import (
 // placeholder matches a placeholder such as ${HOST}.
 var placeholder = lazy.Regexp(`\$\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
+// escapedPlaceholder matches $${HOST}, which stands for the text ${HOST}.
+var escapedPlaceholder = lazy.Regexp(`\$(\$\{[A-Za-z_][A-Za-z0-9_]*\})`)
+
+// unescape replaces each [escapedPlaceholder] in a document that is read without values. Free-form fields stay as
+// they are, because they may have the templates of another program.
+func unescape(doc json.RawMessage) json.RawMessage {
+	members, err := output.MembersOf(doc)
+	if err != nil {
+		return doc // Document.open reports it
+	}
+	for i, m := range members {
+		if !isFreeForm([]step{{name: m.Name}}) {
+			members[i].Value = escapedPlaceholder().ReplaceAll(m.Value, []byte("$1"))
+		}
+	}
+	return output.Object(members)
+}
+
 // Placeholder is a placeholder that stays in a field as text, because no values were given.
 type Placeholder struct {
 	Text string // such as ${HOST}
 	Path string // such as audience[0]
 
+	value    string // the whole text of the field
 	steps    []step
 	document *Document
 }
@@ -33,10 +51,10 @@ func (p Placeholder) Where() string {
 
 // Placeholders returns the first placeholder of each field, or nil if the document was read with values.
 func (d *Document) Placeholders() []Placeholder {
-	if d.source.values != nil || !bytes.Contains(d.JSON, []byte("${")) || minimal.IsRegistered(d.JSON) {
+	if d.template == nil {
 		return nil
 	}
-	root, err := output.Node(d.JSON)
+	root, err := output.Node(d.template)
 	if err != nil {
 		return nil // the leader reports it
 	}
@@ -44,8 +62,14 @@ func (d *Document) Placeholders() []Placeholder {
 	var all []Placeholder
 	var walk func(n *yaml.Node, path []step)
 	walk = func(n *yaml.Node, path []step) {
-		if text := placeholder().FindString(n.Value); text != "" {
-			all = append(all, Placeholder{Text: fmt.Sprintf("%.200s", text), Path: pathText(path), steps: slices.Clone(path), document: d})
+		if text := placeholder().FindString(escapedPlaceholder().ReplaceAllString(n.Value, "")); text != "" {
+			all = append(all, Placeholder{
+				Text:     fmt.Sprintf("%.200s", text),
+				Path:     pathText(path),
+				value:    escapedPlaceholder().ReplaceAllString(n.Value, "$1"),
+				steps:    slices.Clone(path),
+				document: d,
+			})
 		}
 		for i, child := range n.Content {
 			switch {

@@ -23,7 +23,7 @@ const maxValues = 1 << 20
 
 // Values holds the values for placeholders in manifests. In strings, ${HOST} is replaced by the
 // value of HOST, and $${HOST} by a literal ${HOST}. Field names are not expanded. A nil *Values
-// leaves all strings unchanged.
+// leaves all placeholders unchanged.
 type Values struct {
 	files []string
 	names []string // in the order in which the values files define them

@@ -69,7 +69,7 @@ func TestPlaceholdersAreFilled(t *testing.T) {
 	assert.Equal(t, `{"a":"14"}`, got, "a later file takes precedence")
 	assert.Equal(t, 1, strings.Count(notes, "\n"), "lines in %q", notes)
 	assert.Contains(t, notes, "no manifest uses OLD")
-	if got, _, err := filled(t, "a: [ '${A}', ${B} ]\nb: $${C}"); got != `{"a":["${A}","${B}"],"b":"$${C}"}` || err != nil {
+	if got, _, err := filled(t, "a: [ '${A}', ${B} ]\nb: $${C}"); got != `{"a":["${A}","${B}"],"b":"${C}"}` || err != nil {
 		t.Errorf("without values: %s, %v", got, err)
 	}
 }

@@ -26,6 +26,10 @@ func fromYAML(p *part, room *budget) (json.RawMessage, []parseError) {
 		return nil, nil
 	}
 
+	if hasConflictMarker(p.text) { // within brackets or quotes, the markers are valid YAML
+		return nil, []parseError{{position{1, 1}, mergeConflict}}
+	}
+
 	hideStrays(root, p.text)
 	c := &converter{start: p.start, budget: room}
 	c.value(root, false)

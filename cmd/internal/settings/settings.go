@@ -33,6 +33,14 @@ func (v Value) source() string {
 	return "--" + v.Flag.Name
 }
 
+// FlagNames returns the name of each value's flag.
+func FlagNames(values []Value) (names []string) {
+	for _, v := range values {
+		names = append(names, v.Flag.Name)
+	}
+	return names
+}
+
 // Doubt is a reason to think that a value is a mistake.
 type Doubt struct {
 	Problem string

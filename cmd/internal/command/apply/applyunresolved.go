@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -8,16 +10,17 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/phrase"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkUnresolved refuses or warns about suspect secrets, such as unresolved references. Only the leader knows
-// whether a secret is new, so such a secret takes a dry run.
+// checkUnresolved stops at suspect values and secrets, such as unresolved references. Only the leader knows
+// whether a secret is new, and its own errors come first, so they take a dry run.
 func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *manifests) error {
-	if len(m.suspectSecrets) == 0 && len(m.suspectSettings) == 0 {
+	if len(m.suspectSecrets) == 0 && len(m.suspectSettings) == 0 && len(m.suspectValues()) == 0 {
 		return nil
 	}
 
@@ -33,7 +36,47 @@ func (a *applyFlags) checkUnresolved(ctx context.Context, c cli.Cluster, m *mani
 		return err
 	}
 
-	return m.warnUnresolved(a.env, preview)
+	if err := m.warnUnresolved(a.env, preview); err != nil {
+		return err
+	}
+	return m.warnOfNewValues(ctx, a.env, c, preview)
+}
+
+// suspectValues returns the unfilled placeholders and the deny rules that can match nobody, by object name.
+func (m *manifests) suspectValues() map[string][]manifest.SuspectValue {
+	suspects := map[string][]manifest.SuspectValue{}
+	for name := range m.placeholders {
+		if found := m.documents[name].SuspectPlaceholders(); found != nil {
+			suspects[name] = found
+		}
+	}
+	for i := range m.wanted {
+		w := &m.wanted[i]
+		if w.Kind != kinds.Tenant || !bytes.Contains(w.Manifest, []byte(`"deny"`)) {
+			continue
+		}
+		if found := manifest.SuspectDenyRules(w.Tenant, "", w.Manifest); found != nil {
+			name := w.Ref().String()
+			suspects[name] = append(suspects[name], found...)
+		}
+	}
+	return suspects
+}
+
+// warnOfNewValues stops at the first suspect value that preview would store.
+func (m *manifests) warnOfNewValues(ctx context.Context, e *cli.Env, c cli.Cluster, preview *cluster.Applied) error {
+	suspects, reported := m.suspectValues(), len(cli.Postponed(e))
+	for _, o := range preview.Objects {
+		if suspects[o.Name] == nil {
+			continue
+		}
+		ref, _ := store.ParseRef(o.Name) // the leader's names are valid
+		ref.Name = cmp.Or(ref.Name, ref.Tenant)
+		if err := manifest.WarnOfNewValues(ctx, e, c, ref, suspects[o.Name]); err != nil || len(cli.Postponed(e)) > reported {
+			return err
+		}
+	}
+	return nil
 }
 
 // getsNewSecret reports whether the secret of a client's manifest is not its active one yet.

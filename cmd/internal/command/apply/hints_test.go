@@ -41,7 +41,7 @@ func TestNumericNameCanBeReplacedByFlags(t *testing.T) {
 	assert.Contains(t, r.Err, "must be a string; put it in quotes")
 
 	j.must("scope create -f scope.yaml -t 42 --set tenant=42")
-	j.must("scope create -f scope.yaml -t 42 --if-not-exists")
+	j.must("scope create -f scope.yaml -t 42 --set tenant=42 --if-not-exists")
 	j.must("scope update -f scope.yaml -t 42 --set tenant=42 --set description=Orders")
 }
 

@@ -60,8 +60,8 @@ func claimSecretDir(e *cli.Env, dir, first, clusterID string) error {
 	if errors.Is(err, fs.ErrExist) { // a simultaneous apply was first
 		return warnOfOtherSecrets(e, dir, clusterID, nil)
 	}
-	if err != nil {
+	if err != nil && !cli.Stopped(e) {
 		return cli.Usagef("%s", cli.FileReason(path, err))
 	}
-	return nil
+	return err
 }

@@ -113,7 +113,7 @@ func (d *demo) printNextSteps(ctx context.Context, killing bool) error {
 	}
 	follower := d.cluster.nodes[(slices.Index(d.cluster.nodes, leader)+1)%demoNodes]
 	commands := []string{
-		"export CPCTL_SERVER=" + store.ShellWord(follower.socket()),
+		cli.SelectServer(d.env, follower.socket()),
 		d.typed + " client update web -t acme --redirect-uri https://acme.example/mine",
 		d.typed + " cluster status",
 		"cat " + store.ShellWord(d.cluster.mirror.clientFile()),

@@ -131,7 +131,7 @@ func (o *options) run(ctx context.Context, env *cli.Env, version string) (err er
 		return p.failure(err)
 	}
 
-	s, err := summarize(p, base, listener.Addr().String(), users)
+	s, err := summarize(env, p, base, listener.Addr().String(), users)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,9 @@ type summary struct {
 
 	// Gate is the URL for MCP clients, with --gate.
 	Gate string `json:"gate,omitempty"`
+
+	// selectServer is the shell command that selects Server.
+	selectServer string
 }
 
 type tenantSummary struct {
@@ -55,8 +58,9 @@ type clientSummary struct {
 }
 
 // summarize reads the files that the provider serves.
-func summarize(p *platform, base, listen string, users users) (*summary, error) {
+func summarize(env *cli.Env, p *platform, base, listen string, users users) (*summary, error) {
 	s := &summary{URL: base, Listen: listen, Server: "unix:" + p.socket(), Users: users}
+	s.selectServer = cli.SelectServer(env, s.Server)
 	if p.gate != nil {
 		s.Gate = p.gate.api.Resource
 	}
@@ -159,7 +163,7 @@ func (s *summary) text(painter output.Painter, columns int) string {
 		}
 	}
 	command("The clients' secret is "+testSecret+". Try:", s.curlCommand())
-	command("To send other commands to this node:", "export CPCTL_SERVER="+store.ShellWord(s.Server))
+	command("To send other commands to this node:", s.selectServer)
 	if s.Gate != "" {
 		command("A gate protects your server. Give your MCP client this URL:", s.Gate)
 	}

@@ -193,6 +193,10 @@ func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answ
 	if err != nil {
 		return req, preview, after.Locate(err)
 	}
+	err = x.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return warnOfNewValues(ctx, x.env, c, req, nil) })
+	if err != nil {
+		return req, preview, err
+	}
 	return req, preview, obj.SuspectSettings.Warn(x.env, preview.Name, false, preview.Difference)
 }
 

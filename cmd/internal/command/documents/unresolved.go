@@ -2,6 +2,7 @@ package documents
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -47,10 +48,13 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 	return nil
 }
 
-// checkSettingsFirst warns about the secrets in the settings of all objects before the first is written. It
-// leaves the leader's refusals to the real requests.
+// checkSettingsFirst checks the suspect values, and the secrets in the settings, of all objects before the first
+// is written. It leaves the leader's refusals to the real requests.
 func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Object) error {
 	for _, obj := range all {
+		if err := warnOfNewValues(ctx, e, c, obj.Request, obj.Document.SuspectPlaceholders()); err != nil {
+			return err
+		}
 		suspects := obj.SuspectSettings
 		if len(suspects) == 0 {
 			continue
@@ -73,6 +77,18 @@ func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*i
 		}
 	}
 	return nil
+}
+
+// warnOfNewValues stops at a new deny rule of req that can match nobody, or at one of the other suspects.
+func warnOfNewValues(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request, suspects []manifest.SuspectValue) error {
+	kind, _, _ := strings.Cut(string(req.Op), ".")
+	if kind == kinds.Tenant {
+		suspects = append(suspects, manifest.SuspectDenyRules(req.Name, "", req.Patch)...)
+		for _, field := range slices.Concat(req.Set, req.Add) {
+			suspects = append(suspects, manifest.SuspectDenyRules(req.Name, field.Path, field.Value)...)
+		}
+	}
+	return manifest.WarnOfNewValues(ctx, e, c, store.Ref{Kind: kind, Tenant: req.Tenant, Name: req.Name}, suspects)
 }
 
 // addSuspectSettings examines the secrets that the object's request has in its settings.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +14,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -22,14 +21,19 @@ import (
 func NewWhoami(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "whoami", Short: "Show your identity and the current cluster",
-		Long: "Show your identity and the cluster that commands connect to. The identity is read from your\n" +
-			"certificate, so this works offline. On a node's socket, the role is shown only if the node\n" +
-			"responds. To see all settings, use \"cpctl context show\".",
+		Long: "Show your identity and the cluster that commands connect to, and check that the cluster accepts\n" +
+			"your login. If it does not, the command exits with 7.\n\n" +
+			"The identity is read from your certificate, so this also works offline. Without a response in\n" +
+			"two seconds, the command says that it has not checked, and succeeds. In JSON output, \"accepted\"\n" +
+			"is true only if a node has responded. To see all settings, use \"cpctl context show\".",
 		Example: "  cpctl whoami",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runWhoami(cmd.Context(), env) },
 	}
 }
+
+// loginCheckTimeout limits the requests of whoami, which must also work offline.
+const loginCheckTimeout = 2 * time.Second
 
 func runWhoami(ctx context.Context, e *cli.Env) error {
 	o, err := e.ClientOptions()
@@ -68,13 +72,31 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		who = access.Local(strconv.Itoa(os.Getuid())).String()
 	}
 
-	return e.View(writing.Document("context", item, output.Field{"who", who}), who, func() error {
-		at, err := e.ClusterName(ctx, nil)
+	ctx, cancel := e.WithTimeout(ctx)
+	defer cancel()
+	ctx, cancel = context.WithTimeout(ctx, loginCheckTimeout)
+	defer cancel()
+	c := e.Dial(o)
+	defer c.Close()
+
+	_, checkErr := c.Health(ctx, false)
+	if checkErr != nil {
+		if cli.CodeOf(checkErr) == store.CodeDenied || errors.Is(ctx.Err(), context.Canceled) {
+			return checkErr
+		}
+		e.NoteLines("the login was not checked: " + e.Explain(checkErr))
+	}
+
+	doc := writing.Document("context", item, output.Field{"who", who}, output.Field{"accepted", checkErr == nil})
+	return e.View(doc, who, func() error {
+		at, err := e.ClusterName(ctx, c)
 		if err != nil {
 			return err
 		}
-		if local {
-			lines = append(lines, output.Pair{"role", socketRole(ctx, e, o)})
+		if local && checkErr == nil {
+			lines = append(lines, output.Pair{"role", "admin, like anyone who can open the node's socket"})
+		} else if local {
+			lines = append(lines, output.Pair{"role", "unknown: no node has confirmed it"})
 		}
 		lines = slices.Insert(lines, 0, output.Pair{"who", who}, output.Pair{"cluster", at})
 		if item.Tenant != "" {
@@ -82,24 +104,4 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		}
 		return e.Pairs(lines)
 	})
-}
-
-// socketRole describes the caller's role at the local node. If the node does not accept a request,
-// the role is unknown, and socketRole prints the reason as a note.
-func socketRole(ctx context.Context, e *cli.Env, o rpc.Options) string {
-	ctx, cancel := e.WithTimeout(ctx)
-	defer cancel()
-	c := e.Dial(o)
-	defer c.Close()
-
-	_, err := c.Health(ctx, false)
-	if err == nil {
-		return "admin, like anyone who can open the node's socket"
-	}
-	reason := err.Error()
-	if failure, ok := errors.AsType[*store.Error](err); ok {
-		reason = strings.TrimSpace(failure.Message + "\n" + failure.Hint)
-	}
-	e.Note("%s", reason)
-	return "unknown: no node has confirmed it"
 }

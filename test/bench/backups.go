@@ -177,7 +177,9 @@ func (b *bench) writeSteadily(d time.Duration, acknowledged map[uint64]time.Time
 
 // newestRevision returns the revision of the archive that a rebuild would take from dir.
 func (b *bench) newestRevision(dir string) (uint64, error) {
-	cmd := exec.Command(b.Binary, "snapshot", "copy", dir, filepath.Join(b.Base, "backup.tgz"), "-o", "json", "--quiet")
+	file := filepath.Join(b.Base, "backup.tgz")
+	defer os.Remove(file) // the next one may be of another cluster
+	cmd := exec.Command(b.Binary, "snapshot", "copy", dir, file, "-o", "json", "--quiet")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

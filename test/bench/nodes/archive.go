@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Save runs "cpctl snapshot save" and returns its wall time.
+// Save runs "cpctl snapshot save" and returns its wall time. It replaces any file.
 func Save(binary, server, file string) (time.Duration, error) {
+	os.Remove(file) // it may be the archive of an earlier cluster
 	return Timed(exec.Command(binary, "-s", server, "snapshot", "save", file, "--timeout", "0"))
 }
 

@@ -128,10 +128,14 @@ func TestKeycloakMode(t *testing.T) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	keys, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k"}}})
 	config := filepath.Join(w.Dir, "config")
-	w.cpctl("import", writeFile(t, w.Dir, "realm.json", fmt.Sprintf(smallRealm, realmSecret, keys)), "--keycloak-mode", "--out", config)
+	importRealm := []string{"import", writeFile(t, w.Dir, "realm.json", fmt.Sprintf(smallRealm, realmSecret, keys)), "--keycloak-mode", "--out", config}
+	w.cpctl(importRealm...)
+	tenant := filepath.Join(config, "tenants", "acme")
+	writeFile(t, tenant, "tenant.yaml", readFile(t, tenant+"/tenant.yaml")+
+		"login: {upstream: corp, allow: [{groups: eng}], restrict: [{scope: admin, allow: [{realm_access.roles: admin}]}]}\n")
+	w.cpctl(importRealm...) // it opens the restricted scope
 	w.cpctl("apply", "-f", config, "--yes")
-	change("tenant update acme --set gated=true --set issuer=" + issuer +
-		` --set login={"upstream":"corp","allow":[{"groups":"eng"}],"restrict":[{"scope":"admin","allow":[{"realm_access.roles":"admin"}]}]}`)
+	change("tenant update acme --set gated=true --set issuer=" + issuer)
 	change("key rotate -t acme")
 	change("scope update read -t acme --add claims=realm_access")
 	change("client update app -t acme --add audience=api --add audience=middle --add audience=" + ledger)

@@ -18,7 +18,7 @@ import (
 const slowStep = "POST /v1/apply with unwritable files"
 
 var applySteps = []step{
-	{"apply", weights{secrets: 3, undo: 2, registration: 2, logins: 1}, func(w *world) bool {
+	{"apply", weights{secrets: 3, undo: 2, registration: 2, logins: 3}, func(w *world) bool {
 		if !w.needTenant() {
 			return false
 		}
@@ -26,8 +26,8 @@ var applySteps = []step{
 		if _, exists := w.now.clients[w.ref()]; !exists || pick(w, true, false) {
 			manifest += fmt.Sprintf("client_secret: {file: %s}\n", w.pickSecret().file)
 		}
-		file := w.writeFile("manifest", ".yaml", manifest)
-		r := w.write("apply -f %s --yes -o json", file)
+		file := w.writeFile("manifest", ".yaml", manifest+pick(w, "enabled: true\n", "enabled: true\n", ""))
+		r := w.writeGuarded(false, "apply -f %s --yes -o json", file)
 		if !w.applied(r, w.ref()) {
 			return false
 		}
@@ -40,16 +40,16 @@ var applySteps = []step{
 		// pruned.
 		manifest := fmt.Sprintf("kind: tenant\nslug: %s\nkey_policy: {alg: ES256}\n", w.tenant)
 		flags := pick(w, "--prune", "--prune --prune-tenants")
-		return w.applied(w.writeDoubtful("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
+		return w.applied(w.writeGuarded(true, "apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
 	}},
 	{"POST /v1/apply", weights{secrets: 2, undo: 1}, (*world).applyOverHTTP},
 	{slowStep, weights{undo: 1}, (*world).applyUnpublished},
 	{"export", weights{secrets: 3, undo: 1, registration: 2}, (*world).export},
-	{"apply an export", weights{secrets: 4, undo: 1, access: 1, registration: 2}, func(w *world) bool {
+	{"apply an export", weights{secrets: 4, undo: 1, access: 1, registration: 2, logins: 1}, func(w *world) bool {
 		if len(w.exports) == 0 && !w.export() {
 			return false
 		}
-		return w.applied(w.write("apply -f %s --yes %s", pickRecent(w, w.exports), pick(w, "", "--prune --max-deletes 100")))
+		return w.applied(w.writeGuarded(true, "apply -f %s --yes %s", pickRecent(w, w.exports), pick(w, "", "--prune --max-deletes 100")))
 	}},
 }
 
@@ -63,21 +63,6 @@ func (w *world) applied(r result, adopted ...clientRef) bool {
 		w.adoptRegistration(ref)
 	}
 	return true
-}
-
-// writeDoubtful is write for a command that may cause a warning. It runs the command with --stop-on-warning,
-// and again without the flag if that stops it.
-func (w *world) writeDoubtful(format string, args ...any) result {
-	return w.mutate(func() result {
-		r := w.read(format+" --stop-on-warning", args...)
-		if r.code != exitRefused || !strings.Contains(r.stderr, "stopped by a warning") {
-			return r
-		}
-		if paths := changedPaths(w.now, w.observe()); len(paths) > 0 || r.stdout != "" {
-			w.violate(stopOnWarning, "the command changed %v, and returned %s", paths, r)
-		}
-		return w.read(format, args...)
-	})
 }
 
 // checkChangedField checks the JSON output of the last write, which was an apply.
@@ -142,9 +127,17 @@ func (w *world) applyOverHTTP() bool {
 		body = strings.ReplaceAll(body, " ", "")
 	}
 	header := fmt.Sprintf("Idempotency-Key: sequence%d-%s", w.id, w.unique("request"))
-	post := func() result { return w.api(http.MethodPost, "/v1/apply", body, header) }
+	path := "/v1/apply"
+	post := func() result {
+		w.source = source{command: "apply", overridden: path != "/v1/apply"}
+		return w.api(http.MethodPost, path, body, header)
+	}
 
 	first := w.mutate(post)
+	if !first.ok() && strings.Contains(first.output(), "guard_access=false") {
+		path += "?guard_access=false"
+		first = w.mutate(post)
+	}
 	if !w.applied(first, w.ref()) {
 		return false
 	}
@@ -175,6 +168,7 @@ func (w *world) applyUnpublished() bool {
 		if os.RemoveAll(workDir) == nil && os.WriteFile(workDir, nil, 0o600) == nil {
 			defer syscall.Unlink(workDir)
 		}
+		w.source = source{command: "apply"}
 		return w.api(http.MethodPost, "/v1/apply", body)
 	})
 	if !r.ok() {

@@ -132,7 +132,7 @@ func (w *world) renameTenants() bool {
 		}
 		manifests = append(manifests, fmt.Sprintf("kind: tenant\nslug: %s\ndisplay_name: %s\nkey_policy: {alg: ES256}\n", w.tenant, w.unique("Name")))
 	}
-	return w.applied(w.write("apply -f %s --yes", w.writeFile("manifest", ".yaml", strings.Join(manifests, "---\n"))))
+	return w.applied(w.writeGuarded(false, "apply -f %s --yes", w.writeFile("manifest", ".yaml", strings.Join(manifests, "---\n"))))
 }
 
 // undo reverts an earlier change. That must fail if the object or its tenant has been replaced

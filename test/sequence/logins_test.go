@@ -51,11 +51,11 @@ var loginSteps = []step{
 		}
 		return true
 	}},
-	{"apply --guard-access", weights{logins: 3, undo: 1}, func(w *world) bool {
+	{"apply without restrictions", weights{logins: 3, undo: 1}, func(w *world) bool {
 		if !w.needTenant() {
 			return false
 		}
-		// The manifest ends every restriction, which is allowed only if none has a target.
+		// The manifest ends every restriction, which needs no override if none has a target.
 		hasTarget := func(r restriction) bool {
 			_, exists := w.now.clients[clientRef{w.tenant, r.Client}]
 			return exists
@@ -63,10 +63,10 @@ var loginSteps = []step{
 		login := w.now.tenants[w.tenant].Login
 		opens := login != nil && slices.ContainsFunc(login.Restrict, hasTarget)
 		manifest := "kind: tenant\nslug: " + w.tenant + "\nlogin: {upstream: corp, allow: [{groups: eng}], restrict: []}\n"
-		r := w.write("apply -f %s --guard-access", w.writeFile("manifest", ".yaml", manifest))
-		if opens && (r.ok() || len(changedPaths(w.before, w.now)) > 0) {
-			w.violate(guardedLogin, "a guarded apply removed a restriction: %s", r)
-		}
+		r := w.mutate(func() result {
+			w.source = source{command: "apply"}
+			return w.read("apply -f %s", w.writeFile("manifest", ".yaml", manifest))
+		})
 		if !opens && strings.Contains(r.stderr, "no longer restricted, and is open") {
 			w.violate(guardedLogin, "a guarded apply was refused although it opens nothing: %s", r)
 		}

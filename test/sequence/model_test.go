@@ -33,7 +33,7 @@ const (
 	staleETag         rule = "stale-etag"         // an ETag matches only the object and version that it came from
 	publishedField    rule = "published-field"    // /v1/apply reports whether the files show the change
 	changedField      rule = "changed-field"      // apply reports "changed" only with a revision that it created
-	stopOnWarning     rule = "stop-on-warning"    // a command that a warning stops changes and prints nothing
+	stopOnWarning     rule = "stop-on-warning"    // a command that a warning or the guard stops changes and prints nothing
 	getRevision       rule = "get-revision"       // get --revision returns the object as it was
 
 	revokedMirrorToken rule = "revoked-mirror-token" // a revoked mirror token never works again
@@ -47,6 +47,7 @@ const (
 
 	revokedSession rule = "revoked-session" // a tenant keeps its session revocations, and gets no others
 	guardedLogin   rule = "guarded-login"   // a restriction takes effect, and an old provider cannot ignore it
+	lockoutKept    rule = "lockout-kept"    // without an override, no apply or restore lifts a lockout that was made by hand
 )
 
 var rules = []rule{
@@ -54,6 +55,7 @@ var rules = []rule{
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
 	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant, changedField, stopOnWarning,
+	lockoutKept,
 }
 
 type violation struct {
@@ -90,6 +92,8 @@ type model struct {
 	trusts          []*trust
 	mirrorTokens    []*mirrorToken
 	revokedSessions map[string][]sessionRevocation // by tenant uid
+	lockouts        map[lockout]bool               // made by hand, and not agreed with by an apply
+	deletedClients  map[clientRef]bool             // the same, for the deletions of managed clients
 }
 
 func newModel() model {
@@ -104,6 +108,8 @@ func newModel() model {
 		servedKeySets:  map[string][]servedSet{},
 
 		revokedSessions: map[string][]sessionRevocation{},
+		lockouts:        map[lockout]bool{},
+		deletedClients:  map[clientRef]bool{},
 	}
 }
 
@@ -137,6 +143,7 @@ func (w *world) check() {
 	w.checkMirrorTokens()
 	w.checkTrusts()
 	w.checkLogins()
+	w.checkLockouts()
 	w.checkChangedClients()
 }
 

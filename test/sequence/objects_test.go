@@ -14,7 +14,7 @@ var objectSteps = []step{
 		w.tryLookalikeInTenant()
 		return ok
 	}},
-	{"tenant suspend or resume", weights{secrets: 1, registration: 2}, func(w *world) bool {
+	{"tenant suspend or resume", weights{secrets: 1, registration: 2, logins: 1}, func(w *world) bool {
 		state := "suspended"
 		if w.now.tenants[w.tenant].State == state {
 			state = "active"
@@ -42,7 +42,7 @@ var objectSteps = []step{
 		}
 		return w.needClient() && w.write("client update %s -t %s %s", w.client, w.tenant, kind).ok()
 	}},
-	{"client disable or enable", weights{secrets: 1, undo: 1, registration: 3}, func(w *world) bool {
+	{"client disable or enable", weights{secrets: 1, undo: 1, registration: 3, logins: 3}, func(w *world) bool {
 		if !w.needClient() {
 			return false
 		}
@@ -52,7 +52,7 @@ var objectSteps = []step{
 		}
 		return w.write("client %s %s -t %s", verb, w.client, w.tenant).ok()
 	}},
-	{"client delete", weights{secrets: 3, undo: 4, access: 1, registration: 3}, func(w *world) bool {
+	{"client delete", weights{secrets: 3, undo: 4, access: 1, registration: 3, logins: 1}, func(w *world) bool {
 		return w.needClient() && w.write("client delete %s -t %s --yes", w.client, w.tenant).ok()
 	}},
 	{"client get, delete and create -f", weights{undo: 1, registration: 1}, func(w *world) bool {

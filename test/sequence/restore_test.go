@@ -178,7 +178,7 @@ func (w *world) pickArchive() (a archive, ok bool) {
 
 func (w *world) restoreParts(selection string) bool {
 	a, ok := w.pickArchive()
-	if !ok || !w.write("restore %s %s --yes %s", a.file, selection, pick(w, "--replace", "--replace", "")).ok() {
+	if !ok || !w.writeGuarded(false, "restore %s %s --yes %s", a.file, selection, pick(w, "--replace", "--replace", "")).ok() {
 		return false
 	}
 	w.forgetServedSets()
@@ -191,7 +191,7 @@ func (w *world) restoreAll(flag string) bool {
 	if !ok {
 		return false
 	}
-	r := w.write("restore %s --yes %s", a.file, flag)
+	r := w.writeGuarded(true, "restore %s --yes %s", a.file, flag)
 	if !r.ok() {
 		w.violate(restoreComplete, "the restore fails: %s", r)
 		return false
@@ -286,7 +286,7 @@ func (w *world) previewRestore() bool {
 	if !ok {
 		return false
 	}
-	r := w.write("restore %s --dry-run", a.file)
+	r := w.write("restore %s --dry-run --guard-access=false", a.file)
 	if w.now.revision != w.before.revision {
 		w.violate(restorePreview, "a dry run has changed %v", changedPaths(w.before, w.now))
 	}

@@ -47,7 +47,8 @@ type world struct {
 
 	// before and now are the states around the last write.
 	before, now *state
-	unchecked   bool // the rules have not been checked since the last write
+	source      source // of the last write
+	unchecked   bool   // the rules have not been checked since the last write
 
 	moves     []move
 	violation *violation
@@ -202,6 +203,7 @@ func (w *world) request(curl, method, url, body string, headers []string) result
 func (w *world) mutate(action func() result) result {
 	w.check()
 	started := time.Now()
+	w.source = source{}
 	r := action()
 	w.writes++
 	w.before, w.now, w.unchecked = w.now, w.observe(), true

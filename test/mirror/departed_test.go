@@ -198,20 +198,51 @@ func TestGoodbyeOutlivesTheMirrorsMember(t *testing.T) {
 	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "3 of 3 nodes\n$")
 }
 
-func TestRemovingAnUnreachableMemberWarnsAboutItsMirrors(t *testing.T) {
+func TestMirrorOfARemovedMemberStillCounts(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 3))
+	token := w.MirrorToken("login", "-t", "acme")
+	crashed := w.StartMirror("m", token, "--name", "crashed")
+	own, others := memberOf(w, crashed)
+	for _, n := range others {
+		until(t, n.Name+" has copied the list", func() bool {
+			b, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // missing until then
+			return strings.Contains(string(b), `"crashed"`)
+		})
+	}
+
+	// The copies must survive a restart, because the dead member cannot be asked again.
+	own.Kill()
+	crashed.Kill()
+	for _, n := range others {
+		n.Kill()
+		n.Start()
+	}
+	w.Await(others...)
+	at := others[0].Server()
+	w.Must(at, "cluster", "remove", own.Name, "--yes")
+
+	missed := w.Cpctl(at, nil, "client", "disable", "web", "-t", "acme", "--wait-all", "--timeout", "5s")
+	require.Equal(t, 10, missed.Exit, missed.Stderr)
+	assert.Contains(t, missed.Stderr, "crashed")
+
+	// It needs no dismissal once it has connected to another member.
+	crashed.Start()
+	crashed.Ready()
+	w.Must(at, "client", "enable", "web", "-t", "acme", "--wait-all")
+}
+
+func TestRemovingAnUnreachableMemberWarnsAboutItsFiles(t *testing.T) {
 	t.Parallel()
 	w := populate(t, live.Found(t, 4))
-	w.MirrorToken("login", "-t", "acme")
 	for i, lost := range []bool{true, false} {
 		n := w.Nodes[3-i]
 		if lost {
 			n.Kill()
 		}
 		r := w.try("cluster remove --yes", n.Name, "-s", w.Nodes[0].Server())
-		for _, warning := range []string{"--wait-all forgets the mirrors and gates", "stop the servers that read the files"} {
-			if warns := strings.Contains(r.Stderr, warning); r.Exit != 0 || warns != lost {
-				t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
-			}
+		if warns := strings.Contains(r.Stderr, "stop the servers that read the files"); r.Exit != 0 || warns != lost {
+			t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
 		}
 	}
 }

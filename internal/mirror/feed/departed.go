@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 )
 
@@ -164,6 +165,10 @@ func (f *Feed) Dismiss(match func(tokenName, host string) bool) error {
 		}
 		f.version++
 	}
+	for nodeID, mirrors := range f.copies { // that member may be down, and be removed later
+		f.copies[nodeID] = slices.DeleteFunc(slices.Clone(mirrors), func(m Mirror) bool { return match(m.TokenName, m.Host) })
+		f.version++
+	}
 	f.mu.Unlock()
 	return f.save()
 }
@@ -176,6 +181,7 @@ type mirrorFile struct {
 	closed  bool
 	version uint64 // Feed.version at the last attempt to save
 	err     error  // of that attempt
+	saved   chan struct{}
 
 	// listed holds the directory keys of the mirrors that would count if the node restarted now.
 	listed map[directoryKey]bool
@@ -188,6 +194,7 @@ type fileContent struct {
 	Format  int                 `json:"format"`
 	Tenants map[string][]string `json:"tenants"` // by token ID, because a token can name many
 	Mirrors []Mirror            `json:"mirrors"`
+	Copies  map[string][]Mirror `json:"copies,omitempty"` // by node ID
 }
 
 // Keep loads the mirrors from a file, and keeps the file up to date until stop is called. It must be
@@ -218,6 +225,12 @@ func (f *Feed) Keep(path string, write func(path string, content []byte) error) 
 			m.DisconnectedAt, m.Reason = time.Now(), ReasonRestart
 		}
 		f.departed.add(m)
+	}
+	for nodeID, mirrors := range content.Copies {
+		for i := range mirrors {
+			mirrors[i].Tenants = content.Tenants[mirrors[i].TokenID]
+		}
+		f.copies[nodeID] = mirrors
 	}
 
 	return func() {
@@ -280,13 +293,16 @@ func (f *Feed) save() error {
 	f.mu.Lock()
 	file.version = f.version
 	sessions, mirrors := f.listLocked(nil)
+	copies := maps.Clone(f.copies)
 	f.mu.Unlock()
 	for _, s := range sessions {
 		mirrors = append(mirrors, s.report())
 	}
-	content := fileContent{Format: fileFormat, Tenants: map[string][]string{}, Mirrors: mirrors}
-	for i := range mirrors {
-		content.Tenants[mirrors[i].TokenID] = mirrors[i].Tenants
+	content := fileContent{Format: fileFormat, Tenants: map[string][]string{}, Mirrors: mirrors, Copies: copies}
+	for _, list := range append(slices.Collect(maps.Values(copies)), mirrors) {
+		for i := range list {
+			content.Tenants[list[i].TokenID] = list[i].Tenants
+		}
 	}
 	b, err := json.Marshal(content)
 	if err == nil {
@@ -295,6 +311,7 @@ func (f *Feed) save() error {
 
 	if err == nil {
 		file.listed = countedIn(mirrors)
+		loop.Wake(file.saved)
 	} else {
 		if file.err == nil {
 			f.Log.Error("cannot save the list of mirrors; rejecting new mirrors until it can be saved", "error", err)

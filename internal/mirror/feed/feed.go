@@ -90,8 +90,9 @@ type Feed struct {
 	groups   map[string]*group   // by token ID
 	byTenant map[string][]*group // by slug; groups for all tenants are under allTenants
 	departed departures
-	version  uint64    // counts the changes that must be saved in file
-	aliveAt  time.Time // of the last check for due heartbeats, or the last keepalive
+	copies   map[string][]Mirror // the other members' lists, by node ID
+	version  uint64              // counts the changes that must be saved in file
+	aliveAt  time.Time           // of the last check for due heartbeats, or the last keepalive
 
 	gateDigests protocol.Digests // of img as gates see it; an entry is computed when a gate connects
 }
@@ -110,7 +111,8 @@ type inbox struct {
 // New returns a feed that follows the node's images. The caller must also call [Feed.Run].
 func New(o Options) *Feed {
 	f := &Feed{Options: o, signing: make(chan struct{}, maxSigning), groups: map[string]*group{}, byTenant: map[string][]*group{}}
-	f.departed = departures{}
+	f.departed, f.copies = departures{}, map[string][]Mirror{}
+	f.file.saved = make(chan struct{}, 1)
 	f.lookups = make(chan struct{}, maxLookups)
 	f.inbox.wake = make(chan struct{}, 1)
 	f.connects.Rate = connectRate

@@ -15,6 +15,7 @@ const (
 	ReasonClosed  = "closed"         // the connection was closed or reset
 	ReasonTimeout = "timeout"        // the mirror did not send or accept data in time
 	ReasonRestart = "node restarted" // the mirror was connected when the node stopped
+	ReasonRemoved = "node removed"   // the mirror was connected to a node that is no longer a member
 )
 
 // Values of [Mirror.Reason] for an entry that stands for any number of mirrors.

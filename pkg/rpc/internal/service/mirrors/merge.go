@@ -24,6 +24,8 @@ type Report struct {
 	Acked   bool `json:"acked,omitempty"`   // it has confirmed a state on this connection
 	Durable bool `json:"durable,omitempty"` // see memberReport
 
+	MaxAgeMS int64 `json:"max_age_ms,omitempty"` // see [feed.Mirror.MaxAgeMS]
+
 	// The process was running at least from StartedAt to HeardAt. fetchReport converts both to this
 	// node's clock.
 	StartedAt store.Time `json:"started_at,omitempty"`

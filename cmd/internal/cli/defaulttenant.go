@@ -41,6 +41,6 @@ func WarnOfDefaultTenant(e *Env) error {
 	if slug == "" {
 		return nil
 	}
-	return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, "%s sets the default tenant %q, which does not limit %q\npass -t %s, or -A for all tenants",
+	return WarnOrStop(e, StopAfterPreview, UnlessQuiet, "%s sets the default tenant %q, which does not limit %q\npass -t %s, or -A for all tenants",
 		source, slug, CommandName(e.command), store.ShellWord(slug))
 }

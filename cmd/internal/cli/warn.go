@@ -17,8 +17,8 @@ const (
 	// Stop is for a doubtful command line, with which even a preview would show the wrong thing.
 	Stop Stopping = iota
 
-	// StopUnlessPreview is for doubtful input. A preview first prints its result; see [FailAfterPreview].
-	StopUnlessPreview
+	// StopAfterPreview is for doubtful input. A preview first prints its result; see [FailAfterPreview].
+	StopAfterPreview
 )
 
 // Visibility says whether --quiet hides a warning.
@@ -71,7 +71,7 @@ func WarnOrStop(e *Env, stopping Stopping, visibility Visibility, format string,
 	mistake, advice, _ := strings.Cut(text, "\n")
 	hint := strings.TrimSpace(advice + "\nif this is intended, pass --" + StopFlag + "=false")
 	err := store.Errorf(store.CodeRefused, "%s; nothing was changed", mistake).WithHint("%s", hint)
-	if stopping == StopUnlessPreview && isPreview(e.command) {
+	if stopping == StopAfterPreview && isPreview(e.command) {
 		return FailAfterPreview(e, err)
 	}
 	e.stopped = err
@@ -109,7 +109,7 @@ func (e *Env) reportPostponed(err error) error {
 // WarnOfPrunedTenants is for a command that prunes tenants. It stops if -t seems to limit that.
 func WarnOfPrunedTenants(e *Env) error {
 	if e.Flags.TenantGiven && e.Flags.Tenant != "" {
-		return WarnOrStop(e, StopUnlessPreview, UnlessQuiet, "-t does not limit --prune-tenants, which deletes any of this owner's tenants that the manifests lack\n"+
+		return WarnOrStop(e, StopAfterPreview, UnlessQuiet, "-t does not limit --prune-tenants, which deletes any of this owner's tenants that the manifests lack\n"+
 			"to delete only clients and scopes, use --prune")
 	}
 	return nil

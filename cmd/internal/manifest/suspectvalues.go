@@ -100,7 +100,7 @@ func WarnOfNewValues(ctx context.Context, e *cli.Env, c cli.Cluster, object stor
 
 	for _, s := range suspects {
 		if !slices.ContainsFunc(valuesAt(stored, s.path), func(v any) bool { return reflect.DeepEqual(v, s.value) }) {
-			return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet, "%s\n%s", s.mistake, s.advice)
+			return cli.WarnOrStop(e, cli.StopAfterPreview, cli.UnlessQuiet, "%s\n%s", s.mistake, s.advice)
 		}
 	}
 	return nil

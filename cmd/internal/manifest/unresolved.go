@@ -136,7 +136,7 @@ func (s *Suspicion) Refusal(source string) *store.Error {
 func WarnOfSecret(e *cli.Env, source string, s *Suspicion, isNew bool) error {
 	mistake := source + ": the secret looks like " + s.what
 	if isNew && s.level >= likelyWrong {
-		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, "%s\n%s", mistake, s.advice)
+		return cli.WarnOrStop(e, cli.StopAfterPreview, cli.EvenIfQuiet, "%s\n%s", mistake, s.advice)
 	}
 	visibility := cli.UnlessQuiet
 	if isNew || s.level >= likelyWrong {

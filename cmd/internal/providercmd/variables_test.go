@@ -80,6 +80,15 @@ func TestIgnoredVariablesDoNotStopTheProvider(t *testing.T) {
 	assert.Contains(t, stderr.String(), "CPCTL_MAX_AGE does not apply to the provider")
 }
 
+func TestMisspelledVariableStopsTheProvider(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	setVariables(t, []string{"CPCTL_PROVIDER_MAX_AEG=30s"})
+	var stdout, stderr bytes.Buffer
+	code := run(t.Context(), "test", []string{"--check", "--data-dir", t.TempDir()}, &stdout, &stderr)
+	assert.Equal(t, exitUsage, code)
+	assert.Contains(t, stderr.String(), "typo of CPCTL_PROVIDER_MAX_AGE")
+}
+
 func TestDoubtfulSettingsAreLogged(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
 	setVariables(t, []string{"CPCTL_PROVIDER_STATE_DIR=/state # ssd"})

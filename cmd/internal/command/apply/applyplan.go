@@ -82,11 +82,11 @@ func warnOfOtherOrigin(ctx context.Context, e *cli.Env, c cli.Cluster, origin st
 	if id == "" {
 		return warnOfUnknownCluster(e, err)
 	}
-	return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s)\ncreate a new plan for this one (%s)", origin, id)
+	return cli.WarnOrStop(e, cli.StopAfterPreview, cli.UnlessQuiet, "the plan was saved for another cluster (%s)\ncreate a new plan for this one (%s)", origin, id)
 }
 
 // warnOfUnknownCluster handles the error of a request for the cluster's ID, which may be nil. Only a warning
-// needs that ID, so the command fails only with --stop-on-warning.
+// needs that ID, so the command continues with --stop-on-warning=false.
 func warnOfUnknownCluster(e *cli.Env, err error) error {
 	if err == nil || cli.StopsOnWarning(e) {
 		return err
@@ -186,7 +186,7 @@ func (f *manifestFlags) usePlanFlags(cmd *cobra.Command, p *planFile) (err error
 
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if saved := flag.Value.String(); saved != typed[flag.Name] && err == nil {
-			err = cli.WarnOrStop(f.env, cli.Stop, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s\nto change that, create a new plan",
+			err = cli.WarnOrStop(f.env, cli.StopAfterPreview, cli.UnlessQuiet, "--%s=%s is ignored, because the plan was saved with --%s=%s\nto change that, create a new plan",
 				flag.Name, store.ShellWord(typed[flag.Name]), flag.Name, store.ShellWord(saved))
 		}
 	})

@@ -33,10 +33,10 @@ func hasSecrets(dir string) bool {
 func warnOfOtherSecrets(e *cli.Env, dir, clusterID string, reused []secretFile) error {
 	switch owner := secretsOwner(dir); {
 	case owner == "" && len(reused) > 0:
-		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, "%s already exists, and may be another cluster's secret\n"+
+		return cli.WarnOrStop(e, cli.StopAfterPreview, cli.EvenIfQuiet, "%s already exists, and may be another cluster's secret\n"+
 			"pass an empty directory to --secrets-out, or refer to the file in the manifest (client_secret: {file: PATH})", reused[0].path)
 	case owner != "" && owner != clusterID && hasSecrets(dir):
-		return cli.WarnOrStop(e, cli.StopUnlessPreview, cli.EvenIfQuiet, "%s has the secrets of another cluster (%s)\n"+
+		return cli.WarnOrStop(e, cli.StopAfterPreview, cli.EvenIfQuiet, "%s has the secrets of another cluster (%s)\n"+
 			"pass a separate --secrets-out directory for each cluster", dir, owner)
 	}
 	return nil

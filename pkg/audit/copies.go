@@ -130,14 +130,22 @@ func (l *Log) loadCopy(id string) (*storedCopy, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	c := &storedCopy{Copy: Copy{ID: id}, info: readCopyInfo(dir), files: files}
+	info, err := readCopyInfo(dir)
+	if err != nil {
+		return nil, err
+	}
+	c := &storedCopy{Copy: Copy{ID: id}, info: info, files: files}
 
 	if len(files) > 0 {
 		// A copy with a damaged last audit record is still listed, so that verifying it reports the
 		// damage.
 		newest := files[len(files)-1]
 		c.Last = newest.firstSeq
-		if line, err := readLastLine(filepath.Join(dir, oldName(newest.firstSeq)), newest.size); err == nil {
+		line, err := readLastLine(filepath.Join(dir, oldName(newest.firstSeq)), newest.size)
+		if _, unreadable := errors.AsType[*fs.PathError](err); unreadable { // a damaged copy would be replaced
+			return nil, err
+		}
+		if err == nil {
 			c.Last, c.Hash, c.Until = line.Seq, line.Hash, line.Time
 		}
 	}
@@ -157,13 +165,17 @@ func (l *Log) loadIntactCopy(id string) (*storedCopy, error) {
 	return c, err
 }
 
-// readCopyInfo reads copy.json. If that fails, the copy counts as incomplete.
-func readCopyInfo(dir string) copyInfo {
-	var info copyInfo
-	if b, err := os.ReadFile(filepath.Join(dir, copyInfoFile)); err != nil || json.Unmarshal(b, &info) != nil {
-		return copyInfo{}
+// readCopyInfo reads copy.json. If it is missing or invalid, the copy counts as incomplete.
+func readCopyInfo(dir string) (copyInfo, error) {
+	b, err := os.ReadFile(filepath.Join(dir, copyInfoFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return copyInfo{}, err
 	}
-	return info
+	var info copyInfo
+	if json.Unmarshal(b, &info) != nil {
+		return copyInfo{}, nil
+	}
+	return info, nil
 }
 
 // readLastLine decodes the audit record that ends at an offset of a file.
@@ -311,7 +323,10 @@ func (l *Log) trimCopies(maxBytes int64, keep string) error {
 // does not look damaged after a crash.
 func (l *Log) removeCopyFile(path string) error {
 	dir := filepath.Dir(path)
-	info := readCopyInfo(dir)
+	info, err := readCopyInfo(dir)
+	if err != nil {
+		return err
+	}
 	delete(info.Sizes, filepath.Base(path))
 	if len(info.Sizes) == 0 {
 		info = copyInfo{Name: info.Name}

@@ -84,8 +84,12 @@ func (l *Log) recover() error {
 		l.lastSeq, l.lastHash = t.last.Seq, t.last.Hash
 		l.firstSeq = firstSeqOf(l.file, l.firstSeqAfterOld())
 	case len(l.oldFiles) > 0:
+		before, err := l.lastOldLine()
+		if err != nil { // without that record, its sequence numbers would be used again
+			return err
+		}
 		l.lastSeq, l.lastHash = l.oldFiles[len(l.oldFiles)-1].firstSeq, ""
-		if before, err := l.lastOldLine(); err == nil && before != nil {
+		if before != nil {
 			l.lastSeq, l.lastHash = before.Seq, before.Hash
 		}
 	default:

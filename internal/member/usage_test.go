@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -94,5 +95,39 @@ func TestRetiringSecretIsCountedUntilItIsRevoked(t *testing.T) {
 		wantAfterUse("in the second half", 1)
 		write(mutation.Request{Op: mutation.OpClientSecretRevoke, Tenant: "acme", Name: "batch", SecretID: "s1"})
 		wantAfterUse("after the revocation", 0)
+	})
+}
+
+// A tenant's coverage tells callers that a client without an entry was not used.
+func TestRestartedMemberClaimsNoCoverageUntilItHasTheOthersUses(t *testing.T) {
+	runLoggedCluster(t, node.Config{}, func(c *loggedCluster) {
+		report := func(member, clientID string) {
+			c.write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: clientID, Patch: []byte(`{"grant_types":["client_credentials"]}`)})
+			time.Sleep(time.Second) // until the followers have it
+			m := c.members[member]
+			client, err := store.Stored[store.Client](m.Node.Image().Get(store.ClientPath("acme", clientID)))
+			c.must(err)
+			require.Equal(c, 1, m.Server.ReportUses([]cluster.Use{{Tenant: "acme", ClientID: clientID, UID: client.UID, Time: store.TimeOf(time.Now())}}))
+		}
+		knownAtN3 := func() (clientIDs []string) { // "" stands for the coverage
+			client := rpc.NewClient(rpc.Options{Servers: []string{c.sockets[2]}})
+			defer client.Close()
+			uses, err := client.Usage(c.soon(), cluster.UsageRequest{})
+			c.must(err)
+			for _, use := range uses {
+				clientIDs = append(clientIDs, use.ClientID)
+			}
+			return clientIDs
+		}
+
+		report("n3", "before")
+		time.Sleep(usage.Interval)
+		c.stop("n3")
+		report("n2", "meanwhile")
+		c.restart("n3")
+		assert.ElementsMatch(c, []string{"before"}, knownAtN3(), "just after the restart")
+
+		time.Sleep(10 * time.Second)
+		assert.ElementsMatch(c, []string{"", "before", "meanwhile"}, knownAtN3(), "after the first fetch")
 	})
 }

@@ -18,6 +18,7 @@ type Service struct {
 	Secrets       *secretcheck.Checks
 	uses          usage.Table
 	retiringInUse atomic.Int64 // see [Service.RetiringSecretsInUse]
+	missesUses    atomic.Bool  // this node has not fetched the other members' reports since its start
 }
 
 // New returns the service for a node.

@@ -53,6 +53,7 @@ func (s *Service) KeepUsage(path string, write func(*usage.Table) (int, error)) 
 		}
 	}
 	load()
+	s.missesUses.Store(len(s.Node.Members()) != 1)
 	save := func() int {
 		if !loaded {
 			return 0
@@ -80,8 +81,11 @@ func (s *Service) KeepUsage(path string, write func(*usage.Table) (int, error)) 
 				continue
 			}
 
-			delay = usage.Interval
-			transfers = s.fetchUsage(ctx, transfers)
+			var fetched bool
+			if transfers, fetched = s.fetchUsage(ctx, transfers); fetched {
+				s.missesUses.Store(false)
+				delay = usage.Interval
+			}
 			s.retiringInUse.Store(int64(usage.CountStillUsed(&s.uses, s.Node.Image(), s.Now())))
 			if time.Since(pruned) >= usagePruneInterval {
 				s.uses.Prune(s.Node.Image(), s.Now())
@@ -107,12 +111,13 @@ func (s *Service) catchUpForUsage(ctx context.Context) bool {
 }
 
 // fetchUsage continues the transfers of the other members' uses, which are keyed by node ID, and
-// returns their new state. It skips members that are unreachable or run an earlier version.
-func (s *Service) fetchUsage(ctx context.Context, transfers map[string]usage.Transfer) map[string]usage.Transfer {
+// returns their new state. It skips members that are unreachable. fetched reports whether another member has
+// sent its table, or there is none.
+func (s *Service) fetchUsage(ctx context.Context, transfers map[string]usage.Transfer) (next map[string]usage.Transfer, fetched bool) {
 	ctx, cancel := context.WithTimeout(ctx, usage.Interval/2)
 	defer cancel()
 	members := s.Node.Members()
-	reached, _ := local.AskEach(members, func(m cluster.Member) (usage.Transfer, error) {
+	reached, errs := local.AskEach(members, func(m cluster.Member) (usage.Transfer, error) {
 		transfer := transfers[m.ID]
 		transfer.To = &s.uses
 		for more := m.ID != s.Node.ID(); more; {
@@ -127,11 +132,12 @@ func (s *Service) fetchUsage(ctx context.Context, transfers map[string]usage.Tra
 		return transfer, nil
 	})
 
-	next := map[string]usage.Transfer{}
+	next, fetched = map[string]usage.Transfer{}, len(members) == 1
 	for i, m := range members {
 		next[m.ID] = reached[i]
+		fetched = fetched || (errs[i] == nil && m.ID != s.Node.ID())
 	}
-	return next
+	return next, fetched
 }
 
 func (s *Service) usageHere(_ context.Context, _ local.Caller, cursor cluster.UsageCursor) (*cluster.UsageAnswer, error) {
@@ -148,7 +154,11 @@ func (s *Service) Usage(ctx context.Context, by local.Caller, a cluster.UsageReq
 	if _, err := s.BoundTenant(img, by.Actor); err != nil {
 		return nil, err
 	}
+	missesUses := s.missesUses.Load()
 	page := s.uses.Page(a.Cursor, func(u cluster.Use) bool {
+		if isCoverage := u.ClientID == ""; isCoverage && missesUses { // callers then show "unknown" instead of "none"
+			return false
+		}
 		inTenant := a.Tenant == "" || u.Tenant == a.Tenant
 		ofClient := a.ClientID == "" || u.ClientID == "" || u.ClientID == a.ClientID
 		return inTenant && ofClient && usage.Current(img, u, now)

@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/login"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -53,13 +54,26 @@ func isCompletionRequest(args []string) bool {
 	return len(args) > 0 && args[0] == cobra.ShellCompRequestCmd
 }
 
-// unquoteUsages removes the backticks that mark a flag's value, because cobra offers the usage texts as they are.
-func unquoteUsages(cmd *cobra.Command) {
-	unquote := func(f *pflag.Flag) { _, f.Usage = pflag.UnquoteUsage(f) }
-	cmd.Flags().VisitAll(unquote)
-	cmd.PersistentFlags().VisitAll(unquote)
+// fileName matches the placeholders that stand for a file or a directory.
+var fileName = lazy.Regexp(`\b(FILE|DIR|SOURCE)\b`)
+
+// prepareCompletion makes cobra offer file names only where the help asks for one. It also removes the
+// backticks that mark a flag's value, because cobra offers the usage texts as they are.
+func prepareCompletion(cmd *cobra.Command) {
+	if cmd.ValidArgsFunction == nil && !cmd.HasSubCommands() && !fileName().MatchString(cmd.Use) {
+		cmd.ValidArgsFunction = cobra.NoFileCompletions
+	}
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		var placeholder string
+		placeholder, f.Usage = pflag.UnquoteUsage(f)
+		_, hasCompletion := cmd.GetFlagCompletionFunc(f.Name)
+		takesFile := placeholder == "PATH" || fileName().MatchString(placeholder)
+		if !hasCompletion && !takesFile {
+			cli.CompleteFlag(cmd, f.Name, cobra.NoFileCompletions)
+		}
+	})
 	for _, sub := range cmd.Commands() {
-		unquoteUsages(sub)
+		prepareCompletion(sub)
 	}
 }
 

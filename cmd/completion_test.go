@@ -75,6 +75,16 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
+func TestCompletionOffersFilesOnlyWhereOneIsWanted(t *testing.T) {
+	for args, wantFiles := range map[string]bool{
+		"apply -f ": true, "node --backup-dir ": true, "tenant list --config ": true, "restore ": true, "snapshot copy ": true,
+		"token create --ttl ": false, "node --log-level ": false, "audit --since ": false, "tenant list --timeout ": false, "tenant create ": false,
+	} {
+		r := clitest.NewWorld().Run(append([]string{"__complete"}, clitest.Words(args)...)...)
+		assert.Equal(t, wantFiles, strings.HasSuffix(r.Out, ":0\n"), "whether the shell offers files after %q:\n%s", args, r.Out)
+	}
+}
+
 // If the cluster is unavailable, completion returns quickly with no candidates and no
 // error.
 func TestCompletionFailsSilentlyAndQuickly(t *testing.T) {

@@ -38,6 +38,21 @@ jobs:
           subject-digest: ${{ env.DIGEST }}
           push-to-registry: true
           create-storage-record: false
+      - name: publish the image with rclone
+        run: |
+          base=$(grep -o 'docker.io/rclone/rclone:.*' packaging/kubernetes/backup/cronjob.yaml)
+          docker buildx build --platform linux/amd64,linux/arm64 --push --tag "$IMAGE:${GITHUB_REF_NAME#v}-rclone" --build-arg "BASE=$base" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+            --metadata-file "$RUNNER_TEMP/rclone.json" dist/image
+          digest=$(jq -er '."containerimage.digest"' "$RUNNER_TEMP/rclone.json")
+          echo "RCLONE_DIGEST=$digest" >>"$GITHUB_ENV"
+      - name: attest the image with rclone
+        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-name: ${{ env.IMAGE }}
+          subject-digest: ${{ env.RCLONE_DIGEST }}
+          push-to-registry: true
+          create-storage-record: false
       - name: publish the release
         env: {GH_TOKEN: "${{ github.token }}"}
         run: |

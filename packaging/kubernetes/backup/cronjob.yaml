@@ -62,7 +62,7 @@ spec:
                 - {name: archive, mountPath: /archive}
           containers:
             - name: upload
-              image: docker.io/rclone/rclone:1.73.3
+              image: docker.io/rclone/rclone:1.75.0
               args: [copy, --config=/rclone/rclone.conf, --verbose, "/archive/$(POD).tgz", "backups:cpctl"]
               env:
                 - name: POD

@@ -292,7 +292,7 @@ func TestBackupFailsIfTheCopyCommandFails(t *testing.T) {
 		_, err := k.Save(t.Context())
 		if assert.Error(t, err, "the command fails") {
 			assert.Regexp(t, `the disk is on fire$`, err.Error())
-			assert.LessOrEqual(t, len(err.Error()), 2*keptOutput, "length of the error")
+			assert.LessOrEqual(t, len(err.Error()), 2000, "length of the error")
 		}
 		if !k.Last().Equal(last) {
 			t.Errorf("the last backup is from %s, want %s", k.Last(), last)

@@ -37,6 +37,7 @@ type Running struct {
 	Node    Node
 	Backup  func() (last time.Time, fault string) // time of the last backup and the current error; nil without backups
 	Every   time.Duration                         // backup interval
+	Copies  bool                                  // the backups are copied with --backup-exec
 	Unsaved func() time.Duration                  // age of the oldest unsaved change; nil without --backup-on-change
 	Figures func() Figures                        // may be nil
 }

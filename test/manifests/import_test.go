@@ -72,7 +72,8 @@ func (m *move) run(file string) {
 			Name, Refused string
 			NeedsSecret   bool `json:"needs_secret"`
 		}
-	}](m.t, m.Must("", "import", exports[0], "-t", m.tenant, "--out", out, "-o", "json"))
+	}](m.t, m.Must("", "import", exports[0], "-t", m.tenant, "--out", out, "-o", "json",
+		"--stop-on-warning=false")) // the exports have clients that cannot be converted
 	refused := map[string]string{}
 	m.needs = map[string]bool{}
 	for _, o := range report.Objects {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -24,6 +26,7 @@ func TestDefaultAgeLimitStopsProvidersAndGates(t *testing.T) {
 	p, g := startReplica(t, flags...), w.startProxy("gate")
 	strict, unlimited := startReplica(t, append(flags, "--max-age", "72h")...), startReplica(t, append(flags, "--max-age", "0")...)
 	token := newUser(t, p).machineToken(w.batchSecret).want(http.StatusOK).field("access_token")
+	assert.NotContains(t, readFile(t, filepath.Join(w.Nodes[0].Dir, "mirrors.json")), "max_age_ms", "--wait-all must not rely on an estimate")
 	w.Nodes[0].Kill()
 	m.Kill()
 

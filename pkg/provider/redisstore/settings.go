@@ -43,7 +43,7 @@ func (s *Store) admit(ctx context.Context) error {
 	case policy != "" && policy != "noeviction":
 		return fmt.Errorf("%w: it has the policy %s", errUnsafe, policy)
 	case info["aof_enabled"] == "0" && !s.AllowNoAOF:
-		return fmt.Errorf("%w: it has no append-only file; to accept that, use --redis-allow-no-aof, or Store.AllowNoAOF in Go", errUnsafe)
+		return fmt.Errorf("%w: it has no append-only file; to accept that, give cpctl-provider --redis-allow-no-aof, or set Store.AllowNoAOF", errUnsafe)
 	}
 	s.accepted.Store(true)
 	return nil

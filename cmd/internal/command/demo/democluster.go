@@ -124,10 +124,10 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 	c.Args[0] = "cpctl"
 	c.Dir = d.dir
 	c.SysProcAttr = gorun.ChildAttr()
-	c.Env = os.Environ()
-	for _, flag := range slices.Concat(envvars.GlobalFlags, envvars.NodeFlags, envvars.MirrorFlags, envvars.GateFlags) {
-		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
-	}
+	flags := slices.Concat(envvars.GlobalFlags, envvars.NodeFlags, envvars.MirrorFlags, envvars.GateFlags)
+	c.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return slices.ContainsFunc(flags, func(flag string) bool { return strings.HasPrefix(variable, cli.EnvVariable(flag)+"=") })
+	})
 	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT="+demoTimeout.String())
 	return c, nil
 }

@@ -4,7 +4,7 @@ volunteers:
   secret: not-a-real-secret-0004
   grant_types: [authorization_code, refresh_token]
   redirect_uris: [https://volunteers.zoo.example/login]
-  scopes: [offline_access, openid, shifts.read]
+  scopes: [offline_access, openid] # shifts.read required a group
   require_pkce: false
   first_party: true
   access_token_ttl: 12h
@@ -18,7 +18,7 @@ map:
   token_endpoint_auth_method: none
   secret: none
   grant_types: [authorization_code, refresh_token]
-  scopes: [offline_access, openid, paths.read]
+  scopes: [offline_access, openid] # paths.read required a group
   audience: [map]
   identity_providers: [staff]
   first_party: false

@@ -95,7 +95,7 @@ func (o *Object) close(restrictions []store.Restriction) {
 
 	var disabled bool
 	if o.limits.wholeClient {
-		disabled = o.disable("the old server limited its use in a way that cpctl cannot")
+		disabled = o.disable("the old server limited its use in a way that no restriction can express")
 	} else if o.limits.logins && o.logsInUsers() && !isRestricted(store.Restriction{Client: o.Ref.Name}) {
 		disabled = o.disable("only some users could log in, and login.restrict has no entry for it")
 	}

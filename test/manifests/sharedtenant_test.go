@@ -251,11 +251,12 @@ func TestDirectoryErrorsAreReportedInOneRun(t *testing.T) {
 	}
 	w.expect(t, 2, "cpctl lint -f tenants --values values.yaml", "publicClient", "!NOT_SET")
 
-	// Without --values, a placeholder is treated as literal text, which the cluster may accept.
+	// Without --values, a placeholder would be literal text, which the cluster may accept.
 	w.run(t, "rm tenants/?.yaml")
 	w.save(t, "tenants/a.yaml", client+"a\ntoken_endpoint_auth_method: none\nredirect_uris: [https://app.example/cb]\naudience: [\"${API}\"]\n")
 	for _, command := range []string{"diff", "apply"} {
-		w.expect(t, 0, "cpctl "+command+" -f tenants", "warning: tenants/a.yaml:6:12: audience[0]: ${API} is taken literally; to fill it in, pass --values")
+		w.expect(t, 8, "cpctl "+command+" -f tenants", "tenants/a.yaml:6:12: audience[0]: ${API} would be stored as text")
+		w.expect(t, 0, "cpctl "+command+" -f tenants --stop-on-warning=false", "warning: tenants/a.yaml:6:12: audience[0]: ${API} is taken literally; to fill it in, pass --values")
 	}
 	w.expect(t, 0, "cpctl lint -f tenants --exit-code", "placeholder (warning)", "${API} in audience[0]")
 	w.expect(t, 20, "cpctl lint -f tenants/a.yaml --exit-code --strict")

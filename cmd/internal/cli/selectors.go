@@ -31,6 +31,9 @@ func (e *Env) checkSockets(servers []string) (checked []string, err error) {
 		return servers, nil
 	}
 	c, err := e.namedContext()
+	if err != nil && !e.Flags.stopOnWarning && e.GivenFlag("context").Source != FromFlag {
+		return servers, nil // a socket does not need the context
+	}
 	if c == nil {
 		return servers, err
 	}

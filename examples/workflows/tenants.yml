@@ -29,7 +29,7 @@ jobs:
       - name: login
         run: cpctl login "$SERVERS" --trust tenants-plan --ca-fingerprint "$CA_FINGERPRINT" --name prod
       - name: plan
-        run: cpctl diff -f tenants --prune --guard-access -o markdown > "$RUNNER_TEMP/plan.md"
+        run: cpctl diff -f tenants --prune -o markdown > "$RUNNER_TEMP/plan.md"
       - name: comment
         if: "!cancelled()" # also post the errors of a failed plan
         env: {GH_TOKEN: "${{ github.token }}", NUMBER: "${{ github.event.number }}"}
@@ -59,7 +59,7 @@ jobs:
       - name: apply
         run: |
           cpctl diff -f tenants --prune --out "$RUNNER_TEMP/plan.json"
-          cpctl apply --plan "$RUNNER_TEMP/plan.json" --guard-access --yes --wait
+          cpctl apply --plan "$RUNNER_TEMP/plan.json" --yes --wait
   apply-unguarded:
     if: github.event_name == 'workflow_dispatch'
     env: {CPCTL_STOP_ON_WARNING: "false"} # whoever starts this job has read why the job apply stopped
@@ -84,4 +84,4 @@ jobs:
           git fetch --quiet --depth 1 origin "$GITHUB_REF"
           git diff --quiet HEAD:tenants FETCH_HEAD:tenants || { echo "nothing was applied, because the branch has newer manifests; run the job of its latest commit" >&2; exit 1; }
       - name: apply
-        run: cpctl apply -f tenants --prune --yes --wait
+        run: cpctl apply -f tenants --prune --guard-access=false --yes --wait

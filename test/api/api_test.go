@@ -194,15 +194,16 @@ func TestGuardAccessAndWarningsOverHTTP(t *testing.T) {
 	t.Parallel()
 	node := socket(t, live.Found(t, 1).Nodes[0])
 	const tenant = `{"kind":"tenant","slug":"acme","login":{"upstream":"corp","allow":[{"groups":"eng"}],"deny":[]}}`
-	node.want(200, `"created": 1`, "POST", "/v1/apply?guard_access=true", tenant)
+	node.want(200, `"created": 1`, "POST", "/v1/apply", tenant)
 	node.want(200, "may match nobody", "PATCH", "/v1/tenants/acme", `{"login":{"deny":[{"email":"mailto:ana@acme.example"}]}}`)
 
-	node.want(200, `"code": "refused"`, "POST", "/v1/diff?guard_access=true", tenant)
-	node.want(409, "login.deny is lifted", "POST", "/v1/apply?guard_access=true", tenant)
-	node.want(200, "login.deny is lifted", "POST", "/v1/apply", tenant)
+	node.want(200, `"code": "refused"`, "POST", "/v1/diff", tenant)
+	node.want(409, "or pass guard_access=false", "POST", "/v1/apply?guard_access=true", tenant)
+	node.want(409, "login.deny is lifted", "POST", "/v1/apply", tenant)
+	node.want(200, "login.deny is lifted", "POST", "/v1/apply?guard_access=false", tenant)
 	node.want(200, "", "PATCH", "/v1/tenants/acme", `{"login":{"allow":[{"groups":"sre"}]}}`)
-	node.want(409, "login.allow was changed by hand", "POST", "/v1/apply?guard_access=true", tenant)
-	node.want(200, "login.allow was changed by hand", "POST", "/v1/apply", tenant)
+	node.want(409, "login.allow was changed by hand", "POST", "/v1/apply", tenant)
+	node.want(200, "login.allow was changed by hand", "POST", "/v1/apply?guard_access=false", tenant)
 	if note := node.want(200, "loses its login", "PATCH", "/v1/tenants/acme", `{"login":null}`).header.Get("Cpctl-Note"); !strings.Contains(note, "loses its login") {
 		t.Errorf("the note is %q", note)
 	}

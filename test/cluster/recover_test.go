@@ -345,7 +345,7 @@ func TestOfflineRestoreCreatesNewCluster(t *testing.T) {
 	other := &cluster{live.New(t), t}
 	m := other.Add()
 	m.Name = "m1"
-	c.offline(2, "restore", archive, "--offline", "--data-dir", m.Dir)
+	c.offline(11, "restore", archive, "--offline", "--data-dir", m.Dir)
 	c.offline(2, "restore", archive, "--offline", "--data-dir", m.Dir, "--expect-revision", "3")
 	c.offline(8, "restore", archive, "--offline", "--data-dir", n.Dir, "--cluster-key-file", key)
 	c.offline(0, "restore", archive, "--offline", "--data-dir", m.Dir, "--cluster-key-file", key, "--name", "m1", "--dry-run")

@@ -74,7 +74,7 @@ func TestRekeyUnderLoad(t *testing.T) {
 	if ids := c.save(after).SealKeyIDs; len(ids) != 1 || ids[0] != m[1] {
 		t.Errorf("a new archive is sealed under %v", ids)
 	}
-	r := c.Cpctl(c.Nodes[0].Server(), nil, "restore", archive, "--yes")
+	r := c.Cpctl(c.Nodes[0].Server(), nil, "restore", archive, "--yes", "--require-authentic=false")
 	assert.Equal(t, 11, r.Exit, "exit code for an archive of the old key\n%s", r.Stderr)
 	assert.Contains(t, r.Stderr, "encrypted with cluster key "+m[2])
 	assert.Contains(t, r.Stderr, "the old cluster.key with ID "+m[2]+" is required")

@@ -80,13 +80,13 @@ func TestSettingsSecretIsEncrypted(t *testing.T) {
 		t.Errorf("under the next cluster key the password is %q", got)
 	}
 
-	// Another cluster cannot decrypt it.
+	// Another cluster cannot decrypt it, or authenticate the archive.
 	other := live.Found(t, 1)
 	server = other.Nodes[0].Server()
-	if r := other.Cpctl(server, nil, "restore", archive, "--yes"); r.Exit == 0 || !strings.Contains(r.Stderr, "--without-keys") {
+	if r := other.Cpctl(server, nil, "restore", archive, "--yes", "--require-authentic=false"); r.Exit == 0 || !strings.Contains(r.Stderr, "--without-keys") {
 		t.Errorf("with the keys of another cluster: exit %d, %s", r.Exit, r.Stderr)
 	}
-	if r := other.Must(server, "restore", archive, "--yes", "--without-keys"); !strings.Contains(r.Stderr, "tenant/acme settings.smtp.password") {
+	if r := other.Must(server, "restore", archive, "--yes", "--require-authentic=false", "--without-keys"); !strings.Contains(r.Stderr, "tenant/acme settings.smtp.password") {
 		t.Errorf("the lost password is not reported: %s", r.Stderr)
 	}
 	if out := string(other.Must(server, "tenant", "get", "acme", "-o", "json").Stdout); !strings.Contains(out, "mx.example") || strings.Contains(out, "sealed") {

@@ -25,7 +25,7 @@ func TestDocumentedPipelinesWhileAMemberIsDown(t *testing.T) {
 	down := c.Nodes[2]
 	c.Must(c.Nodes[0].Server(), "tenant", "create", "t00")
 	w := newCheckout(t, c)
-	w.run(t, "cpctl apply -f tenants --guard-access")
+	w.run(t, "cpctl apply -f tenants")
 	w.env = append(w.env, "RUNNER_TEMP="+t.TempDir())
 	impatient := &checkout{dir: w.dir, env: append(slices.Clone(w.env), "CPCTL_TIMEOUT=5s")}
 

@@ -168,7 +168,7 @@ func TestGitAPIAndCLIWritersShareATenant(t *testing.T) {
 	w.expect(t, 0, ana+"scope update email -t acme --set description=Mail")
 	w.expect(t, 0, ana+"scope update old -t acme --set description=Old")
 	w.expect(t, 0, ana+"tenant update acme --set token_policy.access_token_ttl=5m")
-	w.expect(t, 0, ana+"client update web -t acme --redirect-uri https://wrong.example/cb", "sets redirect_uris of client/acme/web; the next apply overwrites")
+	w.expect(t, 0, ana+"client update web -t acme --redirect-uri https://wrong.example/cb", "sets redirect_uris of client/acme/web; unless the manifest matches")
 	undoLast := func() string {
 		return fmt.Sprint(ana, "undo --yes ", live.Decode[struct{ Revision uint64 }](t, production.Must(node.Server(), "client", "get", "web", "-t", "acme", "-o", "json")).Revision)
 	}

@@ -315,7 +315,7 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 			if _, state := tr.now(); len(state.revokedKeys) > 0 {
 				endOutage = tr.begin(0, outage) // the archive may have only revoked keys
 			}
-			messages := d.confirm(change{[]string{"restore", a.path, "--yes"}, []string{restrictionChange}, func(state *confirmed, _ string) {
+			messages := d.confirm(change{[]string{"restore", a.path, "--yes", "--guard-access=false"}, []string{restrictionChange}, func(state *confirmed, _ string) {
 				state.restriction, state.secret = a.restriction, "" // the secret may be lost without being revoked
 			}})
 			if strings.Contains(messages, " key rotate -t ") {

@@ -190,7 +190,7 @@ func (u *undo) noteLater(c *history.Change, later []history.Change) {
 		return
 	}
 	if c.Before == nil {
-		u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will recreate the object", c.Object, now.Applied.Owner))
+		u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will be refused", c.Object, now.Applied.Owner))
 		return
 	}
 	fields, _ := c.Difference()
@@ -298,7 +298,7 @@ func (u *undo) noteOverwrites(ctx context.Context, c cli.Cluster) error {
 		}
 		fields := slices.DeleteFunc(m.fields, func(f store.FieldDifference) bool { return !hasField(differing, f.Path) })
 		if len(fields) > 0 {
-			u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), name, m.owner))
+			u.manifestNotes = append(u.manifestNotes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values or be refused", pathsOf(fields), name, m.owner))
 		}
 	}
 	return nil

@@ -66,7 +66,7 @@ func TestKeyExportAndDataAgeWithoutALeader(t *testing.T) {
 	c.Must(server, "key", "rotate", "-t", "globex")
 	keys := live.Decode[struct{ Items []struct{ KID, State string } }](t, c.Must(server, "key", "list", "-t", "acme", "-o", "json")).Items
 	next := "--kid=" + keys[1].KID
-	c.Must(voter.Server(), "key", "export", "-t", "globex", "--out", file)
+	c.Must(voter.Server(), "key", "export", "-t", "globex", "--out", file+".globex")
 	c.Must(server, "key", "export", "-t", "acme", next, "--out", file)
 	c.Must(server, "key", "export", "-t", "acme", "--out", file)
 	want, err := os.ReadFile(file)
@@ -98,11 +98,11 @@ func TestKeyExportAndDataAgeWithoutALeader(t *testing.T) {
 		"a key that only another node has exported": {"-t", "globex", "--timeout", "1s"},
 		"a key that is not active":                  {"-t", "acme", next, "--timeout", "3s"},
 	} {
-		r, err := live.Run(t.TempDir(), nil, append([]string{"key", "export", "--out", file, "-s", server}, flags...)...)
+		r, err := live.Run(t.TempDir(), nil, append([]string{"key", "export", "--out", file + ".new", "-s", server}, flags...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := os.ReadFile(file); r.Exit == 0 || !bytes.Equal(got, want) {
+		if _, err := os.Stat(file + ".new"); r.Exit == 0 || err == nil {
 			t.Errorf("%s was exported without a leader", name)
 		}
 	}

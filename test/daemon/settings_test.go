@@ -40,7 +40,7 @@ func TestDoubtfulSettingsOfANodeOnlyCauseWarnings(t *testing.T) {
 	common := []string{"CPCTL_LOG_FORMAT=json", "CPCTL_STOP_ON_WARNING=1", "STATE_DIRECTORY=" + n.Dir, "CPCTL_BACKUP_DIR=" + t.TempDir()}
 	n.Flags = []string{"--heartbeat-timeout", "2000", "--election-timeout", "5000"}
 	n.Env = append(common, "CPCTL_DATA_DIR=/ssd", "CPCTL_FILES_DIR="+files+" # tmpfs", "CPCTL_CERT_TTL=12m", "CPCTL_HISTORY_KEEP=30",
-		`CPCTL_BACKUP_EXEC=cat "$1" | wc -c`)
+		"CPCTL_BACKUP_EXEC=wc -c # daily")
 	n.Start()
 	c.Await(n)
 	assert.DirExists(t, files+" # tmpfs")

@@ -107,6 +107,12 @@ func (r *foreignReader) parse(name string, content []byte, optional bool) ([]jso
 		return nil, nil // properties embed no files
 	}
 
+	if !json.Valid(content) { // JSON needs no syntax tree, and an export may include many users
+		if err := checkValues(name, content); err != nil {
+			return nil, err
+		}
+	}
+
 	// YAML would silently read an unquoted ##NAME## as a comment, so the quoted version is tried first.
 	versions := [][]byte{quotePlaceholders(content, hashKeyword()), content}
 	if r.options.Placeholders {

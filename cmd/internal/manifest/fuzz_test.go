@@ -90,7 +90,7 @@ func wantTheSame(t *testing.T, doc []byte) {
 		t.Errorf("%q commands a terminal", text)
 	}
 
-	docs, parseErrs := (&part{text: text, start: position{1, 1}}).documents(nil)
+	docs, parseErrs := (&part{text: text, start: position{1, 1}}).documents(nil, 0)
 	if len(parseErrs) > 0 || len(docs) != 1 {
 		t.Fatalf("%q is written as\n%s\nand read as %d documents, %v", doc, text, len(docs), parseErrs)
 	}

@@ -44,7 +44,7 @@ func splitJSON(text []byte) ([]*part, []parseError) {
 			parseErrs = append(parseErrs, parseError{at.after(text[:offset]), why})
 			rereads -= offset
 			length = bytes.Index(text, []byte("\n{"))
-			if length < 0 || rereads < 0 {
+			if length < 0 || rereads < 0 || len(parseErrs) > defaultDocuments {
 				return parts, parseErrs
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync/atomic"
+	"unicode"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/lazy"
@@ -16,11 +17,39 @@ const (
 	maxExpanded       = 128 << 20
 	maxInlineExpanded = 32 << 20
 
+	// maxFileValues limits the keys and values in one file, and with them the memory of its syntax tree. The
+	// output of "client list" has about 100 for each client.
+	maxFileValues = 4_000_000
+
 	// maxErrors is the number of errors after which a document is not examined further.
 	maxErrors = 100
 )
 
 var tooManyErrors = "stopped after " + strconv.Itoa(maxErrors) + " errors"
+
+// checkValues returns an error if a file may have more than maxFileValues. It counts the separators that
+// precede a value, because the parser needs its memory before it can be stopped.
+func checkValues(name string, text []byte) error {
+	values, separated := 0, true
+	for i, c := range text {
+		beforeSpace := i+1 == len(text) || text[i+1] <= ' '
+		afterKey := i > 0 && !unicode.IsLetter(rune(text[i-1])) // unlike the colon of a URL
+		switch {
+		case c == '[', c == '{', (c == '-' || c == '?') && beforeSpace:
+			values++
+			separated = true
+		case c == ',', c == '\n', c == ':' && (beforeSpace || afterKey):
+			separated = true
+		case separated && c > ' ' && c != ']' && c != '}':
+			values++
+			separated = false
+		}
+	}
+	if values > maxFileValues {
+		return cli.Usagef("%s has more than %d keys and values", name, maxFileValues).WithHint("split it into several files")
+	}
+	return nil
+}
 
 // budget limits how far input may expand. Everything that can make the output larger than
 // the input (aliases, merge keys, tags, placeholders) is charged to the one budget of the

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -181,5 +182,32 @@ func TestLocatingErrorsHasLinearCost(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestTooManyValuesAreRefusedBeforeParsing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		part   string
+		values int
+	}{
+		"block list":   {"- a\n", 2},
+		"nested lists": {"- - - ", 3},
+		"flow list":    {"a,", 1},
+		"mapping":      {"key: 1\n", 2},
+		"JSON":         {`"key":1,`, 2},
+		"empty values": {"{},", 1},
+		"URL":          {"https://app.example/cb\n", 1},
+	} {
+		most := maxFileValues / tt.values
+		assert.NoError(t, checkValues("file", bytes.Repeat([]byte(tt.part), most)), name)
+		assert.ErrorContains(t, checkValues("file", bytes.Repeat([]byte(tt.part), most+1)), "keys and values", name)
+	}
+}
+
+func TestSplitStopsAfterEnoughDocuments(t *testing.T) {
+	for _, text := range []string{strings.Repeat("{}\n", 100), strings.Repeat("- {}\n", 100), strings.Repeat("---\na: 1\n", 100)} {
+		docs, faults := (&source{text: []byte(text), enough: 11}).split()
+		assert.Len(t, docs, 11, "%.10q", text)
+		assert.Empty(t, faults)
 	}
 }

@@ -68,13 +68,17 @@ func (s *source) split() ([]*Document, []cli.Fault) {
 	size := 0
 	for _, p := range parts {
 		p.inline = s.inline
-		found, wrong := p.documents(s.budget)
+		found, wrong := p.documents(s.budget, s.enough)
 		if s.budget.exhausted() {
 			return nil, s.overBudget()
 		}
 		docs = append(docs, found...)
 		for _, t := range wrong {
 			parseErrs = append(parseErrs, parseError{p.start.plus(t.at), t.message})
+		}
+
+		if s.enough > 0 && max(len(docs), len(parseErrs)) >= s.enough {
+			break
 		}
 
 		for _, d := range found {
@@ -177,8 +181,9 @@ func splitFile(text []byte) ([]*part, []parseError) {
 	return splitYAML(text), nil
 }
 
-// documents returns the part's value as a document, or its elements if it is a list.
-func (p *part) documents(room *budget) ([]*Document, []parseError) {
+// documents returns the part's value as a document, or its elements if it is a list. It omits those after
+// the first enough, unless that is zero.
+func (p *part) documents(room *budget, enough int) ([]*Document, []parseError) {
 	value := p.text
 	if !p.isJSON {
 		var parseErrs []parseError
@@ -193,6 +198,9 @@ func (p *part) documents(room *budget) ([]*Document, []parseError) {
 		return []*Document{{JSON: value, part: p, item: -1}}, nil
 	}
 
+	if enough > 0 {
+		items = items[:min(len(items), enough)]
+	}
 	docs := make([]*Document, len(items))
 	for i, item := range items {
 		docs[i] = &Document{JSON: item, part: p, item: i}

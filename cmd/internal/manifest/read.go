@@ -41,6 +41,7 @@ type source struct {
 	count int    // number of documents
 	found bool   // the file was found by scanning a directory, so it is allowed to be empty
 
+	enough int  // split stops after this many documents or errors, unless it is zero
 	inline bool // the text comes from an HTTP request and contains its secrets inline
 
 	values *Values // values for placeholders; nil without --values
@@ -124,6 +125,10 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 			}
 
 			// 2. Parse its documents.
+			if err := checkValues(file.name, file.text); err != nil {
+				return nil, err
+			}
+			file.enough = limits.Documents + 1
 			docs, wrong := file.split()
 			if file.found && len(wrong) == 0 && len(docs) == 1 && isSchema(docs[0].JSON) {
 				continue

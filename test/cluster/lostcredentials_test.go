@@ -154,14 +154,11 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 	}
 
 	const create, rotate = "client create --grant-type client_credentials acme/", "client secret rotate acme/"
-	for _, tt := range []struct {
-		client, command, flags string
-		exit                   int // of the replay
-	}{
-		{"create-file", create, "--secret-out DIR/secret", 0},
-		{"create-text", create, "-q", 0},
-		{"rotate-file", rotate, "--secret-out DIR/secret --overlap 1h", 1},
-		{"rotate-pipe", rotate, "--secret-out - -q", 0},
+	for _, tt := range []struct{ client, command, flags string }{
+		{"create-file", create, "--secret-out DIR/secret"},
+		{"create-text", create, "-q"},
+		{"rotate-file", rotate, "--secret-out DIR/secret --overlap 1h"},
+		{"rotate-pipe", rotate, "--secret-out - -q"},
 	} {
 		test(tt.client, func(t *testing.T, u unluckyUser) {
 			checkDeployed := func() {}
@@ -171,8 +168,8 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 				checkDeployed = func() { u.wantSecret(tt.client, deployed, "") }
 			}
 			replay := u.run(u.advice(u.lose(tt.command+tt.client+" "+tt.flags, "outcome"))[0])
-			if replay.Exit != tt.exit {
-				t.Fatalf("the replay exits %d, want %d\n%s", replay.Exit, tt.exit, replay.Stderr)
+			if replay.Exit != 1 {
+				t.Fatalf("the replay exits %d, want 1\n%s", replay.Exit, replay.Stderr)
 			}
 			checkDeployed()
 			var out string
@@ -197,7 +194,7 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 		u.wantSecret("applied", u.read("acme/applied.secret"), "active")
 	})
 
-	for command, field := range map[string]string{"key export -t acme": "kid", "cluster export-key": "value"} {
+	for command, field := range map[string]string{"key export -t acme": "key", "cluster export-key": "value"} {
 		test(command, func(t *testing.T, u unluckyUser) {
 			u.must(command + " --out DIR/key")
 			deployed := u.read("key")

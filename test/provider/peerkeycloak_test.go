@@ -111,7 +111,9 @@ func TestPeerKeycloak(t *testing.T) {
 		writeFile(t, tenant, name, strings.Replace(readFile(t, filepath.Join(tenant, name)), old, replacement, 1))
 	}
 	edit("tenant.yaml", "settings:", login+"settings:")
-	shell("cpctl import realm.json -t acme --keycloak-mode --out config") // it opens what is now restricted
+	report.want(http.StatusOK, "scope orders:admin: left out")
+	report.text = shell("cpctl import realm.json -t acme --keycloak-mode --out config") // it opens what is now restricted
+	report.lacks("left out, because")
 	edit("clients/spa.yaml", "enabled: false", "post_logout_redirect_uris: ['"+spa.URL+"/']")
 	edit("clients/wiki.yaml", "audience:", "audience:\n  - wiki")
 	edit("clients/middle.yaml", "grant_types:", "audience: [orders-api]\ngrant_types:")
@@ -149,7 +151,7 @@ func TestPeerKeycloak(t *testing.T) {
 			})
 			refresh := func() page { return c.token(t, "py", "refresh_token", "refresh_token", tokens.field("refresh_token")) }
 			confirmed := func() string {
-				return provider.probe(t, "/metrics").find(`rechecks_total\{upstream="keycloak",result="ok"\} (\d+)`)
+				return regexp.MustCompile(`rechecks_total.*result="ok".*`).FindString(provider.probe(t, "/metrics").text)
 			}
 			earlier := confirmed()
 			poll.Until(t, live.Patience, "a recheck succeeds", func() bool {

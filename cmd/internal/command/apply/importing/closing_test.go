@@ -118,3 +118,11 @@ func TestClosingWithholdsTheScopesOfUsersFromAService(t *testing.T) {
 		assert.NotRegexp(t, `"withheld_scopes":[^]]*"read"`, string(a.Manifest))
 	}
 }
+
+// Validation would drop all settings of a client that withholds a scope which the tenant lacks.
+func TestClosingWithholdsOnlyImportedScopes(t *testing.T) {
+	a := convertClientA(t, `{"realm":"r","clientScopes":[{"name":"pay"},{"name":"old","protocol":"saml"}],
+		"scopeMappings":[{"clientScope":"pay","roles":["clerk"]},{"clientScope":"old","roles":["clerk"]}],
+		"clients":[{"clientId":"a","secret":"s","serviceAccountsEnabled":true,"standardFlowEnabled":false,"defaultClientScopes":["pay","old"]}]}`)
+	assert.Contains(t, string(a.Manifest), `"withheld_scopes":["pay"]`)
+}

@@ -206,7 +206,8 @@ func (o *Object) finishKeycloakService() {
 	held, complete := r.rolesOf(account)
 	lacksRole := func(scope string) bool { return scope != "offline_access" && !r.permits(held, scope) } // a service gets no refresh token
 	lacking := slices.DeleteFunc(slices.Clone(o.list("scopes")), func(scope string) bool {
-		return !lacksRole(scope) || store.CheckScopeName(scope) != nil // an invalid scope is not imported
+		isImported := store.CheckScopeName(scope) == nil && !o.tenant.rejectedScopes[scope] // no other can be withheld
+		return !lacksRole(scope) || !isImported
 	})
 	if names := strings.Join(lacking, " "); names != "" && !complete {
 		service.WithheldScopes = lacking

@@ -109,9 +109,10 @@ func TestSelfRegisteredClientKeepsRegisteredFlag(t *testing.T) {
 		}
 	}
 
+	const keepText = "--stop-on-warning=false" // the client's name looks like a placeholder
 	copied := writeConfig(t, t.TempDir(), r.cpctl("client", "get", r.id, "-t", "acme", "-o", "yaml"))
 	values := writeConfig(t, t.TempDir(), "HOST: internal.example\n")
-	for _, args := range [][]string{{"client", "create", "-f", copied}, {"apply", "-f", copied, "--values", values, "--yes"}} {
+	for _, args := range [][]string{{"client", "create", "-f", copied, keepText}, {"apply", "-f", copied, "--values", values, "--yes"}} {
 		r.cpctl("client", "delete", r.id, "-t", "acme", "--yes")
 		r.cpctl(args...)
 		wantMark(strings.Join(args[:2], " "))
@@ -123,15 +124,15 @@ func TestSelfRegisteredClientKeepsRegisteredFlag(t *testing.T) {
 	old := filepath.Join(t.TempDir(), "tenants")
 	file := filepath.Join(old, "acme", "clients", r.id+".yaml")
 	r.cpctl("client", "delete", r.id, "-t", "acme", "--yes")
-	r.cpctl("client", "create", "-f", writeConfig(t, t.TempDir(), strings.Replace(read(t, copied), "registered: true\n", "", 1)))
+	r.cpctl("client", "create", "-f", writeConfig(t, t.TempDir(), strings.Replace(read(t, copied), "registered: true\n", "", 1)), keepText)
 	r.cpctl("export", "--out", old)
 	r.cpctl("client", "delete", r.id, "-t", "acme", "--yes")
-	r.cpctl("client", "create", "-f", copied)
+	r.cpctl("client", "create", "-f", copied, keepText)
 	if _, err := os.Stat(file); err != nil {
 		t.Fatal(err)
 	}
 	r.cpctl("export", "--out", old)
 	r.cpctl("client", "delete", r.id, "-t", "acme", "--yes")
-	r.cpctl("apply", "-f", old, "--values", values, "--yes")
+	r.cpctl("apply", "-f", old, "--values", values, "--yes", "--guard-access=false")
 	wantMark("an export into an older folder")
 }

@@ -26,6 +26,7 @@ var isolatingCalls = []string{"isolate.Run", "live.Main", "live.LongMain"}
 // needNoIsolation lists the packages whose tests import one of the processStarters, with the reason why they cannot
 // reach a developer's cluster.
 var needNoIsolation = map[string]string{
+	"cmd":                       "starts only bindfs",
 	"cmd/internal/cli":          "starts itself, but not as cpctl",
 	"pkg/config":                "starts itself, but not as cpctl",
 	"pkg/fsm":                   "starts itself, but not as cpctl",

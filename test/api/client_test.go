@@ -65,6 +65,8 @@ func export(t *testing.T, c *live.Cluster, role, tenant string) string {
 	create := []string{"token", "create", "--role", role, "--name", name, "--out", token}
 	if tenant != "" {
 		create = append(create, "-t", tenant)
+	} else if role != "admin" {
+		create = append(create, "-A")
 	}
 	c.Must(c.Servers(0), create...)
 	for _, args := range [][]string{

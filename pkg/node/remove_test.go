@@ -396,3 +396,25 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	}
 	c.goneFrom(followers[1].Name(), followers[1].ID())
 }
+
+// If the leader then lost its leadership, the only other voter might not know it as a voter, and never elect it.
+func TestRemovalWaitsForAVoterThatHasMissedTheLastMembershipChange(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.lead("n1")
+		c.says.Store("n3", func(p *cluster.Progress) { p.Commit = 1 })
+
+		_, err := c.leader().Remove(c.soon(), RemoveRequest{Name: "n2", ID: uuid.NewString()}, access.Local("0"))
+		require.ErrorContains(t, err, "the last change of the members")
+		assert.Len(t, c.leader().Members(), 3)
+
+		c.says.Delete("n3")
+		c.until("the removal has finished", func() error {
+			if count := len(c.node("n1").Members()); count != 2 {
+				return fmt.Errorf("there are %d members", count)
+			}
+			return nil
+		})
+	})
+}

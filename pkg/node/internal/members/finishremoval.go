@@ -37,6 +37,19 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 	return removal, m.Step("revoked")
 }
 
+// countInformed returns how many voters other than gone are known to have the configuration at index. One that
+// has missed a promotion refuses to vote for that member, so no leader could be elected that depends on it.
+func (m *Members) countInformed(all []cluster.Member, index uint64, gone cluster.Member) (count int) {
+	for _, member := range all {
+		p, _ := m.Peers.LastHeard(member.ID)
+		informed := member.ID == m.Node.ID() || p.Commit >= index
+		if member.Voter && member.ID != gone.ID && informed {
+			count++
+		}
+	}
+	return count
+}
+
 // removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
 func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
 	all, index, err := m.Raft.Configuration()
@@ -55,6 +68,10 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 	if member.Voter && !q.holds() { // other voters became unreachable after the removal was committed
 		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
 			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
+	}
+	if member.Voter && m.countInformed(all, index, member) < q.needed() {
+		return nil, store.Errorf(store.CodeUnavailable, "too few of the remaining voters have received the last change of the members").
+			WithHint("the removal finishes once they have caught up; see: cpctl cluster status")
 	}
 
 	// 2. A leader does not remove itself. It transfers leadership instead.

@@ -214,7 +214,23 @@ func (f fault) changeMembers() {
 		r.AddNonvoter(server.ID, server.Address, 0, f.lasts)
 	case members[i].Suffrage == raft.Nonvoter:
 		r.AddVoter(server.ID, server.Address, 0, f.lasts)
-	case len(members) > 2 && f.other != f.victim.node: // a leader of cpctl does not remove itself
+	case len(members) > 2 && f.other != f.victim.node && f.othersAreInformed(members): // as in package members
 		r.RemoveServer(server.ID, 0, f.lasts)
 	}
+}
+
+// othersAreInformed reports whether a majority of the voters, apart from the other node, have the configuration.
+func (f fault) othersAreInformed(members []raft.Server) bool {
+	voters, informed := 0, 0
+	for _, n := range f.s.nodes {
+		i := slices.IndexFunc(members, n.is)
+		if n == f.other || i < 0 || members[i].Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if p := n.current.Load(); p != nil && slices.Equal(p.members(), members) {
+			informed++
+		}
+	}
+	return informed > voters/2
 }

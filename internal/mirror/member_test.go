@@ -77,7 +77,6 @@ type member struct {
 	refusal    atomic.Pointer[protocol.Goodbye]
 
 	goodbyes atomic.Int32 // hellos with a goodbye that it has confirmed
-	earlier  atomic.Bool  // it ignores the goodbye in a hello, as version 0.7.0 does
 }
 
 func (c *fakeCluster) addMember() *member {
@@ -129,7 +128,7 @@ func (m *member) serve(conn *tls.Conn) {
 	if err != nil {
 		return
 	}
-	if hello.Goodbye != "" && !m.earlier.Load() {
+	if hello.Goodbye != "" {
 		m.goodbyes.Add(1)
 		conn.Write(protocol.AppendGoodbye(nil, &protocol.Goodbye{Reason: hello.Goodbye}))
 		return

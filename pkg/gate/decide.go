@@ -200,7 +200,7 @@ func stepClient(files *recorder, t *reader.Tenant, s step) (*reader.Client, erro
 
 // decideService returns the roles and scopes that the settings of a token's service take away.
 func decideService(c *reader.Client, token *signedToken) (lost []lostScope, err error) {
-	if c.Settings == nil { // nodes before 1.0.0 send none to gates, whereas later ones send at least an empty object
+	if c.Settings == nil { // only in a copy that a gate saved before 1.0.0; nodes now send at least an empty object
 		return nil, nil
 	}
 	service, err := loginrules.ParseService(c.Settings)

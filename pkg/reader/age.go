@@ -17,7 +17,7 @@ var ErrStale = fmt.Errorf("%w: stale", ErrNotReady)
 // leader, or lags behind.
 //
 // The error wraps [ErrStale] if the age is unknown: after a reboot until the first contact with the
-// cluster, and with an older version of the node. Age does not apply [Reader.MaxAge].
+// cluster. Age does not apply [Reader.MaxAge].
 func (r *Reader) Age() (time.Duration, error) {
 	age, ageErr := r.readAge()
 	d, _, err := r.openAnyAge()

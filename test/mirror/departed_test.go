@@ -220,7 +220,7 @@ func TestMirrorOfARemovedMemberStillCounts(t *testing.T) {
 	}
 	w.Await(others...)
 	at := others[0].Server()
-	w.Must(at, "cluster", "remove", own.Name, "--yes")
+	assert.Contains(t, w.Must(at, "cluster", "remove", own.Name, "--yes").Stderr, "compare your servers")
 
 	missed := w.Cpctl(at, nil, "client", "disable", "web", "-t", "acme", "--wait-all", "--timeout", "5s")
 	require.Equal(t, 10, missed.Exit, missed.Stderr)

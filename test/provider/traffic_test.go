@@ -24,13 +24,12 @@ import (
 // These are the events during which a response may differ from the usual one. A session revocation is
 // named after its person's address, and the outage of a gate after that gate.
 const (
-	outage            = "outage"         // requests may fail with a server error, and unfinished logins may be lost
-	failover          = "failover"       // the same, except for services, and Redis may lose writes
-	keyChange         = "keys"           // tokens may no longer verify
-	secretChange      = "secret"         // the service's secret may or may not work
-	restrictionChange = "restriction"    // the old or the new restriction applies
-	anyChange         = "change"         // a change has not been confirmed yet
-	mixedVersions     = "mixed versions" // version 0.5.0 may not recognize a login that returns from the SSO
+	outage            = "outage"      // requests may fail with a server error, and unfinished logins may be lost
+	failover          = "failover"    // the same, except for services, and Redis may lose writes
+	keyChange         = "keys"        // tokens may no longer verify
+	secretChange      = "secret"      // the service's secret may or may not work
+	restrictionChange = "restriction" // the old or the new restriction applies
+	anyChange         = "change"      // a change has not been confirmed yet
 )
 
 // These are the causes for which a request must be refused.
@@ -316,8 +315,7 @@ func (tr *traffic) personRound(p *employee) {
 			response = p.redeem(code)
 		}
 		p.tokens, p.loggedIn = response, time.Now()
-		atOldVersion := tr.happened(start, mixedVersions) && response.status == http.StatusGone && strings.HasPrefix(response.address, issuer+"/callback")
-		if !checkTokens("login", response, atOldVersion || tr.happened(start, outage)) {
+		if !checkTokens("login", response, tr.happened(start, outage)) {
 			p.user = nil
 		}
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// The notes are worded as nodes of 1.7.0 send them.
+// The notes are worded as nodes of 1.12.0 send them.
 func TestLeaderNoteMentionsDowngradesOnlyAboveLevel8(t *testing.T) {
 	const (
 		raised2    = "this raised the cluster level to 2, which limits downgrades"

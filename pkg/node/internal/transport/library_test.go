@@ -218,3 +218,14 @@ func TestLibraryKeepsASnapshotThatItFailsToLoad(t *testing.T) {
 		assert.EqualValues(t, 40, o.follower.raft.AppliedIndex(), "the applied index after the restart")
 	})
 }
+
+func TestLibraryRejectsASnapshotOfAnotherProtocolWithoutAResponse(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		o := newOffer(t)
+		o.calls.self.ProtocolVersion++
+		assert.False(t, o.snapshot(7, 20))
+		o.calls.self.ProtocolVersion--
+		assert.True(t, o.snapshot(7, 20), "the follower still works")
+	})
+}

@@ -18,14 +18,16 @@ import (
 // therefore accepts them without storing them again, until the leader has arrived at the end of the snapshot.
 // This commits nothing, because those entries are committed already. Raft still checks the leader's term.
 
-// errRestarting rejects entries while Raft is being restarted.
-var errRestarting = errors.New("this node is loading a snapshot")
+var (
+	errRestarting   = errors.New("this node is loading a snapshot")
+	errOtherEntries = errors.New("the entries differ from those in this node's snapshot")
+)
 
 // deliverCalls passes the accepted RPCs to the main loop until the transport closes. It waits for the end of
 // each installation, so that it prepares a request for the snapshot that Raft then has.
 func (t *Transport) deliverCalls() {
 	restart := sync.OnceFunc(t.config.Restart)
-	unloaded := false
+	mayBeUnloaded := false // an installation has failed, possibly after Raft had stored the snapshot
 	for {
 		var call raft.RPC
 		select {
@@ -36,16 +38,21 @@ func (t *Transport) deliverCalls() {
 
 		switch request := call.Command.(type) {
 		case *raft.InstallSnapshotRequest:
-			unloaded = !t.install(call) && t.hasUnloadedSnapshot()
+			mayBeUnloaded = !t.install(call)
 		case *raft.AppendEntriesRequest:
-			// Raft would ask for the entries before a snapshot that it does not know, and the log cannot take those.
 			// The restart waits until now, because the leader usually just sends that snapshot again.
-			if unloaded || t.hasForgottenSnapshot() {
+			err := t.checkKnownSnapshot(mayBeUnloaded)
+			if err == errRestarting {
 				restart()
-				call.Respond(nil, errRestarting)
+			}
+			if err == nil {
+				mayBeUnloaded = false
+				err = t.skipReplaced(request)
+			}
+			if err != nil {
+				call.Respond(nil, err)
 				continue
 			}
-			t.skipReplaced(request)
 			t.pass(call)
 		default:
 			t.pass(call)
@@ -62,9 +69,9 @@ func (t *Transport) install(call raft.RPC) (installed bool) {
 
 	select {
 	case r := <-responses:
-		response := r.Response.(*raft.InstallSnapshotResponse)
-		installed = response.Success
-		if errors.Is(r.Error, raftsnap.ErrOutdated) { // Raft has accepted the term by then
+		response, ok := r.Response.(*raft.InstallSnapshotResponse) // there is none for another protocol version
+		installed = ok && response.Success
+		if ok && errors.Is(r.Error, raftsnap.ErrOutdated) { // Raft has accepted the term by then
 			response.Success, r.Error = true, nil
 		}
 		leader <- r
@@ -73,35 +80,42 @@ func (t *Transport) install(call raft.RPC) (installed bool) {
 	return installed
 }
 
-// hasUnloadedSnapshot reports whether Raft may have stored a snapshot and then failed to load it.
-func (t *Transport) hasUnloadedSnapshot() bool {
+// checkKnownSnapshot returns errRestarting if Raft does not know the newest snapshot. It would then ask for the
+// entries before that snapshot, which the log cannot take.
+func (t *Transport) checkKnownSnapshot(mayBeUnloaded bool) error {
 	r := t.serves.Load()
+	switch {
+	case r == nil && mayBeUnloaded:
+		return errors.New("this node is starting")
+	case r == nil:
+		return nil
+	case r.AppliedIndex() > r.LastIndex(): // Raft has finished an older snapshot of its own just after an installation
+		return errRestarting
+	case !mayBeUnloaded:
+		return nil
+	}
 	newest, err := t.config.NewestSnapshot()
-	return r == nil || err != nil || newest.Index > r.AppliedIndex()
-}
-
-// hasForgottenSnapshot reports whether Raft has gone back from an installed snapshot to an older one of its
-// own, which it finished just afterward.
-func (t *Transport) hasForgottenSnapshot() bool {
-	r := t.serves.Load()
-	return r != nil && r.AppliedIndex() > r.LastIndex()
+	if err == nil && newest.Index > r.AppliedIndex() {
+		return errRestarting
+	}
+	return err
 }
 
 // skipReplaced removes the entries that the newest snapshot has replaced from a request, if the log lacks the
-// entry before them. After an error of the stores, it leaves the request to Raft.
-func (t *Transport) skipReplaced(request *raft.AppendEntriesRequest) {
+// entry before them.
+func (t *Transport) skipReplaced(request *raft.AppendEntriesRequest) error {
 	r := t.serves.Load()
 	continuesLog := r != nil && request.PrevLogEntry >= r.LastIndex()
 	if continuesLog || IsHeartbeat(request) {
-		return
+		return nil
 	}
 	first, err := t.config.FirstIndex()
 	if canCompare := first > 0 && first <= max(request.PrevLogEntry, 1); err != nil || canCompare {
-		return
+		return err
 	}
 	snapshot, err := t.config.NewestSnapshot()
 	if err != nil || snapshot.Index <= request.PrevLogEntry {
-		return
+		return err
 	}
 
 	count := min(snapshot.Index-request.PrevLogEntry, uint64(len(request.Entries)))
@@ -109,12 +123,16 @@ func (t *Transport) skipReplaced(request *raft.AppendEntriesRequest) {
 	if count > 0 {
 		lastIndex, lastTerm = request.Entries[count-1].Index, request.Entries[count-1].Term
 	}
+	reachesEnd := lastIndex == snapshot.Index
 	switch {
-	case lastTerm > snapshot.Term:
-		// These are other entries. The leader has lost committed ones, as when disks were reverted.
-	case lastIndex == snapshot.Index:
+	case lastTerm > snapshot.Term, reachesEnd && lastTerm != snapshot.Term:
+		// The leader is deposed, or has lost committed entries, as when disks were reverted. After an ordinary
+		// rejection, it would go back and forth without a pause.
+		return errOtherEntries
+	case reachesEnd:
 		request.PrevLogEntry, request.PrevLogTerm, request.Entries = lastIndex, lastTerm, request.Entries[count:]
 	default: // only a heartbeat is left
 		request.PrevLogEntry, request.PrevLogTerm, request.Entries, request.LeaderCommitIndex = 0, 0, nil, 0
 	}
+	return nil
 }

@@ -78,15 +78,16 @@ func CommandsToRevoke(doc *store.Doc, fingerprints []string, now store.Time) (co
 		if err != nil {
 			return nil, err
 		}
-		name := fmt.Sprintf("%s -t %s", store.ShellWord(client.ClientID), store.ShellWord(client.Tenant))
 		for _, s := range slices.Backward(client.Secrets) { // the retiring one first
 			if expired(s, now) || !slices.ContainsFunc(secretFingerprints(s.Hash, s.Mark), isRevoked) {
 				continue
 			}
 			if s.State == store.SecretActive {
-				commands = append(commands, "cpctl client secret rotate "+name+" --overlap 0s --secret-file FILE")
+				commands = append(commands, fmt.Sprintf("cpctl client secret rotate %s -t %s --overlap 0s --secret-file FILE",
+					store.ShellWord(client.ClientID), store.ShellWord(client.Tenant)))
 			} else {
-				commands = append(commands, "cpctl client secret revoke "+name+" "+s.ID)
+				commands = append(commands, fmt.Sprintf("cpctl client secret revoke %s -t %s %s",
+					store.ShellWord(client.ClientID), store.ShellWord(client.Tenant), store.ShellWord(s.ID)))
 			}
 		}
 	}

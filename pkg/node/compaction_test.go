@@ -18,7 +18,7 @@ func TestLogIsCompactedAfterARestore(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := trioIn(t, "")
-		c.keptLog = 500 << 10
+		c.keptLog = 200 << 10
 		c.found("n1", "n2", "n3")
 		var away *Node
 		leads := c.leader()

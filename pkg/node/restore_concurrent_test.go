@@ -236,7 +236,7 @@ func TestRestoreUploadIsReplicatedState(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
-		c.large(9)
+		c.large(threePuts)
 		archive := archiveOf(t, c.leader())
 		want := c.leader().Image().DataDigest()
 		c.emptied()
@@ -304,7 +304,7 @@ func TestRestoreDropsAnAbandonedUpload(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
-		c.large(9)
+		c.large(threePuts)
 		archive := archiveOf(t, c.leader())
 		c.emptied()
 		c.agree()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,11 +22,17 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
-// large creates tenants with documents so large that a few fill one staging command.
+// threePuts is a number of large tenants whose restore takes three staging commands.
+const threePuts = 25
+
+// large creates tenants with documents so large that ten fill one staging command.
 func (c *trio) large(tenants int) {
 	c.t.Helper()
-	note, _ := json.Marshal(strings.Repeat("x", 50<<10))
+	random := rand.NewChaCha8([32]byte{})
 	for i := range tenants {
+		data := make([]byte, 36<<10)
+		random.Read(data[:10<<10]) // the part that remains after compression
+		note, _ := json.Marshal(data)
 		c.must(&mutation.Request{
 			Op:    mutation.OpTenantCreate,
 			Name:  fmt.Sprintf("large-%d", i),
@@ -89,11 +96,10 @@ func TestRestoreSurvivesLeaderLossAtEveryStep(t *testing.T) {
 		c := trioIn(t, "")
 		c.timeout = 400 * time.Millisecond
 		c.found("n1", "n2", "n3")
-		c.large(9)
+		c.large(threePuts)
 		archive := archiveOf(t, c.leader())
 		want := c.leader().Image().DataDigest()
-		// The steps are begin, three puts of three documents each, and commit. The loop
-		// adds one case after the commit.
+		// The steps are begin, three puts, and commit. The loop adds one case after the commit.
 		const steps = 5
 		seen := map[string]int{} // counts by reported result and actual outcome
 		for _, stop := range losses {

@@ -18,7 +18,7 @@ func exampleDir() (dir string, remove func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: cluster})
+	files, err := publish.Open(publish.Config{Dir: dir, ClusterID: "0b5e7a52-3c1d-4f6e-9a80-2d4c6e8f1a3b"})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -356,7 +356,7 @@ func TestNodeJSServerDuringRestores(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.cpctl("restore", archives[i%2], "--yes")
+		e.cpctl("restore", archives[i%2], "--yes", "--guard-access=false") // each lifts a lockout of the other
 		if after, err := os.Stat(e.node.Data()); err != nil || os.SameFile(before, after) {
 			t.Errorf("data/ was not exchanged, %v", err)
 		}

@@ -101,15 +101,18 @@ func TestRetryAfterLostResponseAppliesOnce(t *testing.T) {
 			}
 
 			if tt.id != "" {
-				// A later process with the same ID gets the same response, but without
-				// the secret.
-				later := c.Must(n.Server(), args...)
-				again := live.Decode[live.Written](t, later)
-				assert.True(t, again.Replayed, "Replayed, for a later process at %s", n.Name)
-				assert.Equal(t, lost.Revision, again.Revision, "Revision, for a later process at %s", n.Name)
-				assert.Empty(t, again.ClientSecret, "ClientSecret, for a later process at %s", n.Name)
-				if lost.Secret != "" && strings.Contains(string(later.Stdout)+later.Stderr, lost.Secret) {
-					t.Errorf("a later process was shown the secret")
+				// A later process with the same ID gets the same response, or fails if that had a secret.
+				later := c.Cpctl(n.Server(), nil, args...)
+				output := string(later.Stdout) + later.Stderr
+				if lost.Secret != "" {
+					assert.Equal(t, 1, later.Exit, "exit code of a later process")
+					assert.Contains(t, output, "cannot be shown again")
+					assert.NotContains(t, output, lost.Secret)
+				} else {
+					require.Zero(t, later.Exit, "exit code of a later process\n%s", output)
+					again := live.Decode[live.Written](t, later)
+					assert.True(t, again.Replayed, "Replayed, for a later process at %s", n.Name)
+					assert.Equal(t, lost.Revision, again.Revision, "Revision, for a later process at %s", n.Name)
 				}
 				if r := c.Cpctl(n.Server(), nil, other...); r.Exit != 6 {
 					t.Errorf("another change under the same id: exit %d\n%s%s", r.Exit, r.Stdout, r.Stderr)

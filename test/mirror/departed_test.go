@@ -5,6 +5,7 @@ package mirror
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -147,8 +148,9 @@ func TestDismissFailsWhileAMemberIsDown(t *testing.T) {
 	own, others := memberOf(w, m)
 	for _, n := range others { // a new mirror may have visited one of them before it chose its member
 		until(t, "only the mirror's member lists it", func() bool {
-			listed, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // it may not exist
-			return !bytes.Contains(listed, []byte(`"host":"m"`))
+			var own struct{ Mirrors json.RawMessage }                       // without its copies of the other members' lists
+			content, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // it may not exist
+			return len(content) == 0 || json.Unmarshal(content, &own) == nil && !bytes.Contains(own.Mirrors, []byte(`"host":"m"`))
 		})
 	}
 	m.Kill()

@@ -201,18 +201,17 @@ func (w *world) checkSecrets() {
 // compareSecretChecks checks that verify-secret and /check agree with the client's document.
 func (w *world) compareSecretChecks(s *secret) bool {
 	ref := w.ref()
-	valid := slices.Contains(w.validSecrets(w.now, ref), s) && w.now.tenants[w.tenant].State == "active"
-	enabled := w.now.clients[ref].Enabled
+	usable := w.now.tenants[w.tenant].State == "active" && w.now.clients[ref].Enabled
+	valid := usable && slices.Contains(w.validSecrets(w.now, ref), s)
 
-	// An administrator gets an answer for a disabled client too.
 	command := w.read("client verify-secret %s -t %s < %s", w.client, w.tenant, s.file)
 	if (command.ok() || command.code == exitNotFound) && command.ok() != valid {
 		w.violate(secretCheck, "verify-secret returns %s, but valid is %t for %s", command, valid, s.file)
 	}
 
 	check := w.api(http.MethodPost, "/v1/tenants/"+w.tenant+"/clients/"+w.client+"/check", `{"client_secret": "`+s.variable+`"}`)
-	if check.ok() && decode[struct{ Good bool }](w, check).Good != (valid && enabled) {
-		w.violate(secretCheck, "/check returns %s, but valid is %t for %s", check, valid && enabled, s.file)
+	if check.ok() && decode[struct{ Good bool }](w, check).Good != valid {
+		w.violate(secretCheck, "/check returns %s, but valid is %t for %s", check, valid, s.file)
 	}
 	return command.ok() && check.ok()
 }

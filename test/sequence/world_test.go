@@ -61,7 +61,7 @@ func (c *cluster) newWorld() *world {
 	c.worlds++
 	w := &world{cluster: c, model: newModel(), id: c.worlds, dir: filepath.Join(c.Dir, fmt.Sprint("w", c.worlds))}
 	c.must(os.Mkdir(w.dir, 0o700))
-	c.mustRun("restore", c.emptyArchive(), "--yes")
+	c.mustRun("restore", c.emptyArchive(), "--yes", "--require-authentic=false") // a sequence may have replaced its key
 
 	w.values = map[string]string{"D": w.dir, "KEYFILE": filepath.Join(c.Nodes[0].Dir, "cluster.key")}
 	for i := range c.Nodes {

@@ -10,7 +10,7 @@ import (
 	"github.com/klauspost/compress/flate" // the output of compress/flate depends on the Go release
 )
 
-// PackedLevel is the lowest cluster level that allows packed documents and compressed entries.
+// PackedLevel is the lowest cluster level that allows packed documents.
 const PackedLevel = 2
 
 // MaxUnpacked is the maximum unpacked size in bytes of the documents in one sys.stage.put,

@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-var errUnsafe = errors.New(`Redis can lose revocations, so give it "appendonly yes" and "maxmemory-policy noeviction"`)
+var errUnsafe = errors.New(`this Redis can lose revocations, so give it "appendonly yes" and "maxmemory-policy noeviction"`)
 
 // CheckSettings returns an error if the server reports that it has no append-only file, or that it evicts keys. All
 // operations then fail with that error, so call CheckSettings at startup to fail early. It returns nil if the server
@@ -39,7 +39,7 @@ func (s *Store) admit(ctx context.Context) error {
 	case err != nil:
 		return err
 	case info["loading"] == "1": // it reports no append-only file while it reads that file
-		return errors.New("Redis is loading its data")
+		return errors.New("this Redis is loading its data")
 	case policy != "" && policy != "noeviction":
 		return fmt.Errorf("%w: it has the policy %s", errUnsafe, policy)
 	case info["aof_enabled"] == "0" && !s.AllowNoAOF:

@@ -20,8 +20,9 @@ const minCompressed = 4 << 10
 // compressBuffers holds scratch buffers for [CompressedEntry].
 var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// CompressedEntry is like [EncodeEntry] but compresses the entry if that makes it smaller. The
-// commands in an entry are usually similar: an entry with 16 new clients shrinks to a tenth of its size.
+// CompressedEntry is like [EncodeEntry] but compresses the entry if that makes it smaller. Every
+// supported version reads it at any level. The commands in an entry are usually similar: an entry
+// with 16 new clients shrinks to a tenth of its size.
 func CompressedEntry(commands [][]byte) []byte {
 	entry, block := compressBuffers.Get().(*[]byte), compressBuffers.Get().(*[]byte)
 	defer compressBuffers.Put(entry)

@@ -48,6 +48,9 @@ func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 func (w *waitingLines) take() []waitingLine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.next == nil { // Close has written them
+		return nil
+	}
 	lines := w.next.lines
 	w.next = nil
 	return lines
@@ -77,20 +80,24 @@ func (l *Log) Record(e Event) {
 		runtime.Gosched() // let requests that completed at the same time join this batch
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		lines := l.waiting.take()
-
-		if n := l.dropped.Swap(0); n > 0 {
-			l.lost += n
-			l.failure = errHung
-		}
-		for len(lines) > 0 {
-			written, err := l.add(lines...)
-			if err != nil {
-				l.countLost(err)
-				written = 1
-			}
-			lines = lines[written:]
-		}
+		l.writeWaiting()
 		return struct{}{}, nil
 	})
+}
+
+// writeWaiting writes the queued audit records. The caller must hold l.mu.
+func (l *Log) writeWaiting() {
+	lines := l.waiting.take()
+	if n := l.dropped.Swap(0); n > 0 {
+		l.lost += n
+		l.failure = errHung
+	}
+	for len(lines) > 0 {
+		written, err := l.add(lines...)
+		if err != nil {
+			l.countLost(err)
+			written = 1
+		}
+		lines = lines[written:]
+	}
 }

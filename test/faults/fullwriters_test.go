@@ -3,6 +3,8 @@
 package faults
 
 import (
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,11 +66,13 @@ func write(t *testing.T, c *live.Cluster, callers int, pace, wait time.Duration)
 }
 
 // client returns a request that creates a client with about size bytes of
-// padding.
+// padding. The padding is random, because the log is compressed.
 func client(id string, size int) *mutation.Request {
 	note := ""
 	if size > 0 {
-		note = fmt.Sprintf(`,"settings":{"note":"%s"}`, strings.Repeat("x", size))
+		padding := make([]byte, base64.StdEncoding.DecodedLen(size))
+		rand.Read(padding)
+		note = fmt.Sprintf(`,"settings":{"note":"%s"}`, base64.StdEncoding.EncodeToString(padding))
 	}
 	return &mutation.Request{Op: mutation.OpClientCreate, Tenant: tenant, Name: id,
 		Patch: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/callback"]` + note + `}`)}

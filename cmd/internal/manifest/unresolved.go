@@ -31,7 +31,7 @@ var (
 		`null`, `None`, `undefined`, `\*+`, `\[(?:MASKED|REDACTED)\]`, // missing and masked values
 	}, "|") + `)["']?$`)
 
-	// relativePathForm matches the text of a link, whose target may be missing from the checkout.
+	// relativePathForm matches a relative path, such as that of a symbolic link checked out as a plain file.
 	relativePathForm = lazy.Regexp(`^\.\.?/.+$`)
 
 	// conflictForm matches text with all three markers of a merge conflict.

@@ -52,8 +52,8 @@ func secretFingerprints(hash, mark string) (fingerprints []string) {
 	return fingerprints
 }
 
-// CommandsToRevoke returns the commands that revoke the valid credentials of a client or keyset which are among
-// the [Fingerprints] of an archive. doc may be nil.
+// CommandsToRevoke returns commands that revoke each credential that is still valid in doc, a client or keyset,
+// but is listed in an archive's [Fingerprints]. doc may be nil.
 func CommandsToRevoke(doc *store.Doc, fingerprints []string, now store.Time) (commands []string, err error) {
 	if doc == nil {
 		return nil, nil

@@ -49,7 +49,7 @@ func checkSecretsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*in
 }
 
 // checkSettingsFirst checks the suspect values, and the secrets in the settings, of all objects before the first
-// is written. It leaves the leader's refusals to the real requests.
+// is written. Errors from the leader are reported later, by the writes themselves.
 func checkSettingsFirst(ctx context.Context, e *cli.Env, c cli.Cluster, all []*input.Object) error {
 	for _, obj := range all {
 		if err := warnOfNewValues(ctx, e, c, obj.Request, obj.Document.SuspectPlaceholders()); err != nil {

@@ -44,7 +44,7 @@ func (s *Service) noteChange(context.Context, local.Caller, struct{}) (*struct{}
 	return &struct{}{}, nil
 }
 
-// KeepCopies keeps the copies of the other members' lists current, until the server is closed.
+// KeepCopies updates this node's copies of the other members' mirror lists until the server is closed.
 func (s *Service) KeepCopies() {
 	notified := false // the token may not be in this node's state yet
 	for loop.Sleep(s.Ctx, copyPause) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/demo"
-	"github.com/cpctl/cpctl/cmd/internal/command/dev"
 	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
+	"github.com/cpctl/cpctl/cmd/internal/command/tokens/dev"
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
 )
 

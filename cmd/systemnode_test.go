@@ -11,7 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/privilege"

@@ -2,7 +2,7 @@
 // and logs people in through the SSO that their company already has. docs/reference/provider.md is its manual.
 package main
 
-import "github.com/cpctl/cpctl/cmd/internal/providercmd"
+import "github.com/cpctl/cpctl/cmd/internal/command/tokens/providercmd"
 
 // version is set by the linker for a release: -X main.version=v1.2.3.
 var version string

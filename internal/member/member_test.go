@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/pkg/audit"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )

@@ -3,8 +3,8 @@ package cluster
 import (
 	"time"
 
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
-	"github.com/cpctl/cpctl/pkg/audit"
 )
 
 // AuditRequest requests a page of one member's audit log.

@@ -9,7 +9,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/json"
 
-	"github.com/cpctl/cpctl/internal/login/jwks"
+	"github.com/cpctl/cpctl/internal/base/jwks"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
 )
 

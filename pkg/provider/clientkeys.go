@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/cpctl/cpctl/internal/login/jwks"
+	"github.com/cpctl/cpctl/internal/base/jwks"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/internal/base/secrethash"
-	"github.com/cpctl/cpctl/internal/member/slowhash"
+	"github.com/cpctl/cpctl/internal/base/slowhash"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )

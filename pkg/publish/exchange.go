@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -1,7 +1,7 @@
 package publish
 
 import (
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

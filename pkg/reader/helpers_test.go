@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"

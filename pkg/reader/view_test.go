@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

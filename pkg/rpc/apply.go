@@ -7,9 +7,9 @@ import (
 	"net"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
 // Apply sends manifests and waits until they are applied. With args.DryRun it only returns the

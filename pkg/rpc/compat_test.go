@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/compat/earlier"
 	"github.com/cpctl/cpctl/test/support/simnet"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/rpc/quota"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/quota"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )

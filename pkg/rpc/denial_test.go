@@ -14,11 +14,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/hosts"
 	"github.com/cpctl/cpctl/internal/base/network"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
 // State returns the documents of several tenants, all read at the same revision.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

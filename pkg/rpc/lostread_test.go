@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cpctl/cpctl/internal/rpc/server"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
 // messageKinds returns the type of every message on the wire: the call and response of

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

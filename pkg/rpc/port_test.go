@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/network"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
 const testCluster = "c-1"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/stall"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/network"
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"

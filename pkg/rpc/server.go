@@ -3,9 +3,9 @@ package rpc
 import (
 	"log/slog"
 
-	"github.com/cpctl/cpctl/pkg/rpc/internal/local"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/internal/rpc/local"
+	"github.com/cpctl/cpctl/internal/rpc/server"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 )
 
 // These are the types with which a member serves calls. A client does not need them.

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/platform"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/privilege"
 	"github.com/cpctl/cpctl/test/support/simnet"

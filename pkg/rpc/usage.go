@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/internal/base/stall"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 )
 
 // Usage returns the last reported uses of clients, from all pages. An entry can appear more than

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -32,15 +32,15 @@ import (
 func (c *target) mirror(t *testing.T, flags ...string) (pki.Token, pki.Credentials) {
 	t.Helper()
 	token := c.token(t, access.Mirror, "login", flags...)
-	credentials, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(len(c.Nodes)-1), token, nil)
+	credentials, err := mirrorwire.Admit(t.Context(), network.Dialer{}, c.at(len(c.Nodes)-1), token, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return token, credentials
 }
 
-func reasonOf(err error) protocol.Reason {
-	if goodbye, ok := errors.AsType[*protocol.Goodbye](err); ok {
+func reasonOf(err error) mirrorwire.Reason {
+	if goodbye, ok := errors.AsType[*mirrorwire.Goodbye](err); ok {
 		return goodbye.Reason
 	}
 	return ""
@@ -76,11 +76,11 @@ func TestMirrorCertificateAllowsOnlyTheMirrorProtocol(t *testing.T) {
 		t.Errorf("Raft with a mirror's certificate: %v", err)
 	}
 
-	hello := string(protocol.AppendHello(nil, &protocol.Hello{Instance: "i"}))
-	if err := c.exchange(t, mirror, protocol.ALPN, hello); err != nil {
+	hello := string(mirrorwire.AppendHello(nil, &mirrorwire.Hello{Instance: "i"}))
+	if err := c.exchange(t, mirror, mirrorwire.ALPN, hello); err != nil {
 		t.Errorf("the stream with a mirror's certificate: %v", err)
 	}
-	if err := c.exchange(t, admin, protocol.ALPN, hello); !ended(err) {
+	if err := c.exchange(t, admin, mirrorwire.ALPN, hello); !ended(err) {
 		t.Errorf("the stream with an admin's certificate: %v", err)
 	}
 }
@@ -122,14 +122,14 @@ func TestMirrorAndLoginTokensAreNotInterchangeable(t *testing.T) {
 	wrongSecret := token
 	wrongSecret.Secret[0] ^= 1
 	for name, other := range map[string]pki.Token{"wrong secret": wrongSecret, "login token": c.token(t, access.Admin, "ana"), "join token": c.token(t, access.Node, "n2")} {
-		if _, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(0), other, nil); reasonOf(err) != protocol.UnknownToken {
-			t.Errorf("Admit(%s) = %v, want the reason %v", name, err, protocol.UnknownToken)
+		if _, err := mirrorwire.Admit(t.Context(), network.Dialer{}, c.at(0), other, nil); reasonOf(err) != mirrorwire.UnknownToken {
+			t.Errorf("Admit(%s) = %v, want the reason %v", name, err, mirrorwire.UnknownToken)
 		}
 	}
 
 	otherCA := token
 	otherCA.CA[0] ^= 1
-	if _, err := protocol.Admit(t.Context(), network.Dialer{}, c.at(0), otherCA, nil); !errors.Is(err, store.ErrDenied) {
+	if _, err := mirrorwire.Admit(t.Context(), network.Dialer{}, c.at(0), otherCA, nil); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("a token that pins another CA: %v", err)
 	}
 }
@@ -142,10 +142,10 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 	token, credentials := c.mirror(t, "-t", "acme", "--signing-keys")
 
 	// The mirror's hello message lists tenants that its token does not cover.
-	conn := c.dial(t, credentials, 1, protocol.ALPN)
-	conn.Write(protocol.AppendHello(nil, &protocol.Hello{Instance: "i", SigningKeys: true, Digests: protocol.Digests{"globex": {1}, "global": {1}}}))
+	conn := c.dial(t, credentials, 1, mirrorwire.ALPN)
+	conn.Write(mirrorwire.AppendHello(nil, &mirrorwire.Hello{Instance: "i", SigningKeys: true, Digests: mirrorwire.Digests{"globex": {1}, "global": {1}}}))
 	var received bytes.Buffer
-	decoder := protocol.NewDecoder(io.TeeReader(conn, &received))
+	decoder := mirrorwire.NewDecoder(io.TeeReader(conn, &received))
 	if _, err := decoder.Welcome(); err != nil {
 		t.Fatal(err)
 	}
@@ -159,8 +159,8 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 				ended <- err
 				return
 			}
-			conn.Write(protocol.AppendAck(nil, protocol.Ack{}))
-			if u, ok := m.(*protocol.Update); ok {
+			conn.Write(mirrorwire.AppendAck(nil, mirrorwire.Ack{}))
+			if u, ok := m.(*mirrorwire.Update); ok {
 				for _, k := range u.Keys {
 					for range k.Active {
 						keys = append(keys, k.Tenant)
@@ -178,7 +178,7 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 	run("tenant create acme")
 	run("client create namesake -t acme --grant-type client_credentials")
 	run("token revoke --yes " + token.ID)
-	if err := <-ended; reasonOf(err) != protocol.Revoked {
+	if err := <-ended; reasonOf(err) != mirrorwire.Revoked {
 		t.Fatalf("the stream ended with %v", err)
 	}
 
@@ -206,7 +206,7 @@ func TestMirrorStreamOmitsOtherTenantsAndSecrets(t *testing.T) {
 
 	// No member accepts the certificate of a revoked token.
 	for n := range c.Nodes {
-		if _, err := protocol.Dial(t.Context(), network.Dialer{}, c.at(n), credentials, protocol.Hello{Instance: "i"}); reasonOf(err) != protocol.Revoked {
+		if _, err := mirrorwire.Dial(t.Context(), network.Dialer{}, c.at(n), credentials, mirrorwire.Hello{Instance: "i"}); reasonOf(err) != mirrorwire.Revoked {
 			t.Errorf("node %d: %v", n+1, err)
 		}
 	}
@@ -226,11 +226,11 @@ func TestMirrorsThatAllConnectAtOnceCauseNoElection(t *testing.T) {
 	credentials := make([]pki.Credentials, mirrors)
 	connect := func(i int) (err error) {
 		if credentials[i].CertPEM == nil {
-			if credentials[i], err = protocol.Admit(t.Context(), network.Dialer{}, leader, token, nil); err != nil {
+			if credentials[i], err = mirrorwire.Admit(t.Context(), network.Dialer{}, leader, token, nil); err != nil {
 				return err
 			}
 		}
-		stream, err := protocol.Dial(t.Context(), network.Dialer{}, leader, credentials[i], protocol.Hello{Instance: fmt.Sprint(i), SigningKeys: true})
+		stream, err := mirrorwire.Dial(t.Context(), network.Dialer{}, leader, credentials[i], mirrorwire.Hello{Instance: fmt.Sprint(i), SigningKeys: true})
 		if err != nil {
 			return err
 		}

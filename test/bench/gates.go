@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"

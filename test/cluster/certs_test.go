@@ -18,8 +18,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/files/config"
 	messages "github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"

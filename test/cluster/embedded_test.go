@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/embedded"
-	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/internal/member"
-	"github.com/cpctl/cpctl/pkg/config"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"

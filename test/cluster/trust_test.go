@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
 	messages "github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -318,10 +318,10 @@ func (w *trustWorld) testExpiry() {
 func (w *trustWorld) testMirror() {
 	w.create("pods", "--role mirror -t acme --signing-keys")
 	address := w.addresses[w.Followers()[0]]
-	login := protocol.TrustLogin{Trust: "pods", JWT: w.jwt(), Fingerprints: [][32]byte{w.ca}}
-	credentials, err := protocol.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
+	login := mirrorwire.TrustLogin{Trust: "pods", JWT: w.jwt(), Fingerprints: [][32]byte{w.ca}}
+	credentials, err := mirrorwire.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
 	w.check(err)
-	stream, err := protocol.Dial(w.context(), network.Dialer{}, address, credentials, protocol.Hello{Instance: "i1", Host: "pod", SigningKeys: true})
+	stream, err := mirrorwire.Dial(w.context(), network.Dialer{}, address, credentials, mirrorwire.Hello{Instance: "i1", Host: "pod", SigningKeys: true})
 	w.check(err)
 	defer stream.Close()
 	if got := stream.Welcome; !slices.Equal(got.Tenants, []string{"acme"}) || !got.SigningKeys {
@@ -336,10 +336,10 @@ func (w *trustWorld) testMirror() {
 	for err == nil {
 		_, err = stream.Next()
 	}
-	if goodbye, ok := errors.AsType[*protocol.Goodbye](err); !ok || goodbye.Reason != protocol.Revoked {
+	if goodbye, ok := errors.AsType[*mirrorwire.Goodbye](err); !ok || goodbye.Reason != mirrorwire.Revoked {
 		w.t.Errorf("the stream ended with %v", err)
 	}
-	_, err = protocol.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
+	_, err = mirrorwire.AdmitWithTrust(w.context(), network.Dialer{}, address, login, nil)
 	w.wantCode("a login", err, store.CodeNotFound)
 }
 

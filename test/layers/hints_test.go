@@ -27,25 +27,25 @@ var needNoQuotes = map[string][]string{
 	"cmd/internal/command/recovery": {"dirFlags(o.All)", "unlockFlag(s)", "unlockFlag(o.Best)"},
 	"cmd/internal/writing":          {"dismissible"},
 	"internal/base/secretfile":      {"quoted"},
-	"pkg/config":                    {`strings.Join(foreign, " ")`},
-	"pkg/node/internal/complete":    {"missing.String()", `strings.Join(changes, " ")`},
+	"internal/files/config":         {`strings.Join(foreign, " ")`},
+	"internal/node/prepare":         {"missing.String()", `strings.Join(changes, " ")`},
 
 	// These are not commands.
-	"cmd/internal/command/demo":              {`strings.Join(args, " ")`},
-	"cmd/internal/command/documents/explain": {"f.Path"},
-	"cmd/internal/providercmd":               {"node"},
-	"pkg/provider/node":                      {`strings.Join(args, " ")`},
-	"internal/state/fields":                  {"kind"},
-	"pkg/pki":                                {"clusterID", "label"},
-	"pkg/snapshot":                           {"supportsFormat"},
+	"cmd/internal/command/demo":               {`strings.Join(args, " ")`},
+	"cmd/internal/command/documents/explain":  {"f.Path"},
+	"cmd/internal/command/tokens/providercmd": {"node"},
+	"pkg/provider/node":                       {`strings.Join(args, " ")`},
+	"internal/state/fields":                   {"kind"},
+	"pkg/pki":                                 {"clusterID", "label"},
+	"pkg/snapshot":                            {"supportsFormat"},
 
 	// These are constant parts of the examples in the help.
 	"cmd/internal/command/documents": {"n.kind", "verb.Name()", "n.sample"},
 
 	// These are published slugs and algorithms, which need no quotes. The packages do not import pkg/store.
-	"internal/ssoprovider": {"t.Slug", "alg", "slug"},
-	"pkg/provider":         {"tenant"},
-	"pkg/reader":           {"tenant"},
+	"internal/tokens/ssoprovider": {"t.Slug", "alg", "slug"},
+	"pkg/provider":                {"tenant"},
+	"pkg/reader":                  {"tenant"},
 }
 
 // commandPrefix returns a pattern for text that ends inside a suggested command: after the command's

@@ -14,7 +14,7 @@ func TestOnlyTheProgramsSetAMemoryLimit(t *testing.T) {
 		}
 	}
 	slices.Sort(got)
-	if want := []string{".", "cmd/cpctl-provider", "cmd/internal/providercmd"}; !slices.Equal(got, want) {
+	if want := []string{".", "cmd/cpctl-provider", "cmd/internal/command/tokens/providercmd"}; !slices.Equal(got, want) {
 		t.Errorf("%q depend on package memorylimit, want only %q", got, want)
 	}
 }

@@ -13,13 +13,13 @@ var standalone = map[string][]string{
 	"pkg/reader": {module + "/internal/base/claims", module + "/internal/base/kinds", module + "/internal/files/freshness", module + "/internal/base/secrethash"},
 	"pkg/gate": {
 		"github.com/go-jose/go-jose/v4", "github.com/go-jose/go-jose/v4/json",
-		module + "/internal/base/httperror", module + "/internal/base/limit", module + "/internal/login/jwks", module + "/internal/login/loginrules", module + "/pkg/reader",
+		module + "/internal/base/httperror", module + "/internal/base/limit", module + "/internal/base/jwks", module + "/internal/login/loginrules", module + "/pkg/reader",
 	},
 	"internal/login/loginrules": {module + "/internal/base/claims", module + "/pkg/reader"},
 	"internal/files/freshness":  {},
 	"internal/base/secrethash":  {"golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"},
 	"examples/authserver":       {module + "/pkg/reader"},
-	"pkg/node/internal/complete": {
+	"internal/node/prepare": {
 		"github.com/google/uuid",
 		module + "/internal/base/credential", module + "/internal/base/errtext", module + "/internal/base/kinds", module + "/internal/base/secrethash", module + "/internal/login/loginreview", module + "/internal/state/lookalike", module + "/internal/state/revocation", module + "/pkg/access", module + "/pkg/applier", module + "/pkg/mutation", module + "/pkg/pki", module + "/pkg/store",
 	},
@@ -73,7 +73,7 @@ func TestExtraImportsAreDetected(t *testing.T) {
 		{"the library that is allowed", "internal/base/secrethash", "golang.org/x/crypto/argon2", false},
 		{"the standard library", "pkg/reader", "encoding/json", false},
 		{"an example that reaches into the product", "examples/authserver", module + "/pkg/pki", true},
-		{"a higher layer of the product", "pkg/node/internal/complete", module + "/pkg/fsm", true},
+		{"a higher layer of the product", "internal/node/prepare", module + "/pkg/fsm", true},
 		{"an example that reads", "examples/authserver", module + "/pkg/reader", false},
 	} {
 		t.Run(c.caseName, func(t *testing.T) {

@@ -34,13 +34,13 @@ type recipePlace struct {
 }
 
 var recipePlaces = []recipePlace{
-	{start: "ClusterCounts =", file: "pkg/rpc/internal/server/recipe.go", wrap: "var "},
+	{start: "ClusterCounts =", file: "internal/rpc/server/recipe.go", wrap: "var "},
 	{start: "func (c *Client)", file: "pkg/rpc/recipe.go"},
 	{start: "type NoticeRequest", file: "pkg/cluster/recipe.go"},
-	{start: "func (n *Node)", file: "pkg/node/recipe.go"},
+	{start: "func (n *Node)", file: "internal/node/recipe.go"},
 	{start: "SetNotice(", file: "internal/member/fullnode/fullnode.go", after: "type Node interface {\n"},
-	{start: "ClusterSetNotice =", file: "pkg/rpc/internal/server/recipe.go", wrap: "var "},
-	{start: "func notice", file: "pkg/rpc/internal/server/recipe.go"},
+	{start: "ClusterSetNotice =", file: "internal/rpc/server/recipe.go", wrap: "var "},
+	{start: "func notice", file: "internal/rpc/server/recipe.go"},
 	{start: "func newClusterNotice", file: "cmd/internal/command/members/recipe.go"},
 	{start: "const NoticeLevel", file: "pkg/mutation/recipe.go"},
 	{start: "SysNotice Kind", file: "pkg/mutation/recipe.go", wrap: "const "},
@@ -50,8 +50,8 @@ var recipePlaces = []recipePlace{
 }
 
 // recipeImports are the packages of cpctl that the blocks may use.
-var recipeImports = strings.Fields(`cmd/internal/cli cmd/internal/writing internal/member/fullnode pkg/access pkg/audit pkg/cluster
-	pkg/mutation pkg/node/internal/core pkg/rpc pkg/rpc/internal/local pkg/rpc/internal/server pkg/rpc/internal/service/status pkg/store`)
+var recipeImports = strings.Fields(`cmd/internal/cli cmd/internal/writing internal/member/fullnode pkg/access internal/activity/audit pkg/cluster
+	pkg/mutation internal/node/core pkg/rpc internal/rpc/local internal/rpc/server internal/rpc/service/status pkg/store`)
 
 // The Go blocks are added to the source through an overlay, which changes no file.
 func TestRecipesCompile(t *testing.T) {
@@ -60,8 +60,8 @@ func TestRecipesCompile(t *testing.T) {
 
 	// The recipe for a read-only command describes these two steps in words.
 	added := map[string]string{
-		"pkg/cluster/recipe.go":                     "type CountsRequest struct{ Read ReadOptions }\ntype Counts struct{ ReadInfo }\n",
-		"pkg/rpc/internal/service/status/recipe.go": "func (*Service) Counts(context.Context, local.Caller, cluster.CountsRequest) (*cluster.Counts, error) { return nil, nil }\n",
+		"pkg/cluster/recipe.go":                 "type CountsRequest struct{ Read ReadOptions }\ntype Counts struct{ ReadInfo }\n",
+		"internal/rpc/service/status/recipe.go": "func (*Service) Counts(context.Context, local.Caller, cluster.CountsRequest) (*cluster.Counts, error) { return nil, nil }\n",
 	}
 	files := map[string]string{}
 	for _, b := range allBlocks(t, recipesPage) {
@@ -84,7 +84,7 @@ func TestRecipesCompile(t *testing.T) {
 	}
 
 	overlay := writeOverlay(t, files)
-	for _, packages := range [][]string{{"./cmd/internal/command/members", "./pkg/node"}, {"-test", "./pkg/mutation"}} {
+	for _, packages := range [][]string{{"./cmd/internal/command/members", "./internal/node"}, {"-test", "./pkg/mutation"}} {
 		compile := exec.Command("go", append([]string{"list", "-export", "-overlay", overlay}, packages...)...)
 		compile.Dir = root
 		out, err := compile.CombinedOutput()

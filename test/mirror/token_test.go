@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -166,7 +166,7 @@ func TestRejectedConnectionsAreAuditedOncePerToken(t *testing.T) {
 		last, err = pki.ParseToken(bytes.TrimSpace(read(t, w.MirrorToken(name, "-t", "acme"))))
 		check(t, err)
 		for range attempts {
-			credentials, err := protocol.Admit(t.Context(), network.Dialer{}, address, last, nil)
+			credentials, err := mirrorwire.Admit(t.Context(), network.Dialer{}, address, last, nil)
 			check(t, err)
 			id, err := credentials.Identity()
 			check(t, err)

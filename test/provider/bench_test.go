@@ -18,7 +18,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/cpctl/cpctl/internal/ssoprovider/statedir"
+	"github.com/cpctl/cpctl/internal/tokens/ssoprovider/statedir"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/earlier"
 	"github.com/cpctl/cpctl/test/support/redistest"

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/internal/ssoprovider"
-	"github.com/cpctl/cpctl/internal/ssoprovider/statedir"
+	"github.com/cpctl/cpctl/internal/tokens/ssoprovider"
+	"github.com/cpctl/cpctl/internal/tokens/ssoprovider/statedir"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
 	"github.com/cpctl/cpctl/pkg/reader"

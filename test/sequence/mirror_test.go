@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -50,7 +50,7 @@ func (w *world) createMirrorToken() *mirrorToken {
 	var err error
 	t.token, err = pki.ParseToken([]byte(w.readFile(t.file)))
 	w.must(err)
-	t.credentials, err = protocol.Admit(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.token, nil)
+	t.credentials, err = mirrorwire.Admit(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.token, nil)
 	w.must(err)
 	w.mirrorTokens = append(w.mirrorTokens, t)
 	return t
@@ -63,12 +63,12 @@ func (w *world) checkMirrorTokens() {
 	const newest = 4
 	for _, t := range w.mirrorTokens[max(len(w.mirrorTokens)-newest, 0):] {
 		var tenants []string
-		stream, err := protocol.Dial(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.credentials, protocol.Hello{Instance: "test"})
+		stream, err := mirrorwire.Dial(w.t.Context(), network.Dialer{}, w.addresses[w.node], t.credentials, mirrorwire.Hello{Instance: "test"})
 		if err == nil {
 			tenants = stream.Welcome.Tenants
 			stream.Close()
 		}
-		goodbye, rejected := errors.AsType[*protocol.Goodbye](err)
+		goodbye, rejected := errors.AsType[*mirrorwire.Goodbye](err)
 		if !rejected {
 			w.must(err)
 		}
@@ -78,8 +78,8 @@ func (w *world) checkMirrorTokens() {
 			want = []string{t.tenant}
 		}
 		switch {
-		case rejected && goodbye.Reason == protocol.Behind: // the node may lag on a busy machine
-		case t.revoked != (rejected && goodbye.Reason == protocol.Revoked):
+		case rejected && goodbye.Reason == mirrorwire.Behind: // the node may lag on a busy machine
+		case t.revoked != (rejected && goodbye.Reason == mirrorwire.Revoked):
 			w.violate(revokedMirrorToken, "mirror token %s has revoked=%t, but a stream gives: %v", t.file, t.revoked, err)
 		case !t.revoked && (rejected || !slices.Equal(tenants, want)):
 			w.violate(mirrorBinding, "mirror token %s gives the tenants %q (error: %v), want %q", t.file, tenants, err, want)

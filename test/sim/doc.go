@@ -51,7 +51,7 @@
 //
 // Only writes and syncs of the log's journal and tail file fail, not those of raft.db, and nothing
 // that was written is lost. A node's disk only reports that it is nearly full. Power failures are
-// covered by test/support/crash and test/faults. TestSwarm in pkg/node/internal/transport covers
+// covered by test/support/crash and test/faults. TestSwarm in internal/node/transport covers
 // them too, and late messages, with many more faults per CPU hour, but without complete nodes.
 //
 // Rounds with mirrors have no restores, membership changes or clock offsets. Rounds with failing

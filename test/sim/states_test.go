@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/mixture"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 )
 
 // removalTimeout limits how long a failing disk can delay the exit of a node.

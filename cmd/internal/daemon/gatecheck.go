@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/gateserver"
-	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/internal/tokens/gateserver"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

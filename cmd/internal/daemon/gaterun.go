@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/base/loop"
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/internal/gateserver"
-	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/internal/tokens/gateserver"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 )
 
 // historyLimits are the last values of --history-keep and --history-size, if they exceed the defaults. A start

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 )
 
 // ignoreHangups keeps a node running after its terminal is closed, so that only SIGTERM and SIGINT

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
-	"github.com/cpctl/cpctl/internal/mirror"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 )
 
 func TestVariablesMatchTheFlags(t *testing.T) {

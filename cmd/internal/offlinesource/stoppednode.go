@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

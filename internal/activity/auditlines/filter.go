@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/history"
-	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

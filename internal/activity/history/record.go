@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/base/loop"
-	"github.com/cpctl/cpctl/pkg/disk"
 )
 
 // Options configures a [Record].

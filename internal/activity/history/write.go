@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )

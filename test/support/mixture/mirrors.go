@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/mirror"
-	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/cpctl/cpctl/cmd/internal/providercmd"
+	"github.com/cpctl/cpctl/cmd/internal/command/tokens/providercmd"
 )
 
 // Name is the file name under which the test binary acts as the provider.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
-	"github.com/cpctl/cpctl/pkg/audit"
 )
 
 // table prints audit records as they arrive. Each column is as wide as its widest cell so far,

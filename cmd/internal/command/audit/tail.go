@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/auditlines"
-	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

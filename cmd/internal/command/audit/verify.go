@@ -11,9 +11,9 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/base/stall"
-	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )

@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/ssoprovider"
+	"github.com/cpctl/cpctl/internal/tokens/ssoprovider"
 )
 
 // revokeSecret starts a mirror, the provider on the mirror's files, and a gate in front of a small API. It

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )

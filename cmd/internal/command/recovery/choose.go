@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -3,7 +3,7 @@ package recovery
 import (
 	"cmp"
 
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

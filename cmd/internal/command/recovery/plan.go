@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/audit"
 )
 
 // RecordOffline writes an audit event for a change made to the directory of a stopped node. If the

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/pkg/audit"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/activity/audit"
+	"github.com/cpctl/cpctl/internal/node"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 

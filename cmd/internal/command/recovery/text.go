@@ -8,7 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/internal/node"
 )
 
 func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {

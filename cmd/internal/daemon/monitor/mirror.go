@@ -13,8 +13,8 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/gateserver"
-	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/internal/tokens/gateserver"
+	"github.com/cpctl/cpctl/internal/tokens/mirror"
 )
 
 // ServeMirror starts a mirror's monitoring server on o.Address.

@@ -1,0 +1,124 @@
+package members
+
+import (
+	"context"
+	"errors"
+
+	"github.com/cpctl/cpctl/internal/node/clusterinfo"
+	"github.com/cpctl/cpctl/internal/node/core"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// carryOutLocked continues a requested removal. A node that is leaving at its own request must get
+// the response first, because revoking its certificates closes its connection. FinishRemovals
+// revokes them shortly afterward.
+func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest, leaving mutation.Leaving) (*cluster.Removal, error) {
+	if req.Left {
+		return m.removeFromRaftLocked(leaving)
+	}
+	return m.finishLocked(ctx, leaving)
+}
+
+// finishLocked completes a committed removal: it updates the Raft configuration and then revokes
+// the node's certificates.
+func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*cluster.Removal, error) {
+	removal, err := m.removeFromRaftLocked(leaving)
+	if err != nil {
+		return nil, err
+	}
+
+	if _, err := core.CommitSystemMutation(ctx, m.Node, leaving.Actor, mutation.SysRevoke, revocation(leaving.Leave)); err != nil {
+		return nil, err
+	}
+
+	m.Log.Info("removed a member", "name", leaving.Name, "node", leaving.NodeID, "why", leaving.Why)
+	return removal, m.Step("revoked")
+}
+
+// countInformed returns how many voters other than gone are known to have the configuration at index. One that
+// has missed a promotion refuses to vote for that member, so no leader could be elected that depends on it.
+func (m *Members) countInformed(all []cluster.Member, index uint64, gone cluster.Member) (count int) {
+	for _, member := range all {
+		p, _ := m.Peers.LastHeard(member.ID)
+		informed := member.ID == m.Node.ID() || p.Commit >= index
+		if member.Voter && member.ID != gone.ID && informed {
+			count++
+		}
+	}
+	return count
+}
+
+// removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
+func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
+	all, index, err := m.Raft.Configuration()
+	if err != nil {
+		return nil, err
+	}
+
+	member, ok := Find(all, leaving.NodeID)
+	if !ok {
+		gone := cluster.Member{ID: leaving.NodeID, Name: leaving.Name}
+		return m.removal(all, gone), nil
+	}
+
+	// 1. Check that the remaining voters have a quorum.
+	q := m.quorumWithout(all, member)
+	if member.Voter && !q.holds() { // other voters became unreachable after the removal was committed
+		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
+			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
+	}
+	if member.Voter && m.countInformed(all, index, member) < q.needed() {
+		return nil, store.Errorf(store.CodeUnavailable, "too few of the remaining voters have received the last change of the members").
+			WithHint("the removal finishes once they have caught up; see: cpctl cluster status")
+	}
+
+	// 2. A leader does not remove itself. It transfers leadership instead.
+	if member.ID == m.Node.ID() {
+		next, err := m.Handover.Choose("")
+		if err == nil {
+			err = m.Handover.HandTo(next)
+		}
+		if err != nil {
+			return nil, store.Errorf(store.CodeUnavailable, "the node cannot be removed until leadership is transferred: %v", err)
+		}
+		return nil, store.Errorf(store.CodeUnavailable, "leadership is being transferred; the next leader will finish the removal")
+	}
+
+	// 3. Remove the member.
+	if err := m.Raft.RemoveMember(member, index); err != nil {
+		return nil, err
+	}
+	if err := m.Step("taken out"); err != nil {
+		return nil, err
+	}
+	return &cluster.Removal{Gone: member, Voters: q.left(), CanLose: q.canLose()}, nil
+}
+
+// removal returns the response for a node that is no longer a member.
+func (m *Members) removal(all []cluster.Member, gone cluster.Member) *cluster.Removal {
+	return &cluster.Removal{Gone: gone, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose()}
+}
+
+// FinishRemovals completes the removals that are committed but unfinished. The leader calls it
+// periodically.
+func (m *Members) FinishRemovals() {
+	if len(clusterinfo.Leaving(m.Node.Image()).Nodes) == 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), autoChangeTimeout)
+	defer cancel()
+	if m.Lock(ctx) != nil {
+		return
+	}
+	defer m.Unlock()
+
+	for _, leaving := range clusterinfo.Leaving(m.Node.Image()).Nodes {
+		_, err := m.finishLocked(ctx, leaving)
+		if err != nil && !errors.Is(err, core.ErrNotLeader) && m.unfinished.Changed(err) {
+			m.Log.Warn("the removal of a member was committed but is not finished yet", "name", leaving.Name, "error", err)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package reconcile
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/node/restore"
+	"github.com/cpctl/cpctl/internal/state/byhand"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// settle deletes the records of the changes by hand that a successful apply has agreed with or overwritten, or
+// that a restore has repaired. img is the state that p was planned against.
+func (a *Applier) settle(ctx context.Context, r *request, p *plan.Plan, img *store.Image, answer *cluster.Applied) {
+	var paths []string
+	switch {
+	case onlyReads(r.by):
+	case r.mode.source == fromManifests:
+		paths = r.settledRecords(img, p)
+	case r.mode.restores():
+		paths = r.repairedRecords(img, p)
+	}
+	if r.mode.dryRun() {
+		answer.Unsettled = len(paths) > 0
+		return
+	}
+	err := a.HasRoom()
+	if err == nil {
+		err = restore.Settle(ctx, a.Node, r.by.String(), paths, img.Revision())
+	}
+	if err != nil && len(paths) > 0 {
+		a.Log.Warn("cannot clear the records of changes by hand", "owner", r.Owner, "error", err)
+		answer.Warnings = append(answer.Warnings, restore.Unsettled)
+	}
+}
+
+// repairedRecords returns the paths of the records of the tenant deletions that a partial restore reverts.
+func (r *request) repairedRecords(img *store.Image, p *plan.Plan) (paths []string) {
+	restored := r.newTenants(p)
+	for _, w := range r.wanted {
+		if _, isNew := restored[w.Tenant]; isNew && w.Archived != nil && w.Archived.MatchesManifests {
+			paths = append(paths, restore.DeletionRecords(img, w.Tenant)...)
+		}
+	}
+	return paths
+}
+
+// settledRecords returns the paths of the records that an apply ends. Another apply may have other files, so a
+// missing manifest agrees with a deletion only if this apply would have pruned the object.
+func (r *request) settledRecords(img *store.Image, p *plan.Plan) (paths []string) {
+	wanted, named := map[string]bool{}, map[string]bool{}
+	for i := range r.wanted {
+		wanted[r.wanted[i].Ref().Path()], named[r.wanted[i].Tenant] = true, true
+	}
+	deleted := deletedTenants(p)
+
+	for doc := range img.Scan(byhand.Prefix) {
+		slug, object := byhand.TenantOf(doc.Path), strings.TrimPrefix(doc.Path, byhand.Prefix)
+		if !named[slug] && !r.PruneTenants {
+			continue
+		}
+		var record byhand.Record
+		img.System(doc.Path, &record)
+		isOwn := record.Owner == r.Owner || record.Owner == byhand.AnyOwner
+
+		var settled bool
+		switch {
+		case !named[slug]:
+			settled = slices.Contains(deleted, slug) || (isOwn && img.TenantUID(slug) == "")
+		case strings.HasPrefix(doc.Path, byhand.BlanketPrefix(slug)) && r.GuardAccess:
+			recreated := img.TenantUID(slug) == "" // without any earlier access, or the guard would have refused
+			settled = isOwn && (recreated || (r.Prune && !record.Overflow))
+		case strings.HasPrefix(doc.Path, byhand.BlanketPrefix(slug)):
+			settled = isOwn && (r.Prune || !r.leavesObjects(img, slug, wanted))
+		case object == store.TenantPath(slug):
+			settled = wanted[object] && !r.KeepTenants
+		default:
+			settled = wanted[object] || (isOwn && r.Prune)
+		}
+		if settled {
+			paths = append(paths, doc.Path)
+		}
+	}
+	return paths
+}
+
+// leavesObjects reports whether the owner has objects in a tenant that are not among the wanted paths.
+func (r *request) leavesObjects(img *store.Image, slug string, wanted map[string]bool) bool {
+	for doc := range img.Scan("tenants/" + slug + "/") {
+		if !wanted[doc.Path] && byhand.Owner(doc) == r.Owner {
+			return true
+		}
+	}
+	return false
+}

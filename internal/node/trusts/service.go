@@ -1,0 +1,159 @@
+package trusts
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/node/certs"
+	"github.com/cpctl/cpctl/internal/node/clusterinfo"
+	"github.com/cpctl/cpctl/internal/node/core"
+	"github.com/cpctl/cpctl/internal/node/propose"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Service manages trusts and handles logins.
+type Service struct {
+	node   core.Node
+	issuer *certs.Issuer
+	log    *slog.Logger
+
+	keys   *keyCache
+	logins limit.Buckets // by trust ID
+
+	// creating serializes the creation of trusts whose names differ at most in case.
+	creating propose.WriterGate
+
+	// nextExpiry is the earliest time for ExpireLogins to write to the log again.
+	nextExpiry time.Time
+}
+
+// New returns a service that signs certificates with issuer.
+func New(issuer *certs.Issuer) *Service {
+	s := &Service{node: issuer.Node, issuer: issuer, log: issuer.Log, keys: newKeyCache(issuer.Node.Go, issuer.Log)}
+	s.logins.Rate = loginRate
+	s.logins.Most = applier.MaxTokens
+	return s
+}
+
+// Create records a trust.
+func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor) (*cluster.ChangedTrust, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Grant, ""); err != nil {
+		return nil, err
+	}
+	// Otherwise a remote admin could make the node send one of its files to any server.
+	if t.IssuerTokenFile != "" && by.Source != access.Unix {
+		return nil, store.Errorf(store.CodeDenied, "--issuer-token-file names a file on the nodes, so it can be used only through a node's socket").
+			WithHint("run the command on a node, or store the issuer's keys with --jwks-file")
+	}
+	if err := normalize(&t, clusterinfo.ClusterInfo(s.node.Image()).ClusterID); err != nil {
+		return nil, err
+	}
+
+	found := clusterinfo.ClusterInfo(s.node.Image())
+	t.Authority = certs.NewestAuthority(found)
+	index, err := s.record(ctx, t, by)
+	if err != nil {
+		return nil, err
+	}
+	record := new(mutation.TrustRecord)
+	if !s.node.Image().System(applier.TrustPath(t.Name), record) || record.ID != t.ID {
+		return nil, store.Errorf(store.CodeConflict, "trust %q was deleted in the meantime", t.Name)
+	}
+	return &cluster.ChangedTrust{
+		Index: index, Trust: record, Fingerprints: pki.FormatFingerprints(found.CA, found.NextCA),
+	}, nil
+}
+
+// record commits a new trust. The applier does not compare names, so the check is repeated while no other trust
+// with such a name is in flight.
+func (s *Service) record(ctx context.Context, t mutation.Trust, by access.Actor) (index uint64, err error) {
+	outcome := s.creating.Pass(ctx, propose.Claim{Exclusive: []string{strings.ToLower(t.Name)}}, func(ctx context.Context) (o propose.Outcome) {
+		if o.Err = s.node.ConfirmLeadership(ctx); o.Err != nil { // the previous holder's outcome may have been unknown
+			return o
+		}
+		if o.Err = checkCase(s.node.Image(), t.Name); o.Err != nil {
+			return o
+		}
+		o.Index, o.Err = core.CommitSystemMutation(ctx, s.node, by.String(), mutation.SysTrust, t)
+		return o
+	})
+	return outcome.Index, outcome.Err
+}
+
+// checkCase refuses a new name that differs only in case from that of a trust, because people would confuse
+// the two. The code is not CodeExists, which scripts take to mean that they can use the name.
+func checkCase(img *store.Image, name string) error {
+	path := applier.TrustPath(name)
+	if img.Get(path) != nil { // the applier tells a retry from a duplicate
+		return nil
+	}
+	for doc := range img.Scan(applier.TrustsPrefix) {
+		if strings.EqualFold(doc.Path, path) {
+			other := strings.TrimSuffix(strings.TrimPrefix(doc.Path, applier.TrustsPrefix), ".json")
+			return store.Errorf(store.CodeRefused, "trust name %q differs only in case from that of the existing trust %q", name, other).
+				WithHint("choose another name, or see: cpctl trust get %s", store.ShellWord(other))
+		}
+	}
+	return nil
+}
+
+// Delete deletes a trust, which revokes its certificates.
+func (s *Service) Delete(ctx context.Context, ref cluster.TrustRef, by access.Actor) (*cluster.ChangedTrust, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
+		return nil, err
+	}
+	var status mutation.TrustStatus
+	if !s.node.Image().System(applier.TrustStatusPath(ref.ID), &status) || status.Name != ref.Name {
+		return nil, applier.UnknownTrust(ref.Name)
+	}
+
+	index, err := core.CommitSystemMutation(ctx, s.node, by.String(), mutation.SysTrustDelete, mutation.TrustDelete{ID: ref.ID})
+	if err != nil {
+		return nil, err
+	}
+	return &cluster.ChangedTrust{Index: index}, nil
+}
+
+// Test reports the result of each check that a login with a JWT would make. It changes nothing.
+func (s *Service) Test(ctx context.Context, req cluster.TrustTestRequest, by access.Actor) (*cluster.TrustTest, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
+		return nil, err
+	}
+	t, err := s.find(ctx, req.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	v := verify(ctx, s.keys, t, req.JWT, s.issuer.Now().Std())
+	if v.temporary {
+		return nil, store.Errorf(store.CodeUnavailable, "%s", v.failed().Detail)
+	}
+	if v.failed() == nil && t.Mirror == nil {
+		used := s.node.Image().Get(applier.LoginPath(v.login)) != nil
+		v.check(checkReplay, !used, "the JWT has not been used", "the JWT was already used")
+	}
+	return &cluster.TrustTest{Accepted: v.failed() == nil, Subject: v.subject, Checks: v.checks}, nil
+}
+
+// find returns the trust with the given name. Before it reports that there is none, it confirms
+// that the state is current, because a mirror withdraws its files in response.
+func (s *Service) find(ctx context.Context, name string) (*mutation.Trust, error) {
+	if s.node.Image().Get(applier.TrustPath(name)) == nil {
+		if err := s.node.ConfirmLeadership(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var record mutation.TrustRecord
+	if !s.node.Image().System(applier.TrustPath(name), &record) {
+		return nil, applier.UnknownTrust(name)
+	}
+	return &record.Trust, nil
+}

@@ -1,0 +1,103 @@
+package write
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/node/prepare"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func (c *world) addRotatingTenant(slug, alg string) {
+	req := tenantNamed(slug)
+	req.Patch = fmt.Appendf(nil, `{"key_policy":{"alg":%q,"auto_rotate":true}}`, alg)
+	c.must(req)
+}
+
+func TestKeyMaintenanceIsBatchedWithNewTenantsFirst(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	for i := range 3 * tendBatch {
+		c.addRotatingTenant(fmt.Sprint("bulk-", i), "ES256")
+	}
+	keeper := c.KeyKeeper()
+	keeper.RotateDue()
+	if left := len(keeper.due); left != 2*tendBatch || c.leader.Image().Counts().Keys < tendBatch {
+		t.Fatalf("after one tick, %d keysets are left and there are %d keys", left, c.leader.Image().Counts().Keys)
+	}
+
+	c.addRotatingTenant("zeta", "ES256")
+	c.leader.ClockOffset.Add(int64(time.Minute))
+	keeper.RotateDue()
+	if c.leader.Image().Get(store.KeysetPath("zeta")) == nil {
+		t.Error("a new tenant waits behind the earlier ones")
+	}
+}
+
+func TestKeyMaintenanceGeneratesOneRSAKeysetAtATime(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	for i, alg := range []string{"ES256", "RS256", "RS256", "ES256"} {
+		c.addRotatingTenant(fmt.Sprint("t", i), alg)
+	}
+	keeper := c.KeyKeeper()
+	keeper.findDue(c.leader.Clock())
+	for _, want := range []int{2, 1, 1, 0} {
+		if batch := keeper.nextBatch(); len(batch) != want {
+			t.Errorf("got the batch %+v, want %d keysets", batch, want)
+		}
+	}
+}
+
+// stalledKeys delays the first completion of a request by a minute, as generating its RSA keys does on an
+// overloaded machine.
+type stalledKeys struct {
+	prepare.Keys
+	once sync.Once
+}
+
+func (k *stalledKeys) SealingKey(img *store.Image) (pki.ClusterKey, error) {
+	k.once.Do(func() { time.Sleep(time.Minute) })
+	return k.Keys.SealingKey(img)
+}
+
+func TestKeyMaintenanceContinuesAfterSlowKeyGeneration(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newWorld(t)
+		c.addRotatingTenant("acme", "RS256")
+		c.Keys = &stalledKeys{Keys: c.Keys}
+		keeper := c.KeyKeeper()
+		keeper.RotateDue()
+		if c.leader.Image().Get(store.KeysetPath("acme")) == nil {
+			t.Error("keys that took a minute to generate were discarded")
+		}
+
+		c.addRotatingTenant("globex", "ES256")
+		time.Sleep(10 * time.Second)
+		keeper.RotateDue()
+		if c.leader.Image().Get(store.KeysetPath("globex")) == nil {
+			t.Error("the next tenant has no keys after ten seconds")
+		}
+	})
+}
+
+func TestKeyMaintenanceSkipsAnUnchangedState(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	c.must(tenantNamed("acme"))
+	keeper, now := c.KeyKeeper(), c.leader.Clock()
+	keeper.findDue(now)
+	soon := now.Add(scanAhead - time.Second)
+	if keeper.needsScan(soon) || !keeper.needsScan(now.Add(scanAhead)) {
+		t.Error("an unchanged state must be scanned once per scanAhead")
+	}
+	c.must(tenantNamed("globex"))
+	if !keeper.needsScan(soon) {
+		t.Error("a changed state is not scanned")
+	}
+}

@@ -1,0 +1,121 @@
+package mirrors
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/rpc/feed"
+	"github.com/cpctl/cpctl/internal/rpc/local"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Members copy each other's lists of mirrors, so that the removal of a member forgets none; see
+// [feed.Feed.SetCopy]. A member whose list has changed notifies the others, which then fetch it.
+
+const (
+	// copyInterval is the longest delay between two fetches. It covers lost notifications, and members of
+	// 1.12.0, which send none.
+	copyInterval = time.Minute
+
+	// copyPause is the shortest delay between two notifications or fetches, as during a rollout of many mirrors.
+	copyPause = 250 * time.Millisecond
+)
+
+// AnnounceChanges notifies the other members of each change of this node's list, until the server is closed.
+func (s *Service) AnnounceChanges() {
+	for loop.Sleep(s.Ctx, copyPause) {
+		select {
+		case <-s.Feed.Saved():
+		case <-s.Ctx.Done():
+			return
+		}
+		s.withOthers(func(ctx context.Context, m cluster.Member) error {
+			_, err := local.Ask(ctx, s, m, PeerMirrorsChanged, struct{}{})
+			return err
+		})
+	}
+}
+
+func (s *Service) noteChange(context.Context, local.Caller, struct{}) (*struct{}, error) {
+	loop.Wake(s.changed)
+	return &struct{}{}, nil
+}
+
+// KeepCopies updates this node's copies of the other members' mirror lists until the server is closed.
+func (s *Service) KeepCopies() {
+	notified := false // the token may not be in this node's state yet
+	for loop.Sleep(s.Ctx, copyPause) {
+		delay := copyInterval
+		switch {
+		case s.CheckJoined() != nil:
+			delay = minPruneDelay
+		case notified || EverHadMirrors(s.Node.Image()):
+			s.adoptMirrors()
+			s.withOthers(s.copyList)
+		}
+		select {
+		case <-s.changed:
+			notified = true
+		case <-time.After(delay):
+		case <-s.Ctx.Done():
+		}
+	}
+}
+
+// withOthers calls do for all other members concurrently. It ignores errors, because fetches are repeated.
+func (s *Service) withOthers(do func(context.Context, cluster.Member) error) {
+	ctx, cancel := context.WithTimeout(s.Ctx, reportTimeout)
+	defer cancel()
+	others := slices.DeleteFunc(slices.Clone(s.Node.Members()), func(m cluster.Member) bool { return m.ID == s.Node.ID() })
+	local.AskEach(others, func(m cluster.Member) (struct{}, error) { return struct{}{}, do(ctx, m) })
+}
+
+func (s *Service) copyList(ctx context.Context, m cluster.Member) error {
+	report, err := s.fetchReport(ctx, m, nil)
+	if err != nil {
+		return err
+	}
+	var mirrors []feed.Mirror
+	for _, r := range report.Mirrors {
+		mirrors = append(mirrors, r.entry())
+	}
+	s.Feed.SetCopy(m.ID, mirrors)
+	return nil
+}
+
+// adoptMirrors takes over the mirrors of removed members. A node that is not a member itself may not
+// know the members yet.
+func (s *Service) adoptMirrors() {
+	members := s.Node.Members()
+	isMember := func(id string) bool {
+		return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
+	}
+	if s.Feed != nil && isMember(s.Node.ID()) {
+		s.Feed.AdoptCopies(isMember)
+	}
+}
+
+// entry converts a report back to an entry of a list.
+func (m *Report) entry() feed.Mirror {
+	timeOf := func(t store.Time) time.Time {
+		if t == 0 {
+			return time.Time{}
+		}
+		return t.Std()
+	}
+	return feed.Mirror{
+		Instance: m.Instance, Runs: m.Runs, Host: m.Name, Version: m.Version, Address: m.Address,
+		TokenID: m.TokenID, TokenName: m.TokenName, AllTenants: m.AllTenants, Tenants: m.Tenants,
+		SigningKeys: m.SigningKeys, Gate: m.Gate, MaxAgeMS: m.MaxAgeMS, Revision: m.Revision,
+
+		StartedAt:      timeOf(m.StartedAt),
+		HeardAt:        timeOf(m.HeardAt),
+		ConnectedAt:    timeOf(m.ConnectedAt),
+		DisconnectedAt: timeOf(m.DisconnectedAt),
+		Reason:         m.Reason,
+		Dismissed:      m.Retired && !m.Lapsed,
+	}
+}

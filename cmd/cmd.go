@@ -10,15 +10,12 @@
 //	changes    history, undo, watch, request
 //	members    cluster, token, cert, trust
 //	login      login, logout, context, whoami
-//	session    session, tenant access
 //	archive    snapshot, restore
 //	recovery   recover
 //	audit      audit
 //	demo       demo, bench
-//	dev        dev
-//
-// "cpctl node" and "cpctl mirror" are in cmd/internal/daemon, and the HTTP API of a node is in
-// cmd/internal/daemon/api.
+//	node       node, with its HTTP API and its backups
+//	tokens     mirror, gate, dev, session, tenant access, and the command line of cpctl-provider
 //
 // The other packages in cmd/internal are shared by the commands: cli has settings,
 // credentials and exit codes, reading and writing have common flags and responses, output

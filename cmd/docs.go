@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
-	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
+	"github.com/cpctl/cpctl/cmd/internal/command/node/api"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"
 )

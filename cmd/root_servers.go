@@ -7,18 +7,19 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/demo"
+	"github.com/cpctl/cpctl/cmd/internal/command/node"
 	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
+	"github.com/cpctl/cpctl/cmd/internal/command/tokens"
 	"github.com/cpctl/cpctl/cmd/internal/command/tokens/dev"
-	"github.com/cpctl/cpctl/cmd/internal/daemon"
 )
 
 // These commands need Linux or macOS. root_other.go has their placeholders for other systems.
 
-func newNode(env *cli.Env) *cobra.Command { return daemon.NewNode(env, versionText) }
+func newNode(env *cli.Env) *cobra.Command { return node.NewNode(env, versionText) }
 
-func newMirror(env *cli.Env) *cobra.Command { return daemon.NewMirror(env, versionText) }
+func newMirror(env *cli.Env) *cobra.Command { return tokens.NewMirror(env, versionText) }
 
-func newGate(env *cli.Env) *cobra.Command { return daemon.NewGate(env, versionText) }
+func newGate(env *cli.Env) *cobra.Command { return tokens.NewGate(env, versionText) }
 
 func newDev(env *cli.Env) *cobra.Command { return dev.NewDev(env, versionText) }
 

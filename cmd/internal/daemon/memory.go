@@ -11,9 +11,8 @@ import (
 )
 
 const (
-	memoryInterval = time.Second // time between two checks
-	idleAllocation = 4 << 20     // a node that allocates fewer bytes between two checks is idle
-	idleIntervals  = 10          // consecutive idle checks after which memory is returned
+	idleAllocation = 4 << 20 // a process that allocates fewer bytes between two checks is idle
+	idleIntervals  = 10      // consecutive idle checks after which memory is returned
 )
 
 // manageMemory returns a server's unused memory and follows its memory limit, in the background until ctx is done.
@@ -25,7 +24,7 @@ func manageMemory(ctx context.Context, env *cli.Env, log *slog.Logger, idleCheck
 	}
 }
 
-// returnMemory runs the garbage collector and returns unused memory to the OS whenever the node
+// returnMemory runs the garbage collector and returns unused memory to the OS whenever the process
 // becomes idle, until ctx is done. Otherwise the runtime would keep the garbage from a burst of load
 // for two minutes.
 func returnMemory(ctx context.Context, every time.Duration) {

@@ -20,8 +20,8 @@ func TestShutdownTimeoutForcesExit(t *testing.T) {
 
 		var out, log bytes.Buffer
 		env := &cli.Env{Out: &out, Err: &log}
-		streams := bufferStreams(env, "text")
-		forceExitAfter(time.Millisecond, slog.New(slog.NewTextHandler(env.Err, nil)), streams)
+		streams := BufferStreams(env, "text")
+		ForceExitAfter(time.Millisecond, slog.New(slog.NewTextHandler(env.Err, nil)), streams)
 
 		if code := <-ended; code != 1 {
 			t.Errorf("exit %d, want 1", code)

@@ -7,28 +7,28 @@ import (
 	"github.com/cpctl/cpctl/internal/base/logbuffer"
 )
 
-// nodeStreams holds a node's buffered stdout and stderr. Writes never block. Otherwise a terminal,
+// Streams holds a server's buffered stdout and stderr. Writes never block. Otherwise a terminal,
 // pipe or log driver that stops reading would block Raft, and with it the cluster.
-type nodeStreams struct {
-	out, err *logbuffer.Writer
+type Streams struct {
+	Out, Err *logbuffer.Writer
 }
 
-// bufferStreams replaces env's stdout and stderr with buffered writers. format is the log format,
+// BufferStreams replaces env's stdout and stderr with buffered writers. format is the log format,
 // used for the warning about dropped lines.
-func bufferStreams(env *cli.Env, format string) *nodeStreams {
-	stdout := env.PlainStdout() // a closed stdout must not stop the node
+func BufferStreams(env *cli.Env, format string) *Streams {
+	stdout := env.PlainStdout() // a closed stdout must not stop the server
 
-	s := &nodeStreams{
-		out: logbuffer.New(stdout, logbuffer.DefaultSize, nil),
-		err: logbuffer.NewStderr(env.Err, format, slog.LevelWarn),
+	s := &Streams{
+		Out: logbuffer.New(stdout, logbuffer.DefaultSize, nil),
+		Err: logbuffer.NewStderr(env.Err, format, slog.LevelWarn),
 	}
-	env.Out = s.out
-	env.Err = s.err
+	env.Out = s.Out
+	env.Err = s.Err
 	return s
 }
 
-// close flushes the buffers. It gives up if nothing is reading the streams.
-func (s *nodeStreams) close() {
-	_ = s.out.Close() // the error cannot be reported
-	_ = s.err.Close()
+// Close flushes the buffers. It gives up if nothing is reading the streams.
+func (s *Streams) Close() {
+	_ = s.Out.Close() // the error cannot be reported
+	_ = s.Err.Close()
 }

@@ -223,7 +223,7 @@ func TestLoadAddsCoverageOnlyAfterAllUses(t *testing.T) {
 
 	// Entries are only appended, so a concurrent reader sees them in this order.
 	var complete Table
-	check(t, prepare.Load(path, img, start))
+	check(t, complete.Load(path, img, start))
 	assert.Equal(t, clients, slices.IndexFunc(fetch(&complete, new(cluster.UsageCursor)), isCoverage), "position of the coverage")
 
 	// Loading ends at a line that is too long, and the uses after it are lost.

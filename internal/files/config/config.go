@@ -3,7 +3,7 @@
 //
 // The file contains private keys, so only its owner may have access. A certificate and its key are
 // written together, so that a crash cannot leave a mismatched pair. The package does not connect to
-// clusters or parse certificates.
+// clusters.
 package config
 
 import (

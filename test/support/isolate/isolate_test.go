@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cpctl/cpctl/internal/files/contexts"
+	"github.com/cpctl/cpctl/internal/files/config"
 )
 
 type testsFunc func() int
@@ -32,16 +32,16 @@ func TestRunHidesTheDevelopersSettings(t *testing.T) {
 	userConfig, err := os.UserConfigDir()
 	require.NoError(t, err)
 
-	var config string
+	var path string
 	code := Run(testsFunc(func() int {
-		config = contexts.DefaultPath(os.Getenv)
-		require.NoError(t, os.MkdirAll(filepath.Dir(config), 0o700))
+		path = config.DefaultPath(os.Getenv)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		return 7
 	}))
 
 	assert.Equal(t, 7, code)
-	assert.NotContains(t, config, home)
-	assert.NoDirExists(t, filepath.Dir(config), "after the tests")
+	assert.NotContains(t, path, home)
+	assert.NoDirExists(t, filepath.Dir(path), "after the tests")
 	assert.NotContains(t, os.Getenv("XDG_STATE_HOME"), home)
 	assert.Equal(t, os.Geteuid() == 0, os.Getenv("CPCTL_DATA_DIR") != "", "only root needs CPCTL_DATA_DIR")
 	assert.NotEqual(t, home, os.Getenv("CPCTL_DATA_DIR"))

@@ -76,6 +76,11 @@ func Serve(o Options) *Server {
 	return &Server{running: running, Server: serve(o, handler(o, running))}
 }
 
+// ServeEndpoints starts a monitoring server for a process that is no node, with its own /readyz and /metrics.
+func ServeEndpoints(o Options, readyz http.HandlerFunc, metrics func(io.Writer, *http.Request)) *web.Server {
+	return serve(o, routes(readyz, metrics))
+}
+
 func serve(o Options, h http.Handler) *web.Server {
 	return web.Serve(web.Options{Address: o.Address, What: "monitoring over HTTP", Handler: h, Conns: maxConns, Log: o.Log})
 }

@@ -21,8 +21,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/daemon"
-	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
+	"github.com/cpctl/cpctl/cmd/internal/command/node/api"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
@@ -105,7 +104,7 @@ func (p *platform) start(ctx context.Context, env *cli.Env, m manifests, users u
 func (p *platform) startNode(ctx context.Context) (address, publicAddress string, _ error) {
 	m, err := member.Open(ctx, member.Options{
 		Node:        node.Config{Dir: filepath.Dir(p.socket()), Name: "dev", Listen: "127.0.0.1:0", Version: p.version, Log: p.log, Stop: p.fail},
-		HistoryKeep: time.Duration(daemon.DefaultHistoryKeep), HistorySize: int64(daemon.DefaultHistorySize),
+		HistoryKeep: member.DefaultHistoryKeep, HistorySize: member.DefaultHistorySize,
 	})
 	if err != nil {
 		return "", "", err

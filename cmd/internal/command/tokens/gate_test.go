@@ -1,4 +1,4 @@
-package daemon
+package tokens
 
 import (
 	"crypto/ed25519"

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -19,14 +20,14 @@ func TestDirectoryInUseGetsAHintAndKeepsItsExitCode(t *testing.T) {
 	defer lock.Close()
 
 	_, inUse := datadir.Lock(dir)
-	err = startError(hintIfInUse(inUse, "use another"))
+	err = startError(daemon.HintIfInUse(inUse, "use another"))
 	if e, ok := errors.AsType[*store.Error](err); !ok || e.Hint != "use another" {
 		t.Errorf("got %#v, want an error with the hint", err)
 	}
 	if code := cli.ExitCode(err); code != 1 {
 		t.Errorf("exit code %d, want 1", code)
 	}
-	if err := hintIfInUse(fs.ErrPermission, "use another"); err != fs.ErrPermission {
-		t.Errorf("hintIfInUse(ErrPermission) = %#v, want it unchanged", err)
+	if err := daemon.HintIfInUse(fs.ErrPermission, "use another"); err != fs.ErrPermission {
+		t.Errorf("daemon.HintIfInUse(ErrPermission) = %#v, want it unchanged", err)
 	}
 }

@@ -1,4 +1,4 @@
-package daemon
+package tokens
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/base/loop"
@@ -111,14 +112,14 @@ func (g *runningGate) suspendUntilToken(ctx context.Context, tokenErr error) {
 }
 
 // run runs a gate until ctx is done.
-func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
+func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *daemon.Streams) error {
 	// 1. Open the listeners, the mirror and the server.
 	serverConfig, warnings, err := f.serverConfig(env)
 	if err != nil {
 		return err
 	}
 	if f.accessLog {
-		serverConfig.AccessLog = gateserver.NewAccessLog(streams.out)
+		serverConfig.AccessLog = gateserver.NewAccessLog(streams.Out)
 		defer serverConfig.AccessLog.Flush()
 	}
 	config, err := f.mirrorConfig(env)
@@ -127,7 +128,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	}
 	running, stopMirror := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopMirror()
-	manager := setUpProcess(running, env, config.Log)
+	manager := daemon.SetUpProcess(running, env, config.Log, mirrorMemoryInterval)
 	ballast.Allocate()
 	for _, warning := range warnings {
 		config.Log.Warn(warning)
@@ -156,7 +157,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 		return errors.Join(err, g.mirror.Close())
 	}
 	if f.http != "" {
-		defer monitor.ServeGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server).Close()
+		defer monitorGate(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, g.status, g.server).Close()
 	}
 
 	// 2. Follow the cluster, and serve. Until then, connections wait in the listeners' queues.
@@ -192,7 +193,7 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	// 3. Stop. The mirror goes last, so that changes are enforced for as long as requests are served.
 	config.Log.Info("stopping")
 	manager.Stopping()
-	defer forceExitAfter(f.shutdownDelay+stopLimit, config.Log, streams)()
+	defer daemon.ForceExitAfter(f.shutdownDelay+daemon.StopLimit, config.Log, streams)()
 	g.draining.Store(true)
 	g.server.Drain()
 	if len(serveErr) > 0 {
@@ -207,5 +208,5 @@ func (f *gateOptions) run(ctx context.Context, env *cli.Env, streams *nodeStream
 	if err := errors.Join(err, <-mirrorErr, g.mirror.Close()); err != nil {
 		return err
 	}
-	return errStopped
+	return daemon.ErrStopped
 }

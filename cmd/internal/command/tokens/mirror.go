@@ -1,10 +1,9 @@
-package daemon
+package tokens
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"sync"
@@ -14,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
-	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -117,7 +116,7 @@ func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 }
 
 // execute fills in the flags from the environment, and calls run with buffered streams.
-func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string, run func(context.Context, *cli.Env, *nodeStreams) error) error {
+func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string, run func(context.Context, *cli.Env, *daemon.Streams) error) error {
 	if err := env.FillFlags(cmd.Flags(), f.variableFlags()...); err != nil {
 		return err
 	}
@@ -129,36 +128,25 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 		return err.WithHint("to keep its signing keys off the disk, put --keys-dir on a tmpfs")
 	}
 	f.config.Version = version
-	ignoreHangups()
+	daemon.IgnoreHangups()
 
-	streams := bufferStreams(env, f.logFormat)
-	defer streams.close()
+	streams := daemon.BufferStreams(env, f.logFormat)
+	defer streams.Close()
 	err := run(cmd.Context(), env, streams)
 	if err == nil {
 		return nil
 	}
 	if cmd.Context().Err() != nil && cli.CodeOf(err) == cli.CodeUsage { // a signal has ended the wait for the token
-		return errStopped
+		return daemon.ErrStopped
 	}
-	err = hintIfInUse(err, "to run another "+f.role()+", give it its own --data-dir")
-	logFailure(env, f.logFormat, "the "+f.role()+" cannot run", err)
+	err = daemon.HintIfInUse(err, "to run another "+f.role()+", give it its own --data-dir")
+	daemon.LogFailure(env, f.logFormat, "the "+f.role()+" cannot run", err)
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }
 
-// setUpProcess prepares the process for running a mirror until ctx is done.
-func setUpProcess(ctx context.Context, env *cli.Env, log *slog.Logger) *sdnotify.Manager {
-	cli.RestrictUmask(env)
-	slog.SetDefault(log)
-	manageMemory(ctx, env, log, mirrorMemoryInterval)
-	if err := relaxTimers(); err != nil {
-		log.Debug("cannot set the timer slack; the process will use more CPU", "error", err)
-	}
-	return sdnotify.Find(log)
-}
-
 // run runs a mirror until ctx is done.
-func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
+func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *daemon.Streams) error {
 	config, err := f.mirrorConfig(env)
 	if err != nil {
 		return err
@@ -166,7 +154,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
-	manager := setUpProcess(running, env, config.Log)
+	manager := daemon.SetUpProcess(running, env, config.Log, mirrorMemoryInterval)
 
 	config.Ready = func(s mirror.Status) {
 		fmt.Fprintf(env.Out, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
@@ -177,7 +165,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 		return err
 	}
 	if f.http != "" {
-		defer monitor.ServeMirror(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, m.Status).Close()
+		defer monitorMirror(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, m.Status).Close()
 	}
 
 	stopListening := m.ListenForUses()
@@ -187,7 +175,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 	case <-ctx.Done():
 		config.Log.Info("stopping")
 		manager.Stopping()
-		defer forceExitAfter(stopLimit, config.Log, streams)()
+		defer daemon.ForceExitAfter(daemon.StopLimit, config.Log, streams)()
 		stopListening() // first, so that the mirror forwards every report that it has accepted
 		stopped()
 		err = <-done
@@ -197,17 +185,17 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 	if err := errors.Join(err, m.Close()); err != nil {
 		return err
 	}
-	return errStopped
+	return daemon.ErrStopped
 }
 
 // mirrorConfig converts the flags to the configuration of the mirror.
 func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) {
 	c = f.config
 	c.Lookup = env.Lookup
-	if c.Log, err = newLogger(env, f.logLevel, f.logFormat); err != nil {
+	if c.Log, err = daemon.NewLogger(env, f.logLevel, f.logFormat); err != nil {
 		return c, err
 	}
-	checkSettings(env, c.Log, f.variableFlags())
+	daemon.CheckSettings(env, c.Log, f.variableFlags())
 
 	// Ignore the current context. It belongs to a person, while a mirror is a service of the machine.
 	servers := env.GivenFlag("server").Value
@@ -249,7 +237,7 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 			return c, err
 		}
 	}
-	return c, checkAddress("--http", f.http)
+	return c, daemon.CheckAddress("--http", f.http)
 }
 
 // setLogin configures how the mirror obtains its certificates.

@@ -1,14 +1,13 @@
-package daemon
+package node
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/daemon/backup"
+	"github.com/cpctl/cpctl/cmd/internal/command/node/backup"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/internal/member"
@@ -38,22 +37,6 @@ func (f *Options) checkBackup() error {
 		return cli.Usagef("--backup-every %s is too short", f.Backup.Every).WithHint("use at least %s", minBackupEvery)
 	case f.Backup.Keep < 1 && f.Backup.Dir != "":
 		return cli.Usagef("--backup-keep must be at least 1")
-	}
-	return nil
-}
-
-// checkAddress validates the syntax of an HTTP listen address. It does not try to listen, because an
-// unavailable port must not prevent the node from starting.
-func checkAddress(flag, address string) error {
-	if address == "" {
-		return nil
-	}
-	_, port, err := net.SplitHostPort(address)
-	if err == nil {
-		_, err = net.LookupPort("tcp", port)
-	}
-	if err != nil {
-		return cli.Usagef("%s: %v", flag, err).WithHint("use HOST:PORT, such as 127.0.0.1:7780")
 	}
 	return nil
 }

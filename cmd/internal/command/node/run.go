@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -12,16 +12,14 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
-	"github.com/cpctl/cpctl/cmd/internal/daemon/backup"
+	"github.com/cpctl/cpctl/cmd/internal/command/node/api"
+	"github.com/cpctl/cpctl/cmd/internal/command/node/backup"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
-	"github.com/cpctl/cpctl/cmd/internal/settings"
+	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/ballast"
-	"github.com/cpctl/cpctl/internal/base/datadir"
-	"github.com/cpctl/cpctl/internal/base/logbuffer"
 	"github.com/cpctl/cpctl/internal/base/platform"
-	"github.com/cpctl/cpctl/internal/base/sdnotify"
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/node"
@@ -29,8 +27,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// exit terminates the process. Tests replace it.
-var exit = os.Exit
+// memoryInterval is how often a node checks whether it can return memory to the OS.
+const memoryInterval = time.Second
 
 // Options holds the flags of "cpctl node". Each can also be set with an environment variable.
 type Options struct {
@@ -67,12 +65,12 @@ type Options struct {
 // Run runs a node until ctx is done or the node fails. It prints any error itself, and the returned
 // error carries only the exit code.
 func (f *Options) Run(ctx context.Context, env *cli.Env) error {
-	streams := bufferStreams(env, f.LogFormat)
-	defer streams.close()
+	streams := daemon.BufferStreams(env, f.LogFormat)
+	defer streams.Close()
 
-	err := runNode(ctx, env, f, streams, ignoreHangups())
+	err := runNode(ctx, env, f, streams, daemon.IgnoreHangups())
 	if !f.started { // a running node logs its own failure
-		logFailure(env, f.LogFormat, cannotStart, err)
+		daemon.LogFailure(env, f.LogFormat, cannotStart, err)
 	}
 	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
@@ -89,11 +87,11 @@ func (f *Options) nodeConfig(ctx context.Context, env *cli.Env) (node.Config, er
 
 	c.Dir = dir
 	c.Lookup = env.Lookup
-	c.Log, err = newLogger(env, f.LogLevel, f.LogFormat)
+	c.Log, err = daemon.NewLogger(env, f.LogLevel, f.LogFormat)
 	if err != nil {
 		return c, err
 	}
-	checkSettings(env, c.Log, envvars.NodeFlags)
+	daemon.CheckSettings(env, c.Log, envvars.NodeFlags)
 	if server := env.GivenFlag("server"); server.Source == cli.FromFlag && f.Join == "" {
 		if _, err := os.Stat(filepath.Join(dir, "node.json")); errors.Is(err, os.ErrNotExist) {
 			return c, cli.Usagef("a node does not join a cluster through --server, and would create a new one; nothing was changed").
@@ -130,7 +128,7 @@ func (f *Options) nodeConfig(ctx context.Context, env *cli.Env) (node.Config, er
 	if err := f.checkHistory(); err != nil {
 		return c, err
 	}
-	if err := errors.Join(checkAddress("--http", f.HTTP), checkAddress("--public", f.Public)); err != nil {
+	if err := errors.Join(daemon.CheckAddress("--http", f.HTTP), daemon.CheckAddress("--public", f.Public)); err != nil {
 		return c, err
 	}
 	f.proxies, err = f.readProxies()
@@ -168,7 +166,7 @@ func (f *Options) awaitUnlockKeys(ctx context.Context, env *cli.Env, dataDir str
 		case <-slow:
 			log.Warn("waiting for the unlock key; check the program that supplies it", "file", strings.Join(env.Flags.UnlockFiles, ","))
 		case <-ctx.Done():
-			return nil, errStopped
+			return nil, daemon.ErrStopped
 		}
 	}
 }
@@ -186,9 +184,9 @@ func (f *Options) unlockKeys(env *cli.Env, dataDir string) (*unlock.Keys, error)
 }
 
 const (
-	// DefaultHistoryKeep and DefaultHistorySize are the default age and size limits of the history.
-	DefaultHistoryKeep = cli.Duration(member.DefaultHistoryKeep)
-	DefaultHistorySize = cli.Size(member.DefaultHistorySize)
+	// defaultHistoryKeep and defaultHistorySize are the default age and size limits of the history.
+	defaultHistoryKeep = cli.Duration(member.DefaultHistoryKeep)
+	defaultHistorySize = cli.Size(member.DefaultHistorySize)
 
 	minHistorySize = 1 << 20
 )
@@ -204,45 +202,10 @@ func (f *Options) checkHistory() error {
 	return nil
 }
 
-// newLogger returns the logger for --log-level and --log-format.
-func newLogger(env *cli.Env, levelName, format string) (*slog.Logger, error) {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(levelName)); err != nil {
-		return nil, cli.Usagef("invalid value %q for --log-level", levelName).WithHint("use debug, info, warn or error")
-	}
-	if format != "text" && format != "json" {
-		return nil, cli.Usagef("invalid value %q for --log-format", format).WithHint("use text or json")
-	}
-
-	return logbuffer.NewLogger(env.Err, format, level), nil
-}
-
-// checkSettings logs the variables and values that are probably mistakes. It runs before they are validated,
-// because they may explain an error.
-func checkSettings(env *cli.Env, log *slog.Logger, variableFlags []string) {
-	envvars.LogUnknown(log, variableFlags)
-	settings.LogDoubts(log, cli.GivenValues(env, variableFlags))
-}
-
 const cannotStart = "the node cannot start"
 
-// logFailure adds a record to a JSON log for an error that ends the process. The caller then prints the
-// error as any command does, but a log collector may drop that line, because it has no level.
-func logFailure(env *cli.Env, format, message string, err error) {
-	code := cli.ExitCode(err)
-	if format != "json" || code == 0 {
-		return
-	}
-
-	attrs := []any{"error", err, "exit_code", code}
-	if e, ok := errors.AsType[*store.Error](err); ok && e.Hint != "" {
-		attrs = append(attrs, "hint", e.Hint)
-	}
-	logbuffer.NewLogger(env.Err, format, slog.LevelError).Error(message, attrs...)
-}
-
 // runNode runs a node until ctx is done or the node fails.
-func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams, hangups <-chan os.Signal) error {
+func runNode(ctx context.Context, env *cli.Env, f *Options, streams *daemon.Streams, hangups <-chan os.Signal) error {
 	// 1. Build the configuration.
 	config, err := f.nodeConfig(ctx, env)
 	if err != nil {
@@ -273,16 +236,10 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	if !platform.Linux {
 		config.Log.Warn("on macOS, nodes are for development only; run production clusters on Linux")
 	}
-	cli.RestrictUmask(env)
-	slog.SetDefault(config.Log)
 	running, stopped := context.WithCancel(ctx)
 	defer stopped()
-	manager := sdnotify.Find(config.Log)
-	manageMemory(running, env, config.Log, memoryInterval)
+	manager := daemon.SetUpProcess(running, env, config.Log, memoryInterval)
 	ballast.Allocate()
-	if err := relaxTimers(); err != nil {
-		config.Log.Debug("cannot set the timer slack; the node will use more CPU", "error", err)
-	}
 
 	// 3. Start the member.
 	marker := &crashMarker{dir: config.Dir, log: config.Log}
@@ -290,9 +247,9 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	config.Stop = func(err error) {
 		if code := node.ExitCode(err); code >= 11 && code <= 13 { // damaged data, unreadable entry or failed write
 			env.ReportError(cli.Exit(code, err), false)
-			streams.close()
+			streams.Close()
 			marker.removeBeforeExit()
-			exit(code) // exit immediately, because Raft must not continue
+			os.Exit(code) // exit immediately, because Raft must not continue
 		}
 		failed <- err
 	}
@@ -307,9 +264,9 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	})
 	if err != nil {
 		if ctx.Err() != nil { // the node was stopped while it was waiting for its cluster
-			return errStopped
+			return daemon.ErrStopped
 		}
-		return startError(hintIfInUse(err, "to run a second node, give it its own --data-dir and --listen"))
+		return startError(daemon.HintIfInUse(err, "to run a second node, give it its own --data-dir and --listen"))
 	}
 
 	n := m.Node
@@ -341,7 +298,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	select {
 	case <-ctx.Done():
 		config.Log.Info("stopping")
-		defer forceExitAfter(stopLimit, config.Log, streams)()
+		defer daemon.ForceExitAfter(daemon.StopLimit, config.Log, streams)()
 	case cause = <-failed:
 	}
 	manager.Stopping()
@@ -349,25 +306,28 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	err = m.Close()
 	switch {
 	case errors.Is(cause, node.ErrLeft): // exit with 0 so that a service manager does not restart the node
-		return errStopped
+		return daemon.ErrStopped
 	case cause != nil:
 		return startError(cause)
 	case err != nil:
 		return cli.Exit(1, err)
 	}
 
-	return errStopped
+	return daemon.ErrStopped
 }
 
-// errStopped is returned after a requested stop. It has exit code 0 and no message.
-var errStopped = cli.Exit(0, nil)
-
-// hintIfInUse adds a hint to err if it means that another process has locked the data directory.
-func hintIfInUse(err error, hint string) error {
-	if !errors.Is(err, datadir.ErrInUse) {
-		return err
+// reopenOnHangup reopens the audit log after each SIGHUP until ctx ends. It is the only
+// log file that a node opens itself.
+func reopenOnHangup(ctx context.Context, hangups <-chan os.Signal, log *slog.Logger, record *audit.Log) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hangups:
+			log.Info("SIGHUP: reopening the audit log", "file", record.Path())
+			_ = record.Reopen() // Reopen logs its own error, and the next write retries
+		}
 	}
-	return store.Errorf(cli.CodeOf(err), "%w", err).WithHint("%s", hint)
 }
 
 // startError attaches an exit code to the error of a node that failed to start or to keep running.

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"os"
@@ -10,14 +10,14 @@ import (
 
 func TestHistoryLimitsOutlastAStartWithoutFlags(t *testing.T) {
 	const unset = -1
-	defaults := historyLimits{DefaultHistoryKeep, DefaultHistorySize}
-	large := historyLimits{4 * DefaultHistoryKeep, 4 * DefaultHistorySize}
-	small := historyLimits{DefaultHistoryKeep / 4, DefaultHistorySize / 4}
+	defaults := historyLimits{defaultHistoryKeep, defaultHistorySize}
+	large := historyLimits{4 * defaultHistoryKeep, 4 * defaultHistorySize}
+	small := historyLimits{defaultHistoryKeep / 4, defaultHistorySize / 4}
 	noFlags := historyLimits{unset, unset}
 
 	dir := t.TempDir()
 	start := func(flags historyLimits) (historyLimits, error) {
-		f := Options{HistoryKeep: DefaultHistoryKeep, HistorySize: DefaultHistorySize}
+		f := Options{HistoryKeep: defaultHistoryKeep, HistorySize: defaultHistorySize}
 		if flags.Keep != unset {
 			f.HistoryKeep, f.historyKeepGiven = flags.Keep, true
 		}

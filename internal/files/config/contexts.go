@@ -1,5 +1,4 @@
-// Package contexts has the rules for saved contexts that the command shares with package rpc.
-package contexts
+package config
 
 import (
 	"net"
@@ -8,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -26,7 +24,7 @@ func DefaultPath(getenv func(string) string) string {
 }
 
 // Credentials returns the credentials of a context, or nil if it has no certificate.
-func Credentials(c *config.Context) *pki.Credentials {
+func Credentials(c *Context) *pki.Credentials {
 	if c.Certificate == "" {
 		return nil
 	}
@@ -35,8 +33,8 @@ func Credentials(c *config.Context) *pki.Credentials {
 
 // Reread returns a context as it is saved now. It returns nil if the context is gone or unreadable, or
 // no longer belongs to holder.
-func Reread(path, name string, holder pki.Identity) *config.Context {
-	f, err := config.Read(path)
+func Reread(path, name string, holder pki.Identity) *Context {
+	f, err := Read(path)
 	if err != nil {
 		return nil
 	}
@@ -58,7 +56,7 @@ func SameIdentity(a, b pki.Identity) bool {
 }
 
 // OtherMembers returns the valid network addresses in members that are not servers of c.
-func OtherMembers(c *config.Context, members []string) []string {
+func OtherMembers(c *Context, members []string) []string {
 	return slices.DeleteFunc(slices.Clone(members), func(address string) bool {
 		return !IsAddress(address) || slices.Contains(c.Servers, address)
 	})

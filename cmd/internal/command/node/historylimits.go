@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"encoding/json"
@@ -61,10 +61,10 @@ func (f *Options) saveHistoryLimits(dataDir string) error {
 		return nil
 	}
 	var limits historyLimits
-	if f.HistoryKeep > DefaultHistoryKeep {
+	if f.HistoryKeep > defaultHistoryKeep {
 		limits.Keep = f.HistoryKeep
 	}
-	if f.HistorySize > DefaultHistorySize {
+	if f.HistorySize > defaultHistorySize {
 		limits.Size = f.HistorySize
 	}
 	if stored, err := readHistoryLimits(dataDir); err == nil && stored == limits {

@@ -1,4 +1,4 @@
-package daemon
+package tokens
 
 import (
 	"context"
@@ -9,13 +9,14 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/internal/tokens/gateserver"
 	"github.com/cpctl/cpctl/internal/tokens/mirror"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 // runCheck implements --check. It binds, locks and writes nothing, because a gate with the same settings may be running.
-func (f *gateOptions) runCheck(_ context.Context, env *cli.Env, _ *nodeStreams) error {
+func (f *gateOptions) runCheck(_ context.Context, env *cli.Env, _ *daemon.Streams) error {
 	serverConfig, warnings, err := f.serverConfig(env)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package daemon_test
+package node_test
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package daemon
+package tokens
 
 import (
 	"fmt"
@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/internal/base/cafile"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/internal/files/reload"
@@ -240,7 +241,7 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 			warnings = append(warnings, "the certificate in --tls-cert-file expired on "+expiry+"; renew it")
 		}
 	}
-	return c, warnings, checkAddress("--listen", f.listen)
+	return c, warnings, daemon.CheckAddress("--listen", f.listen)
 }
 
 // forwardsOverTLS reports whether the gate verifies the certificate of an API.

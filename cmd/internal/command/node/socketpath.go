@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"

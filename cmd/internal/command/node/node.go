@@ -1,9 +1,10 @@
-package daemon
+package node
 
 import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -15,7 +16,7 @@ const defaultListen = "127.0.0.1:7700"
 // NewNode returns the command "cpctl node". The function version returns the cpctl version that the
 // node reports.
 func NewNode(env *cli.Env, version func() string) *cobra.Command {
-	f := Options{HistoryKeep: DefaultHistoryKeep, HistorySize: DefaultHistorySize}
+	f := Options{HistoryKeep: defaultHistoryKeep, HistorySize: defaultHistorySize}
 	c := &cobra.Command{
 		Use: "node", SuggestFor: []string{"run", "serve", "server", "start"}, Short: "Run a member of the cluster", Args: cli.ExactArgs(),
 		Long: `Run a member of the cluster.
@@ -52,7 +53,7 @@ reopens the audit log.`,
 			// The format comes first, because an error in another variable is logged in it.
 			names := append([]string{"log-format"}, envvars.NodeFlags...)
 			if err := env.FillFlags(cmd.Flags(), names...); err != nil {
-				logFailure(env, f.LogFormat, cannotStart, err)
+				daemon.LogFailure(env, f.LogFormat, cannotStart, err)
 				return err
 			}
 

@@ -70,7 +70,7 @@ func TestAdmitThroughALaggingFollowerIsCheckedByTheLeader(t *testing.T) {
 		c.relay("other", moved, direct)
 		follower, _ := c.join("n2", "n1", node.Config{Advertise: relayed, NonVoter: true, HeartbeatTimeout: time.Minute})
 		eveClient, eve := c.logInAdmin("eve", direct)
-		c.eventually(func() error { return follower.Node.Good(eve) })
+		c.eventually(func() error { return follower.Node.CheckCertificate(eve) })
 		address := func() string {
 			roster, err := c.client.Roster(c.soon())
 			c.must(err)
@@ -82,8 +82,8 @@ func TestAdmitThroughALaggingFollowerIsCheckedByTheLeader(t *testing.T) {
 		_, err := c.client.Revoke(c.soon(), cluster.RevokeRequest{Serial: eve.Serial})
 		c.must(err)
 		anaClient, ana := c.logInAdmin("ana", direct)
-		require.NoError(c, follower.Node.Good(eve), "the follower must not know the revocation")
-		require.Error(c, follower.Node.Good(ana), "the follower must not know the new certificate")
+		require.NoError(c, follower.Node.CheckCertificate(eve), "the follower must not know the revocation")
+		require.Error(c, follower.Node.CheckCertificate(ana), "the follower must not know the new certificate")
 
 		move := cluster.AdmitRequest{NodeID: follower.Node.ID(), Address: moved}
 		err = eveClient.Admit(c.soon(), move)

@@ -77,7 +77,7 @@ func (c *trio) takes(n *Node) {
 			}
 			c.t.Cleanup(func() { conn.Close() })
 			id, err := pki.IdentityOf(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
-			if why, _ := n.Farewell(id.Serial, id.NodeID); err != nil || why != nil {
+			if why, _ := n.RejectionFor(id.Serial, id.NodeID); err != nil || why != nil {
 				conn.Close()
 			}
 		}

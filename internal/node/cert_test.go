@@ -245,7 +245,7 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 				continue
 			}
 			id := gone.ownCertificate.Credentials().ID
-			if why, removed := n.Farewell(id.Serial, id.NodeID); why == nil || !removed {
+			if why, removed := n.RejectionFor(id.Serial, id.NodeID); why == nil || !removed {
 				t.Errorf("%s tells it %v, removed %v", n.Name(), why, removed)
 			}
 			conn, err := gone.Dial(ctx, cluster.Member{ID: n.ID(), Address: n.Address()}, ProtocolRaft)
@@ -299,16 +299,16 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 			assert.False(t, got.Removed(), "Removed")
 			assert.Equal(t, "revoked by unix/7", got.Why)
 		}
-		if why, removed := n.Farewell("d1", "id9"); why == nil || removed {
+		if why, removed := n.RejectionFor("d1", "id9"); why == nil || removed {
 			t.Errorf("the holder gets %v, removed %v", why, removed)
 		}
-		if why, _ := n.Farewell("unknown", "id9"); why == nil {
+		if why, _ := n.RejectionFor("unknown", "id9"); why == nil {
 			t.Error("an unrecorded certificate of the node was accepted")
 		}
 		if _, err := n.Remove(ctx, RemoveRequest{Name: "id9"}, access.Local("7")); err != nil {
 			t.Fatal(err)
 		}
-		if why, removed := n.Farewell("d1", "id9"); why == nil || !removed {
+		if why, removed := n.RejectionFor("d1", "id9"); why == nil || !removed {
 			t.Errorf("after the removal, the holder gets %v, removed %v", why, removed)
 		}
 	})

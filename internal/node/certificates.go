@@ -80,19 +80,19 @@ func (n *Node) lockMembers(ctx context.Context) (unlock func(), err error) {
 	return n.members.Unlock, nil
 }
 
-// Farewell returns an error if this node's state shows that a certificate was revoked or its node
+// RejectionFor returns an error if this node's state shows that a certificate was revoked or its node
 // was removed. nodeID is empty for a user's certificate.
 //
 // If this node's state has diverged from the majority, the result removed is always false. A single
 // false report of a removal could stop the peer permanently.
-func (n *Node) Farewell(serial, nodeID string) (why *store.Error, removed bool) {
+func (n *Node) RejectionFor(serial, nodeID string) (why *store.Error, removed bool) {
 	why, removed = certs.Refusal(host{n}.Image(), serial, nodeID)
 	return why, removed && n.Drifted() == nil
 }
 
-// Good validates an actor's certificate against this node's state, which must be current. It
+// CheckCertificate validates an actor's certificate against this node's state, which must be current. It
 // returns nil for an actor without a certificate.
-func (n *Node) Good(by access.Actor) error { return certs.CheckActor(n.Image(), by) }
+func (n *Node) CheckCertificate(by access.Actor) error { return certs.CheckActor(n.Image(), by) }
 
 // Renew signs a certificate for the key in csr, for an actor that already has a certificate. It
 // runs only on the leader.
@@ -135,7 +135,7 @@ func (n *Node) Rotate(ctx context.Context, req cluster.RotateRequest, by access.
 // action. The node that accepted the connection has already checked the certificate, but it may not
 // have applied a recent revocation. The leader has applied every acknowledged revocation.
 func (n *Node) authorize(by access.Actor, do access.Action, tenant string) error {
-	if err := n.Good(by); err != nil {
+	if err := n.CheckCertificate(by); err != nil {
 		return err
 	}
 	return access.Check(by, do, tenant)

@@ -18,14 +18,14 @@ import (
 
 func (n *Node) newKeys() *clusterkeys.Keys {
 	return clusterkeys.New(clusterkeys.Options{
-		Node:        host{n},
-		Dir:         n.dir,
-		Log:         n.cfg.Log,
-		Fetch:       n.cfg.FetchKey,
-		Heard:       n.recentStatus,
-		AskMembers:  n.pollSoon,
-		LockMembers: n.lockMembers,
-		Changeable:  n.Changeable,
+		Node:           host{n},
+		Dir:            n.dir,
+		Log:            n.cfg.Log,
+		Fetch:          n.cfg.FetchKey,
+		Heard:          n.recentStatus,
+		AskMembers:     n.pollSoon,
+		LockMembers:    n.lockMembers,
+		CheckDiskSpace: n.CheckDiskSpace,
 		ProposeChange: func(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
 			return n.writer.ProposeChange(ctx, build)
 		},

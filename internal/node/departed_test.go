@@ -115,7 +115,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}
-		why, removed := c.leader().Farewell(serial, gone.ID())
+		why, removed := c.leader().RejectionFor(serial, gone.ID())
 		require.NotNil(t, why)
 		assert.True(t, removed, "removed")
 		assert.Contains(t, why.Hint, "stop its service, move the contents of its data directory aside")

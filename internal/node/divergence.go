@@ -13,13 +13,13 @@ import (
 // Drifted describes how this node's state has diverged from the majority, or returns nil.
 func (n *Node) Drifted() *cluster.Drift { return n.divergence.Divergence() }
 
-// Sound returns an error if this node's state has diverged and must not be served.
-func (n *Node) Sound() *store.Error { return n.divergence.Refusal() }
+// CheckState returns an error if this node's state has diverged and must not be served.
+func (n *Node) CheckState() *store.Error { return n.divergence.Refusal() }
 
-// checkNotDiverged is like [Node.Sound], but its result has type error. Converting Sound's nil
+// checkNotDiverged is like [Node.CheckState], but its result has type error. Converting CheckState's nil
 // pointer to an error directly would produce a non-nil error.
 func (n *Node) checkNotDiverged() error {
-	if why := n.Sound(); why != nil {
+	if why := n.CheckState(); why != nil {
 		return why
 	}
 	return nil

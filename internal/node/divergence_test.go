@@ -276,11 +276,11 @@ func TestDivergedNodeNeverReportsPeersAsRemoved(t *testing.T) {
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}
-		if why, removed := n.Farewell(serial, gone.ID()); why == nil || !removed {
+		if why, removed := n.RejectionFor(serial, gone.ID()); why == nil || !removed {
 			t.Errorf("%v, removed: %v", why, removed)
 		}
 		n.divergence.Report(cluster.Drift{Index: 1})
-		if why, removed := n.Farewell(serial, gone.ID()); why == nil || removed {
+		if why, removed := n.RejectionFor(serial, gone.ID()); why == nil || removed {
 			t.Errorf("with a wrong state: %v, removed: %v", why, removed)
 		}
 	})

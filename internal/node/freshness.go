@@ -35,7 +35,7 @@ const (
 // The result known is false from startup until the first contact with a leader, and while the node
 // has withdrawn its published files.
 func (n *Node) Age() (age time.Duration, known bool) {
-	if n.Sound() != nil {
+	if n.CheckState() != nil {
 		return 0, false
 	}
 	return n.fresh.Age()
@@ -55,7 +55,7 @@ func (n *Node) keepFresh(ctx context.Context) {
 		began := time.Now()
 		err := n.catchUp(ctx)
 		switch {
-		case n.Sound() != nil:
+		case n.CheckState() != nil:
 			n.fresh.Clear()
 			timer.Reset(freshnessInterval)
 		case err != nil:

@@ -154,7 +154,7 @@ func (n *Node) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 }
 
 // Promote makes a non-voter a voter once it has caught up. It runs only on the leader.
-func (n *Node) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
+func (n *Node) Promote(ctx context.Context, name string, by access.Actor) (*cluster.PromoteResult, error) {
 	return n.members.Promote(ctx, name, by)
 }
 
@@ -173,7 +173,7 @@ type RemoveRequest struct {
 
 // Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
 // members would have no quorum. It runs only on the leader.
-func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (*cluster.Removal, error) {
+func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (*cluster.RemoveResult, error) {
 	return n.members.Remove(ctx, cluster.RemoveRequest{
 		Name:      req.Name,
 		RequestID: req.ID,

@@ -50,7 +50,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 		c.mu.Unlock()
 
 		// With two voters on a busy machine, the leader may change at any time.
-		promote := func(name string, by access.Actor) (p *cluster.Promotion, err error) {
+		promote := func(name string, by access.Actor) (p *cluster.PromoteResult, err error) {
 			c.until("a leader answers", func() error {
 				p, err = c.leader().Promote(c.soon(), name, by)
 				if errors.Is(err, store.ErrUnavailable) || errors.Is(err, ErrNotLeader) {
@@ -60,7 +60,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 			})
 			return p, err
 		}
-		var p *cluster.Promotion
+		var p *cluster.PromoteResult
 		c.until("it is promoted", func() (err error) {
 			p, err = promote("n2", access.Local("0"))
 			return err

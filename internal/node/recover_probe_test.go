@@ -18,7 +18,7 @@ import (
 // that respond.
 func probeMembers(t *testing.T, s *Survivor, dial func(context.Context, string) (net.Conn, error)) (*Outlook, string) {
 	t.Helper()
-	o, err := Judge([]*Survivor{s})
+	o, err := ChooseSurvivor([]*Survivor{s})
 	if err != nil {
 		t.Fatal(err)
 	}

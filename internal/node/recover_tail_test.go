@@ -20,7 +20,7 @@ func TestRecoverHandlesUnacknowledgedEntries(t *testing.T) {
 	last := logtest.AppendEpoch(t, early, 7)
 	logtest.AppendEpoch(t, late, 8)
 	a, b, c := survey(t, early), survey(t, late), survey(t, shorter)
-	o, err := Judge([]*Survivor{a, b, c})
+	o, err := ChooseSurvivor([]*Survivor{a, b, c})
 	require.NoError(t, err)
 	require.Same(t, b, o.Best)
 	require.Equal(t, 1, o.Unsure, "Unsure")

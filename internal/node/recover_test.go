@@ -88,7 +88,7 @@ func TestRecoverRebuildsAClusterFromOneMember(t *testing.T) {
 		before := dirContents(t, c.dirs["n3"])
 		s := survey(t, c.dirs["n3"])
 		require.Empty(t, s.Faults)
-		require.True(t, s.Whole(), "Whole; sealed: %q", s.Sealed)
+		require.True(t, s.Intact(), "Whole; sealed: %q", s.Sealed)
 		require.Equal(t, shown.DataDigest(), s.Image.DataDigest())
 		require.GreaterOrEqual(t, s.Shown, shown.Index, "Shown")
 		require.Equal(t, uint64(1), s.Generation, "Generation")
@@ -164,7 +164,7 @@ func TestSeparatelyRecoveredNodesCannotConnect(t *testing.T) {
 			}
 			s.Close()
 		}
-		_, err := Judge([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))})
+		_, err := ChooseSurvivor([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))})
 		assert.ErrorIs(t, err, store.ErrInvalid, "comparing both directories")
 		assert.ErrorContains(t, err, "come from two separate recoveries of the same cluster (both are generation 2)")
 		a, b := c.open("n2", false), c.open("n3", false)
@@ -202,7 +202,7 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 		}
 		a, b := survey(t, c.dirs[short]), survey(t, c.dirs[long])
 		for _, all := range [][]*Survivor{{a, b}, {b, a}} {
-			o, err := Judge(all)
+			o, err := ChooseSurvivor(all)
 			require.NoError(t, err)
 			order := "starting with " + all[0].Dir
 			require.Same(t, b, o.Best, order)
@@ -226,10 +226,10 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := survey(t, broken)
-		o, err := Judge([]*Survivor{a, d})
+		o, err := ChooseSurvivor([]*Survivor{a, d})
 		require.NoError(t, err)
 		require.Same(t, a, o.Best)
-		require.False(t, d.Whole(), "Whole of the damaged directory")
+		require.False(t, d.Intact(), "Whole of the damaged directory")
 		require.True(t, o.Costs(), "Costs; faults: %q", d.Faults)
 		require.Len(t, o.Lost, 1)
 		require.Equal(t, a.LastIndex+1, o.Lost[0].From, "the first lost entry")
@@ -280,12 +280,12 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			}
 		}
 		a, b := survey(t, c.dirs["n1"]), survey(t, other.dirs["n1"])
-		_, err = Judge([]*Survivor{a, b})
+		_, err = ChooseSurvivor([]*Survivor{a, b})
 		assert.ErrorIs(t, err, store.ErrInvalid, "directories of two clusters")
 		assert.ErrorContains(t, err, a.ClusterID, "directories of two clusters")
 		assert.ErrorContains(t, err, b.ClusterID, "directories of two clusters")
 		assert.ErrorContains(t, err, b.Dir, "directories of two clusters")
-		if o, err := Judge([]*Survivor{a}); err != nil || !o.Majority {
+		if o, err := ChooseSurvivor([]*Survivor{a}); err != nil || !o.Majority {
 			t.Errorf("the only voter: %+v, %v", o, err)
 		}
 		a.Close()
@@ -356,10 +356,10 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			}
 			before := dirContents(t, dir)
 			s := survey(t, dir)
-			if s.Whole() || !strings.Contains(strings.Join(append(s.Faults, s.Sealed), "\n"), tt.says) {
+			if s.Intact() || !strings.Contains(strings.Join(append(s.Faults, s.Sealed), "\n"), tt.says) {
 				t.Errorf("%s: faults %q, sealed %q, want %q", tt.fact, s.Faults, s.Sealed, tt.says)
 			}
-			if o, err := Judge([]*Survivor{s}); err != nil || o.Best != nil {
+			if o, err := ChooseSurvivor([]*Survivor{s}); err != nil || o.Best != nil {
 				t.Errorf("%s: the best is %+v, %v", tt.fact, o, err)
 			}
 			if _, err := s.Recover(time.Now()); err == nil {

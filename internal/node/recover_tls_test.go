@@ -36,7 +36,7 @@ func TestRecoverReissuesMissingCredentials(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := survey(t, dir)
-			o, err := Judge([]*Survivor{s})
+			o, err := ChooseSurvivor([]*Survivor{s})
 			require.NoError(t, err, fact)
 			require.Same(t, s, o.Best, fact)
 			require.False(t, o.Majority, "%s: Majority", fact)

@@ -28,8 +28,8 @@ func SurveyUnlocked(dir string, keys *unlock.Keys) (*Survivor, error) {
 	return recovery.SurveyUnlocked(dir, keys)
 }
 
-// Judge chooses the best of a cluster's surviving data directories.
-func Judge(all []*Survivor) (*Outlook, error) { return recovery.Judge(all) }
+// ChooseSurvivor chooses the best of a cluster's surviving data directories.
+func ChooseSurvivor(all []*Survivor) (*Outlook, error) { return recovery.ChooseSurvivor(all) }
 
 // addRecoveryHint adds recovery instructions to an integrity error.
 func (n *Node) addRecoveryHint(err error) error {

@@ -51,7 +51,7 @@ func (c *trio) killAt(step string) <-chan string {
 
 // removal sends a removal to the leader, and retries with the same ID while the result
 // is unavailable or unknown.
-func (c *trio) removal(req RemoveRequest) (*cluster.Removal, error) {
+func (c *trio) removal(req RemoveRequest) (*cluster.RemoveResult, error) {
 	for {
 		r, err := c.leader().Remove(c.soon(), req, access.Local("0"))
 		if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {

@@ -157,7 +157,7 @@ func (m *remains) repairedFiles(n *Node, dir string) error {
 // stillSilent checks that a drifted node serves nothing.
 func (m *remains) stillSilent(n *Node, dir string) error {
 	switch {
-	case n.Sound() == nil || n.Readable() == nil:
+	case n.CheckState() == nil || n.Readable() == nil:
 		return errors.New("it answers")
 	case !n.files.Status().Degraded:
 		return fmt.Errorf("its files are %+v", n.files.Status())

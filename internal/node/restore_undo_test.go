@@ -24,7 +24,7 @@ func TestFailedRestoresKeepTheArchiveThatUndoesAnEarlierOne(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		n := c.leader()
-		restore := func(ctx context.Context, archive string) (*cluster.Restored, error) {
+		restore := func(ctx context.Context, archive string) (*cluster.RestoreResult, error) {
 			return n.Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
 		}
 		archives := func() []string {

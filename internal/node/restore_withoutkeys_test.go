@@ -30,7 +30,7 @@ func signing(t *testing.T, slugs ...string) *trio {
 	return c
 }
 
-func withoutKeys(t *testing.T, n *Node, archive, id string, dryRun bool) (*cluster.Restored, error) {
+func withoutKeys(t *testing.T, n *Node, archive, id string, dryRun bool) (*cluster.RestoreResult, error) {
 	t.Helper()
 	req := RestoreRequest{ID: id, DryRun: dryRun, WithoutKeys: true}
 	return n.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))

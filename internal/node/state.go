@@ -123,7 +123,7 @@ func (n *Node) openState() error {
 		BootID: n.cfg.boot,
 		Log:    n.cfg.Log,
 	})
-	if why := n.Sound(); why != nil {
+	if why := n.CheckState(); why != nil {
 		n.files.Withdraw(why.Message)
 	}
 	n.fsm = fsm.New(fsm.Config{

@@ -64,10 +64,10 @@ func TestNewLeaderRevokesCertificatesOfMissingTenants(t *testing.T) {
 		c.close("n1")
 		c.open("n1", false)
 		c.must(tenantNamed("removed"))
-		if err := c.leader().Good(operator("removed")); !errors.Is(err, store.ErrDenied) {
+		if err := c.leader().CheckCertificate(operator("removed")); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("operator of a removed tenant: %v, want denied", err)
 		}
-		if err := c.leader().Good(operator("acme")); err != nil {
+		if err := c.leader().CheckCertificate(operator("acme")); err != nil {
 			t.Errorf("operator of an existing tenant: %v", err)
 		}
 	})

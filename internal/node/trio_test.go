@@ -521,7 +521,7 @@ func archiveOf(t *testing.T, n *Node) string {
 	return b.String()
 }
 
-func restoreArchive(n *Node, archive, id string, dryRun bool) (*cluster.Restored, error) {
+func restoreArchive(n *Node, archive, id string, dryRun bool) (*cluster.RestoreResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	return n.Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: id, DryRun: dryRun}, access.Local("0"))

@@ -129,7 +129,7 @@ func (n *Node) watch() {
 		}
 		n.noteDisks()
 		n.membership.KeepAddress()
-		n.clock.Look()
+		n.clock.Update()
 		n.clock.LookAhead(n.Image().Counters().Time)
 		select {
 		case <-tick.C:
@@ -189,14 +189,14 @@ func (n *Node) noteDisks() {
 // and returns the disk's size in bytes. dir is a subdirectory of the data directory.
 func (n *Node) Space(dir string) (spare bool, total uint64) { return n.disk.HasRoomIn(dir) }
 
-// Changeable returns nil if a majority of the voters has enough disk space for a write.
-func (n *Node) Changeable() error { return n.disk.Check() }
+// CheckDiskSpace returns nil if a majority of the voters has enough disk space for a write.
+func (n *Node) CheckDiskSpace() error { return n.disk.Check() }
 
 // pollMembers immediately polls the other members for their status and clocks.
 func (n *Node) pollMembers() {
 	if n.cfg.Probe != nil {
 		n.probeAll()
-		n.clock.Look()
+		n.clock.Update()
 	}
 }
 

@@ -49,6 +49,6 @@ func (n *Node) Restore(
 	archive io.Reader,
 	req restore.Request,
 	by access.Actor,
-) (*cluster.Restored, error) {
+) (*cluster.RestoreResult, error) {
 	return n.restorer.Restore(ctx, archive, req, by)
 }

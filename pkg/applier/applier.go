@@ -262,7 +262,7 @@ func checkRevision(ref store.Ref, d *store.Doc, m *mutation.Mutation) error {
 	}
 	return store.Errorf(store.CodeConflict, "%s has changed: it is at revision %d, expected %d",
 		ref, d.Revision, m.Base).
-		WithHint("see: %s", Look(ref))
+		WithHint("see: %s", getCommand(ref))
 }
 
 // nameArgument returns an object's name as an argument for cpctl. It returns the full name for a scope
@@ -274,8 +274,8 @@ func nameArgument(ref store.Ref) string {
 	return ref.Name
 }
 
-// Look returns the cpctl command line that shows an object, for use in hints.
-func Look(ref store.Ref) string {
+// getCommand returns the cpctl command line that shows an object, for use in hints.
+func getCommand(ref store.Ref) string {
 	switch ref.Kind {
 	case kinds.Tenant:
 		return "cpctl tenant get " + store.ShellWord(ref.Tenant)

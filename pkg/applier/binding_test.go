@@ -25,7 +25,7 @@ func TestCertsAndTokensGetTheTenantUIDAtLevel4(t *testing.T) {
 
 	w.must(w.system(mutation.SysCert, person("c1", "ana")))
 	w.must(w.system(mutation.SysCert, person("c2", "bob")))
-	w.must(w.system(mutation.SysRevoke, mutation.Revoke{Line: "c2", Why: "lost"}))
+	w.must(w.system(mutation.SysRevoke, mutation.Revoke{FirstSerial: "c2", Why: "lost"}))
 	w.must(w.system(mutation.SysToken, bound(oneUse("t1", "reader", "ci"), "acme")))
 	w.must(w.system(mutation.SysToken, oneUse("t2", "reader", "unbound")))
 	want("at level 3", map[string]string{CertPath("c1"): "", TokenPath("t1"): ""})
@@ -53,7 +53,7 @@ func TestCredentialsOfADeletedTenantGetNoCertificate(t *testing.T) {
 	w.fatal(w.tx.PutSystem(TokenPath("t1"), oldToken))
 
 	renewed := person("c2", "ana")
-	renewed.Line = "c1"
+	renewed.FirstSerial = "c1"
 	renewal := w.system(mutation.SysCert, renewed)
 	enrollment := w.system(mutation.SysEnrol, use("t1", "key", "c3", "reader", "ci"))
 	for _, m := range []mutation.Mutation{renewal, enrollment} {
@@ -85,7 +85,7 @@ func TestRemovingATenantRevokesOnlyItsCredentials(t *testing.T) {
 			w := mirrorWorld(t)
 			certificate := func(slug, serial, line string) mutation.Mutation {
 				c := person(serial, slug)
-				c.Tenant, c.Line = slug, line
+				c.Tenant, c.FirstSerial = slug, line
 				return w.system(mutation.SysCert, c)
 			}
 			login := func(slug string) mutation.Mutation {

@@ -27,7 +27,7 @@ func (ex *execution) checkCertificate(c mutation.Certificate) error {
 		return store.Errorf(store.CodeExists, "certificate %s already exists", c.Serial)
 	}
 
-	known := c.Line == ""
+	known := c.FirstSerial == ""
 	for other := range ex.certificates() {
 		if holdsName(other, c.Role, c.Name) && other.NodeID != c.NodeID {
 			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", c.Role, c.Name).
@@ -38,7 +38,7 @@ func (ex *execution) checkCertificate(c mutation.Certificate) error {
 			return store.Errorf(store.CodeDenied, "node %q was removed from this cluster: %s", c.NodeID, other.Why).
 				WithHint("to rejoin, move the contents of its data directory aside, and start the node again; it will get a new ID")
 		}
-		if c.Line == "" || other.LineOf() != c.Line {
+		if c.FirstSerial == "" || other.LineOf() != c.FirstSerial {
 			continue
 		}
 
@@ -53,7 +53,7 @@ func (ex *execution) checkCertificate(c mutation.Certificate) error {
 	}
 
 	if !known {
-		return store.Errorf(store.CodeDenied, "cannot renew the certificate: original certificate %s not found", c.Line)
+		return store.Errorf(store.CodeDenied, "cannot renew the certificate: original certificate %s not found", c.FirstSerial)
 	}
 	return nil
 }
@@ -119,18 +119,18 @@ func (ex *execution) revokeCertificates(r mutation.Revoke) error {
 		}
 	}
 
-	if r.Line == "" { // revoking all of a node's certificates is the last step of removing the node
+	if r.FirstSerial == "" { // revoking all of a node's certificates is the last step of removing the node
 		if err := ex.deleteLeave(r.NodeID); err != nil {
 			return err
 		}
 	}
-	return ex.revoke(found, r.Line != "", r.Why)
+	return ex.revoke(found, r.FirstSerial != "", r.Why)
 }
 
 // revocationChanges reports whether r covers the certificate c and has not been applied to it yet.
 func revocationChanges(r mutation.Revoke, c mutation.Certificate) bool {
-	if r.Line != "" {
-		return c.LineOf() == r.Line && !c.Revoked
+	if r.FirstSerial != "" {
+		return c.LineOf() == r.FirstSerial && !c.Revoked
 	}
 	alreadyRemoved := c.Revoked && !c.LineRevoked
 	return c.NodeID == r.NodeID && !alreadyRemoved

@@ -14,7 +14,7 @@ import (
 // chain of renewals.
 func renewal(serial, line, name, node string, after store.Time) mutation.Certificate {
 	c := cert(serial, name, node)
-	c.Line, c.IssuedAt, c.NotAfter = line, c.IssuedAt+after, c.NotAfter+after
+	c.FirstSerial, c.IssuedAt, c.NotAfter = line, c.IssuedAt+after, c.NotAfter+after
 	return c
 }
 
@@ -26,14 +26,14 @@ func person(serial, name string) mutation.Certificate {
 
 func TestCertificateIsRenewableUntilRevoked(t *testing.T) {
 	first, second := cert("a1", "n1", "id1"), renewal("a2", "a1", "n1", "id1", 5)
-	line := mutation.Revoke{Line: "a1", Name: "n1", Why: "revoked by unix/0"}
+	line := mutation.Revoke{FirstSerial: "a1", Name: "n1", Why: "revoked by unix/0"}
 	removed := mutation.Revoke{NodeID: "id1", Name: "n1", Why: "removed by unix/0"}
 	ana := person("c1", "ana")
 	ana2 := ana
-	ana2.Serial, ana2.Line = "c2", "c1"
+	ana2.Serial, ana2.FirstSerial = "c2", "c1"
 	ana3 := ana2
 	ana3.Serial = "c3"
-	lost := mutation.Revoke{Line: "c1", Why: "lost"}
+	lost := mutation.Revoke{FirstSerial: "c1", Why: "lost"}
 	check(t, []rule{
 		{fact: "accepts a renewal", command: sys(mutation.SysCert, second, first), changes: CertPath("a2")},
 		{
@@ -66,7 +66,7 @@ func TestCertificateIsRenewableUntilRevoked(t *testing.T) {
 		},
 		{
 			fact:    "ignores a renewal's serial as a chain ID",
-			command: sys(mutation.SysRevoke, mutation.Revoke{Line: "c2", Why: "lost"}, ana, ana2),
+			command: sys(mutation.SysRevoke, mutation.Revoke{FirstSerial: "c2", Why: "lost"}, ana, ana2),
 		},
 		{fact: "revokes only once", command: sys(mutation.SysRevoke, line, first, line)},
 		{
@@ -134,8 +134,8 @@ func TestCertRecordShowsWhetherItsNodeWasRemoved(t *testing.T) {
 		}
 		return c.Revoked, c.Removed()
 	}
-	w.must(w.system(mutation.SysRevoke, mutation.Revoke{Line: "a1", Why: "x"}))
-	w.must(w.system(mutation.SysRevoke, mutation.Revoke{Line: "c1", Why: "x"}))
+	w.must(w.system(mutation.SysRevoke, mutation.Revoke{FirstSerial: "a1", Why: "x"}))
+	w.must(w.system(mutation.SysRevoke, mutation.Revoke{FirstSerial: "c1", Why: "x"}))
 	if revoked, removed := state("a1"); !revoked || removed {
 		t.Errorf("a revoked node: revoked %v, removed %v", revoked, removed)
 	}

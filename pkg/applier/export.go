@@ -62,5 +62,5 @@ func Exportable(ks *store.Keyset, kid string) (*store.Key, error) {
 	}
 
 	return nil, store.NotFound(store.Ref{Kind: kinds.Key, Tenant: ks.Tenant, Name: kid}).
-		WithHint("see: %s", Look(store.Ref{Kind: kinds.Keyset, Tenant: ks.Tenant}))
+		WithHint("see: %s", getCommand(store.Ref{Kind: kinds.Keyset, Tenant: ks.Tenant}))
 }

@@ -72,7 +72,7 @@ func TestMembershipMutations(t *testing.T) {
 		},
 		{
 			fact:    "revoking a certificate does not finish the removal",
-			command: after(n1, leave("id1"), mutation.Revoke{Line: "a1", Why: "x"}),
+			command: after(n1, leave("id1"), mutation.Revoke{FirstSerial: "a1", Why: "x"}),
 			changes: CertPath("a1"),
 		},
 		{fact: "promotes a node", command: after(n1, mutation.Vote{NodeID: "id1"}), changes: CertPath("a1")},

@@ -106,7 +106,7 @@ func TestRecoverMutationIsValidatedAndApplied(t *testing.T) {
 				w.must(w.system(mutation.SysRevoke, mutation.Revoke{NodeID: "id1", Name: "n1", Why: "removed"}))
 				w.must(w.system(mutation.SysRecover, recovery(nil)))
 				renewed := cert("r2", "n1", "id1")
-				renewed.Line = "r1"
+				renewed.FirstSerial = "r1"
 				return one(w.system(mutation.SysCert, renewed))
 			},
 			changes: CertPath("r2"),

@@ -373,7 +373,7 @@ func TestDetachingAScopeKeepsTheRegistrarFromLevel7(t *testing.T) {
 func TestLookUsesTheFullNameOfAnAmbiguousScope(t *testing.T) {
 	for name, argument := range map[string]string{"a": "a", "-a": "scope/acme/-a", "scope/a": "scope/acme/scope/a"} {
 		want := "cpctl scope get " + argument + " -t acme"
-		if got := Look(store.Ref{Kind: "scope", Tenant: "acme", Name: name}); got != want {
+		if got := getCommand(store.Ref{Kind: "scope", Tenant: "acme", Name: name}); got != want {
 			t.Errorf("Look(%s) = %q, want %q", name, got, want)
 		}
 	}

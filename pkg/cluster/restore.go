@@ -37,9 +37,9 @@ type Guarded struct {
 	Lockouts string       `json:"lockouts,omitempty"` // a fingerprint of the lockouts that it would lift
 }
 
-// Restored is the leader's response to a [RestoreRequest]. For a dry run it describes what would
+// RestoreResult is the leader's response to a [RestoreRequest]. For a dry run it describes what would
 // change.
-type Restored struct {
+type RestoreResult struct {
 	Archive  snapshot.Manifest
 	Before   store.Counts // number of documents of each kind before the restore
 	After    store.Counts

@@ -45,7 +45,7 @@ func TestCertificateDescribesItsRevocation(t *testing.T) {
 }
 
 func TestCertificateSharesItsLineWithItsRenewals(t *testing.T) {
-	for _, c := range []Certificate{{Serial: "first"}, {Serial: "second", Line: "first"}} {
+	for _, c := range []Certificate{{Serial: "first"}, {Serial: "second", FirstSerial: "first"}} {
 		if got := c.LineOf(); got != "first" {
 			t.Errorf("LineOf(%s) = %q, want first", c.Serial, got)
 		}

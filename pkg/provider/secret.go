@@ -34,7 +34,7 @@ type slowSecrets struct {
 func newSlowSecrets() *slowSecrets {
 	return &slowSecrets{
 		hashes:  slowhash.New(hashCores()),
-		guesses: limit.Buckets{Rate: limit.Rate{AtOnce: 10, PerSecond: 10.0 / 60}, Most: 50_000},
+		guesses: limit.Buckets{Rate: limit.Rate{AtOnce: 10, PerSecond: 10.0 / 60}, Max: 50_000},
 	}
 }
 

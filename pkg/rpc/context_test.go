@@ -56,7 +56,7 @@ func TestContextErrorIsMatchedByEveryCall(t *testing.T) {
 		notLeader := store.Errorf(store.CodeUnavailable, "not the leader")
 		leaderless, _ := serveFake(t, &fake{
 			write:   func(context.Context, *mutation.Request) (*mutation.Answer, error) { return nil, notLeader },
-			restore: func(io.Reader) (*cluster.Restored, error) { return nil, notLeader },
+			restore: func(io.Reader) (*cluster.RestoreResult, error) { return nil, notLeader },
 			apply:   func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) { return nil, notLeader },
 		})
 		down := NewClient(Options{Servers: []string{"unix:" + socketPath(t)}})

@@ -34,9 +34,9 @@ func TestDivergedServerRejectsRequests(t *testing.T) {
 		odd := &fake{leads: true, soundErr: wrongState}
 		p := openPort(t, odd, member(t, ca, access.Node, "n1", 1, now), nil, nil)
 		sound := &fake{leads: true, img: stateWith(t, nil)}
-		sound.restore = func(archive io.Reader) (*cluster.Restored, error) {
+		sound.restore = func(archive io.Reader) (*cluster.RestoreResult, error) {
 			_, err := io.Copy(io.Discard, archive)
-			return &cluster.Restored{}, err
+			return &cluster.RestoreResult{}, err
 		}
 		good := openPort(t, sound, member(t, ca, access.Node, "n2", 1, now), nil, nil)
 		for what, do := range everyCallKind(clientOf(t, &ana, p.address)) {

@@ -54,13 +54,13 @@ func TestLeaveRespondsBeforeTheNodeExits(t *testing.T) {
 			simnet.Run(t, func(t *testing.T) {
 				var ids []string
 				f := &fake{leads: true, departed: make(chan string, 1)}
-				f.remove = func(args cluster.RemoveRequest) (*cluster.Removal, error) {
+				f.remove = func(args cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 					assert.Equal(t, "id-1", args.Name)
 					assert.True(t, args.Left, "Left")
 					assert.Equal(t, int32(1), f.departing.Load(), "the number of waiting departures")
 					ids = append(ids, args.RequestID)
 					err := tt.results[len(ids)-1]
-					return &cluster.Removal{Gone: cluster.Member{ID: "id-1", Name: "n1"}, Voters: 2, CanLose: 1}, err
+					return &cluster.RemoveResult{Gone: cluster.Member{ID: "id-1", Name: "n1"}, Voters: 2, CanLose: 1}, err
 				}
 				c, _ := serveFake(t, f)
 				r, err := c.Leave(soon(t), cluster.LeaveRequest{})
@@ -104,11 +104,11 @@ func TestLeaveRespondsBeforeTheNodeExits(t *testing.T) {
 func TestCallerCannotMarkARemovalAsVoluntary(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
-		f := &fake{leads: true, remove: func(args cluster.RemoveRequest) (*cluster.Removal, error) {
+		f := &fake{leads: true, remove: func(args cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 			assert.False(t, args.Left, "Left")
 			assert.NotEmpty(t, args.RequestID, "RequestID")
 			assert.Equal(t, uint64(7), args.Members, "Members")
-			return &cluster.Removal{Gone: cluster.Member{Name: "n2"}}, nil
+			return &cluster.RemoveResult{Gone: cluster.Member{Name: "n2"}}, nil
 		}}
 		c, _ := serveFake(t, f)
 		if _, err := c.Remove(soon(t), cluster.RemoveRequest{Name: "n2", Left: true, Members: 7}); err != nil {
@@ -143,7 +143,7 @@ func TestRemoveRetryStillReportsAnUnknownOutcome(t *testing.T) {
 			},
 		} {
 			asked := 0
-			c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
+			c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 				asked++
 				return nil, tt.results[asked-1]
 			}})
@@ -162,7 +162,7 @@ func TestLeaveRetryStillReportsAnUnknownOutcome(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		attempts := 0
 		f := &fake{leads: true, departed: make(chan string, 1)}
-		f.remove = func(cluster.RemoveRequest) (*cluster.Removal, error) {
+		f.remove = func(cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 			if attempts++; attempts == 1 {
 				return nil, store.Errorf(store.CodeUnknown, "nobody knows")
 			}
@@ -182,7 +182,7 @@ func TestRemoveReportsAPendingRemoval(t *testing.T) {
 		attempts := 0
 		decided := store.Errorf(store.CodeUnknown, "it was decided that node \"n2\" is removed, and it is not done yet").
 			WithHint("bring the others back")
-		c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
+		c, _ := serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 			if attempts++; attempts == 1 {
 				return nil, decided
 			}
@@ -192,13 +192,13 @@ func TestRemoveReportsAPendingRemoval(t *testing.T) {
 		e := requireCode(t, err, store.CodeUnknown)
 		assert.Equal(t, decided.Message, e.Message)
 		assert.Contains(t, e.Hint, "knows of no leader")
-		c, _ = serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) {
+		c, _ = serveFake(t, &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 			return nil, store.Errorf(store.CodeUnknown, "node \"n2\" was asked")
 		}})
 		_, err = c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
 		require.ErrorAs(t, err, &e)
 		assert.Equal(t, `it is not known whether the request took effect: node "n2" was asked`, e.Message)
-		f := &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) { return nil, decided }}
+		f := &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.RemoveResult, error) { return nil, decided }}
 		c, _ = serveFake(t, f)
 		_, err = c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
 		e = requireCode(t, err, store.CodeUnknown)

@@ -31,7 +31,7 @@ func TestPanicFailsOnlyItsCall(t *testing.T) {
 			leads:   true,
 			log:     slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}),
 			write:   func(context.Context, *mutation.Request) (*mutation.Answer, error) { panic("no such document") },
-			restore: func(io.Reader) (*cluster.Restored, error) { panic("no such document") },
+			restore: func(io.Reader) (*cluster.RestoreResult, error) { panic("no such document") },
 			apply: func(context.Context, *cluster.ApplyRequest) (*cluster.Applied, error) {
 				panic("no such document")
 			},

@@ -30,10 +30,10 @@ func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 		}
 		f := &fake{leads: true, img: img}
 		var received []byte
-		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+		f.restore = func(archive io.Reader) (*cluster.RestoreResult, error) {
 			var err error
 			received, err = io.ReadAll(archive)
-			return &cluster.Restored{Changes: []snapshot.Change{
+			return &cluster.RestoreResult{Changes: []snapshot.Change{
 				{Op: '+', Path: store.ClientPath("acme", "web")},
 				{Op: '~', Path: store.TenantPath("acme")},
 			}}, err
@@ -55,7 +55,7 @@ func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 		require.NotEmpty(t, r.Changes)
 		assert.Equal(t, cluster.Change{Op: "+", Name: "client/acme/web"}, r.Changes[0])
 
-		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+		f.restore = func(archive io.Reader) (*cluster.RestoreResult, error) {
 			return nil, store.Errorf(store.CodeIntegrity, "not ours")
 		}
 		_, err = c.Restore(soon(t), bytes.NewReader(big), cluster.RestoreRequest{})
@@ -74,14 +74,14 @@ func TestRestoreRetriesUntilTheOutcomeIsKnown(t *testing.T) {
 		}
 		f := &fake{leads: true}
 		asked := 0
-		f.restore = func(archive io.Reader) (*cluster.Restored, error) {
+		f.restore = func(archive io.Reader) (*cluster.RestoreResult, error) {
 			if _, err := io.Copy(io.Discard, archive); err != nil {
 				return nil, err
 			}
 			if asked++; asked <= len(answers) {
 				return nil, answers[asked-1]
 			}
-			return &cluster.Restored{Revision: 7, Replayed: true}, nil
+			return &cluster.RestoreResult{Revision: 7, Replayed: true}, nil
 		}
 		c, _ := serveFake(t, f)
 		r, err := c.Restore(soon(t), strings.NewReader("archive"), cluster.RestoreRequest{})
@@ -102,7 +102,7 @@ func TestRestoreIsCanceledWithItsCaller(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		for _, through := range []string{"the leader", "a follower"} {
 			begun, ended := make(chan struct{}), make(chan struct{})
-			leader := &fake{leads: true, hold: func(ctx context.Context, archive io.Reader) (*cluster.Restored, error) {
+			leader := &fake{leads: true, hold: func(ctx context.Context, archive io.Reader) (*cluster.RestoreResult, error) {
 				if _, err := io.ReadAll(archive); err != nil {
 					return nil, err
 				}
@@ -150,7 +150,7 @@ func TestRestoreRetryResendsTheArchive(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		want := strings.Repeat("an archive of several chunks ", 20_000)
 		var uploads []string
-		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.RestoreResult, error) {
 			b, err := io.ReadAll(archive)
 			uploads = append(uploads, string(b))
 			switch len(uploads) {
@@ -159,7 +159,7 @@ func TestRestoreRetryResendsTheArchive(t *testing.T) {
 			case 2:
 				return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
 			}
-			return &cluster.Restored{Revision: 7}, err
+			return &cluster.RestoreResult{Revision: 7}, err
 		}}
 		c, _ := serveFake(t, f)
 		r, err := c.Restore(soon(t), strings.NewReader(want), cluster.RestoreRequest{})
@@ -178,7 +178,7 @@ func TestTruncatedUploadIsAnUnexpectedEOF(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		ended := make(chan error, 1)
-		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+		f := &fake{leads: true, restore: func(archive io.Reader) (*cluster.RestoreResult, error) {
 			_, err := io.ReadAll(archive)
 			ended <- err
 			return nil, store.Errorf(store.CodeIntegrity, "%v", err)
@@ -218,7 +218,7 @@ func TestRestoreReportsWhyAnUploadFailed(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		simnet.Of(t).SetBufferSize(1 << 20)
 		end := make(chan struct{})
-		stuck := &fake{leads: true, hold: func(context.Context, io.Reader) (*cluster.Restored, error) {
+		stuck := &fake{leads: true, hold: func(context.Context, io.Reader) (*cluster.RestoreResult, error) {
 			<-end // the node neither reads the upload nor responds
 			return nil, store.Errorf(store.CodeUnavailable, "given up")
 		}}
@@ -233,12 +233,12 @@ func TestRestoreReportsWhyAnUploadFailed(t *testing.T) {
 		}
 		close(end)
 
-		good := &fake{leads: true, restore: func(archive io.Reader) (*cluster.Restored, error) {
+		good := &fake{leads: true, restore: func(archive io.Reader) (*cluster.RestoreResult, error) {
 			_, err := io.Copy(io.Discard, archive)
-			return &cluster.Restored{Revision: 7}, err
+			return &cluster.RestoreResult{Revision: 7}, err
 		}}
 		_, path := serveFake(t, good)
-		busy := &fake{leads: true, restore: func(io.Reader) (*cluster.Restored, error) {
+		busy := &fake{leads: true, restore: func(io.Reader) (*cluster.RestoreResult, error) {
 			return nil, store.Errorf(store.CodeUnavailable, "no leader yet")
 		}}
 		_, first := serveFake(t, busy)

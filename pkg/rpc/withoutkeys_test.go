@@ -96,9 +96,9 @@ func TestRestoreWithoutKeysIsForwardedToTheLeader(t *testing.T) {
 		var got []cluster.RestoreRequest
 		leader := &fake{leads: true}
 		leader.asked = func(args cluster.RestoreRequest) { got = append(got, args) }
-		leader.restore = func(archive io.Reader) (*cluster.Restored, error) {
+		leader.restore = func(archive io.Reader) (*cluster.RestoreResult, error) {
 			_, err := io.Copy(io.Discard, archive)
-			return &cluster.Restored{NewKeys: 3}, err
+			return &cluster.RestoreResult{NewKeys: 3}, err
 		}
 		direct, path := serveFake(t, leader)
 		dial := func(_ cluster.Member, protocol string) (net.Conn, error) {

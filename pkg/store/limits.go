@@ -18,7 +18,7 @@ type Limits struct {
 	Items  int      // maximum number of list items or map keys; 0 means no limit
 	Length int      // maximum characters in a string, or in each value of a map
 	Least  int      // minimum of an integer; 1 for a duration that must be positive
-	Most   int      // maximum of an integer
+	Max    int      // maximum of an integer
 	Form   *Form    // syntax of a string; nil allows any single line of text
 	Keys   *Form    // syntax of a map's keys
 }
@@ -273,10 +273,10 @@ func tenantLimits() map[string]Limits {
 		"logo_uri":    {Length: maxURI, Form: formPage},
 		"support_uri": {Length: maxURI, Form: formSupport},
 
-		"quotas.max_registered_clients": {Most: maxQuota},
+		"quotas.max_registered_clients": {Max: maxQuota},
 
-		"quotas.max_clients": {Most: maxQuota},
-		"quotas.max_scopes":  {Most: maxQuota},
+		"quotas.max_clients": {Max: maxQuota},
+		"quotas.max_scopes":  {Max: maxQuota},
 	}
 	new(Endpoints).each(func(path, _ string) { limits[path] = Limits{Length: maxURI, Form: formPage} })
 	return limits
@@ -321,7 +321,7 @@ func clientLimits() map[string]Limits {
 		"backchannel_logout_uri":                   {Length: maxURI, Form: formServer},
 		"backchannel_client_notification_endpoint": {Length: maxURI, Form: formPage},
 		"request_uris":                             {Items: maxMetadataItems, Form: formRequestURI},
-		"default_max_age":                          {Most: min(maxAge, math.MaxInt32)}, // integers are decoded with 32 bits
+		"default_max_age":                          {Max: min(maxAge, math.MaxInt32)}, // integers are decoded with 32 bits
 
 		"default_acr_values":          {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},
 		"authorization_details_types": {Items: maxMetadataItems, Length: maxMetadataText, Form: formTrimmed},

@@ -251,7 +251,7 @@ func (r *reverter) wantRecoverable(n *live.Node, slug string) {
 		r.t.Fatal(err)
 	}
 	defer survivor.Close()
-	if !survivor.Whole() || survivor.Image.TenantUID(slug) == "" {
+	if !survivor.Intact() || survivor.Image.TenantUID(slug) == "" {
 		r.t.Errorf("the directory of node %s is damaged, or lacks tenant %s: %q", n.Name, slug, survivor.Faults)
 	}
 }

@@ -115,10 +115,10 @@ func (b *Bucket) addLocked(cost float64, now time.Time) {
 
 // Buckets keeps a separate [Bucket] for each caller, so that one caller cannot starve another.
 //
-// Rate and Most must be set before the first use.
+// Rate and Max must be set before the first use.
 type Buckets struct {
 	Rate Rate // rate of each bucket
-	Most int  // maximum number of buckets
+	Max  int  // maximum number of buckets
 
 	mu       sync.Mutex // guards byCaller and shared
 	byCaller map[string]*Bucket
@@ -154,10 +154,10 @@ func (b *Buckets) bucket(caller string, now time.Time) *Bucket {
 		return bucket
 	}
 
-	if len(b.byCaller) >= b.Most {
+	if len(b.byCaller) >= b.Max {
 		maps.DeleteFunc(b.byCaller, func(_ string, bucket *Bucket) bool { return bucket.Level(now) == 0 })
 	}
-	if len(b.byCaller) >= b.Most {
+	if len(b.byCaller) >= b.Max {
 		if b.shared == nil {
 			b.shared = &Bucket{Rate: b.Rate}
 		}

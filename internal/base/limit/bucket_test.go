@@ -93,7 +93,7 @@ func TestBucketWaitBlocksUntilTheExcessDrains(t *testing.T) {
 }
 
 func TestBucketsAreSeparatePerCaller(t *testing.T) {
-	b := &Buckets{Rate: Rate{PerSecond: 1, AtOnce: 2}, Most: 10}
+	b := &Buckets{Rate: Rate{PerSecond: 1, AtOnce: 2}, Max: 10}
 	for range 3 {
 		b.Take("ana", 1, start)
 	}
@@ -106,14 +106,14 @@ func TestBucketsAreSeparatePerCaller(t *testing.T) {
 }
 
 func TestBucketsAreBoundedInNumber(t *testing.T) {
-	b := &Buckets{Rate: Rate{PerSecond: 1, AtOnce: 2}, Most: 10}
-	for n := range 3 * b.Most {
-		if ok, _ := b.Take(fmt.Sprint(n), 1, start); !ok && n < b.Most {
+	b := &Buckets{Rate: Rate{PerSecond: 1, AtOnce: 2}, Max: 10}
+	for n := range 3 * b.Max {
+		if ok, _ := b.Take(fmt.Sprint(n), 1, start); !ok && n < b.Max {
 			t.Fatalf("caller %d is refused", n)
 		}
 	}
-	if len(b.byCaller) != b.Most {
-		t.Errorf("%d buckets, want %d", len(b.byCaller), b.Most)
+	if len(b.byCaller) != b.Max {
+		t.Errorf("%d buckets, want %d", len(b.byCaller), b.Max)
 	}
 	if b.shared.Level(start) != 2 {
 		t.Errorf("the callers without a bucket of their own have taken %v, want 2", b.shared.Level(start))

@@ -10,9 +10,9 @@ import (
 // oldest connection instead of rejecting the new one, so that idle or dead connections cannot lock
 // a caller out.
 //
-// Most must be set before the first use.
+// Max must be set before the first use.
 type Conns struct {
-	Most int // maximum number of connections per caller
+	Max int // maximum number of connections per caller
 
 	mu       sync.Mutex            // guards byCaller
 	byCaller map[string]*list.List // each caller's net.Conn values, oldest first
@@ -32,7 +32,7 @@ func (c *Conns) Add(caller string, conn net.Conn) (remove func()) {
 		c.byCaller[caller] = conns
 	}
 
-	if conns.Len() >= c.Most {
+	if conns.Len() >= c.Max {
 		oldest := conns.Remove(conns.Front()).(net.Conn)
 		go oldest.Close() // may block while TLS sends its close alert
 	}

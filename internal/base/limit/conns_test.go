@@ -9,7 +9,7 @@ import (
 )
 
 func TestConnectionLimitClosesACallersOldestConnection(t *testing.T) {
-	c := &Conns{Most: 3}
+	c := &Conns{Max: 3}
 	var far []net.Conn // the remote ends of the connections
 	var remove []func()
 	add := func(caller string) {
@@ -25,7 +25,7 @@ func TestConnectionLimitClosesACallersOldestConnection(t *testing.T) {
 	}
 
 	add("n3")
-	for range c.Most {
+	for range c.Max {
 		add("n2")
 	}
 	if closed(far[1], time.Millisecond) {
@@ -44,8 +44,8 @@ func TestConnectionLimitClosesACallersOldestConnection(t *testing.T) {
 	left := 0
 	c.Each("n2", func(net.Conn) { left++ })
 	c.Each("n4", func(net.Conn) { left++ })
-	if left != c.Most {
-		t.Errorf("%d connections are counted, want %d", left, c.Most)
+	if left != c.Max {
+		t.Errorf("%d connections are counted, want %d", left, c.Max)
 	}
 
 	for range 2 { // removing is idempotent
@@ -59,7 +59,7 @@ func TestConnectionLimitClosesACallersOldestConnection(t *testing.T) {
 }
 
 func TestRemovedConnectionNoLongerCountsTowardTheLimit(t *testing.T) {
-	c := &Conns{Most: 2}
+	c := &Conns{Max: 2}
 	add := func() (remove func(), far net.Conn) {
 		a, b := net.Pipe()
 		t.Cleanup(func() { a.Close(); b.Close() })

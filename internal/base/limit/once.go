@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	onceFor  = time.Minute // how long repeats of an event are suppressed
-	onceMost = 4096        // default for Once.Most; about 500 KB
+	onceFor        = time.Minute // how long repeats of an event are suppressed
+	defaultOnceMax = 4096        // default for Once.Max; about 500 KB
 )
 
 // Once suppresses repeats of an event, so that a log gets one line instead of thousands. The zero
 // value is ready to use.
 type Once struct {
-	Most int // maximum number of remembered events; 0 means 4096
+	Max int // maximum number of remembered events; 0 means 4096
 
 	mu   sync.Mutex // guards seen
 	seen map[digest]*event
@@ -53,7 +53,7 @@ func (o *Once) First(key, kind string) (first bool, skipped int) {
 		skipped = before.skipped
 	}
 
-	if o.seen == nil || len(o.seen) >= cmp.Or(o.Most, onceMost) {
+	if o.seen == nil || len(o.seen) >= cmp.Or(o.Max, defaultOnceMax) {
 		o.seen = map[digest]*event{}
 	}
 	o.seen[id] = &event{kind: kind, at: now}

@@ -63,12 +63,12 @@ func TestOnceReportsAnErrorWhenItChanges(t *testing.T) {
 }
 
 func TestOnceRemembersABoundedNumberOfEvents(t *testing.T) {
-	o := Once{Most: 10}
-	for n := range 3 * o.Most {
+	o := Once{Max: 10}
+	for n := range 3 * o.Max {
 		o.First(fmt.Sprint(n), "")
 	}
-	if len(o.seen) > o.Most {
-		t.Errorf("%d events are remembered, want at most %d", len(o.seen), o.Most)
+	if len(o.seen) > o.Max {
+		t.Errorf("%d events are remembered, want at most %d", len(o.seen), o.Max)
 	}
 }
 

@@ -50,8 +50,8 @@ func New(bytesPerDay int64, now func() time.Time) *History {
 	rate := limit.Rate{PerSecond: float64(bytesPerDay) / (24 * time.Hour).Seconds(), AtOnce: float64(bytesPerDay)}
 	return &History{
 		now:          now,
-		bytes:        limit.Buckets{Rate: rate, Most: maxAccounts},
-		replacements: limit.Buckets{Rate: replacementRate, Most: maxAccounts},
+		bytes:        limit.Buckets{Rate: rate, Max: maxAccounts},
+		replacements: limit.Buckets{Rate: replacementRate, Max: maxAccounts},
 	}
 }
 

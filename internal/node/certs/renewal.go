@@ -99,7 +99,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 	}
 
 	record.Voter = old.Voter
-	record.Line = old.LineOf()
+	record.FirstSerial = old.LineOf()
 	if _, err := core.CommitSystemMutation(ctx, i.Node, by.String(), mutation.SysCert, record); err != nil {
 		return nil, err
 	}

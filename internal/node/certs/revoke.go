@@ -53,10 +53,10 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 
 	// 2. Commit the revocation.
 	index, err := core.CommitSystemMutation(ctx, i.Node, by.String(), mutation.SysRevoke, mutation.Revoke{
-		NodeID: c.NodeID,
-		Name:   c.Name,
-		Line:   c.LineOf(),
-		Why:    errtext.RevokedBy + by.String(),
+		NodeID:      c.NodeID,
+		Name:        c.Name,
+		FirstSerial: c.LineOf(),
+		Why:         errtext.RevokedBy + by.String(),
 	})
 	if err != nil {
 		return c, 0, err

@@ -69,7 +69,7 @@ func (b Bindings) Revocations(actor string) ([]mutation.Mutation, error) {
 	var changes []mutation.Mutation
 	for _, c := range b.certificates {
 		why := "tenant " + c.Tenant + " was deleted by " + actor
-		m, err := NewSystemMutation(mutation.SysRevoke, mutation.Revoke{Name: c.Name, Line: c.LineOf(), Why: why})
+		m, err := NewSystemMutation(mutation.SysRevoke, mutation.Revoke{Name: c.Name, FirstSerial: c.LineOf(), Why: why})
 		if err != nil {
 			return nil, err
 		}

@@ -36,8 +36,8 @@ type Options struct {
 	// LockMembers blocks membership changes until unlock is called.
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 
-	// Changeable returns an error unless a majority has disk space for a change.
-	Changeable func() error
+	// CheckDiskSpace returns an error unless a majority has disk space for a change.
+	CheckDiskSpace func() error
 	// ProposeChange proposes a command that changes keys/. It waits while a restore commits.
 	ProposeChange func(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
 

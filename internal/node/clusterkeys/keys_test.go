@@ -31,17 +31,17 @@ func newKeys(t *testing.T, l *coretest.Leader) *Keys {
 
 	var k *Keys
 	k = New(Options{
-		Node:          l,
-		Dir:           dir,
-		Log:           slog.New(slog.DiscardHandler),
-		Heard:         func(string) (cluster.Progress, bool) { return cluster.Progress{KeyChecks: k.Ring().Checks()}, true },
-		AskMembers:    func() {},
-		LockMembers:   func(context.Context) (func(), error) { return func() {}, nil },
-		Changeable:    func() error { return nil },
-		ProposeChange: l.Propose,
-		Settled:       func() bool { return true },
-		Term:          func() uint64 { return l.Image().Term },
-		OnDisk:        func(context.Context, uint64) (bool, error) { return true, nil },
+		Node:           l,
+		Dir:            dir,
+		Log:            slog.New(slog.DiscardHandler),
+		Heard:          func(string) (cluster.Progress, bool) { return cluster.Progress{KeyChecks: k.Ring().Checks()}, true },
+		AskMembers:     func() {},
+		LockMembers:    func(context.Context) (func(), error) { return func() {}, nil },
+		CheckDiskSpace: func() error { return nil },
+		ProposeChange:  l.Propose,
+		Settled:        func() bool { return true },
+		Term:           func() uint64 { return l.Image().Term },
+		OnDisk:         func(context.Context, uint64) (bool, error) { return true, nil },
 	})
 	k.Use(l.Keys)
 	return k

@@ -16,7 +16,7 @@ import (
 // that key. Otherwise it is "".
 func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces string) error {
 	k := c.Keys
-	if err := k.options.Changeable(); err != nil {
+	if err := k.options.CheckDiskSpace(); err != nil {
 		return err
 	}
 

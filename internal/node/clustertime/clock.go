@@ -6,7 +6,7 @@
 // and the median of the voters' clocks is the cluster time. A leader with a skewed clock uses the
 // cluster time for its commands, proposes no expiry, and transfers leadership to another voter.
 //
-// Start reading at [Clock.Look].
+// Start reading at [Clock.Update].
 package clustertime
 
 import (
@@ -214,7 +214,7 @@ const awaitTimeout = 2 * time.Second
 // all members and a majority is enough.
 func (c *Clock) AwaitOthers(ask func(), over <-chan struct{}) {
 	var asking atomic.Bool
-	for until := time.Now().Add(awaitTimeout); c.Unjudged() && time.Now().Before(until); c.Look() {
+	for until := time.Now().Add(awaitTimeout); c.Unjudged() && time.Now().Before(until); c.Update() {
 		if !asking.Swap(true) {
 			c.options.Go(func() {
 				defer asking.Store(false)
@@ -246,9 +246,9 @@ func beyond(off time.Duration) time.Duration {
 	return off
 }
 
-// Look updates the estimate of the cluster time. It logs once when this node's clock becomes skewed
+// Update updates the estimate of the cluster time. It logs once when this node's clock becomes skewed
 // and once when it recovers.
-func (c *Clock) Look() {
+func (c *Clock) Update() {
 	if median, known := c.clusterTime(); known {
 		c.median.Store(&reading{median, time.Now()})
 	} else {

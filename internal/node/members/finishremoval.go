@@ -14,7 +14,7 @@ import (
 // carryOutLocked continues a requested removal. A node that is leaving at its own request must get
 // the response first, because revoking its certificates closes its connection. FinishRemovals
 // revokes them shortly afterward.
-func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest, leaving mutation.Leaving) (*cluster.Removal, error) {
+func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest, leaving mutation.Leaving) (*cluster.RemoveResult, error) {
 	if req.Left {
 		return m.removeFromRaftLocked(leaving)
 	}
@@ -23,7 +23,7 @@ func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest,
 
 // finishLocked completes a committed removal: it updates the Raft configuration and then revokes
 // the node's certificates.
-func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*cluster.Removal, error) {
+func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*cluster.RemoveResult, error) {
 	removal, err := m.removeFromRaftLocked(leaving)
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (m *Members) countInformed(all []cluster.Member, index uint64, gone cluster
 }
 
 // removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
-func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
+func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.RemoveResult, error) {
 	all, index, err := m.Raft.Configuration()
 	if err != nil {
 		return nil, err
@@ -93,12 +93,12 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 	if err := m.Step("taken out"); err != nil {
 		return nil, err
 	}
-	return &cluster.Removal{Gone: member, Voters: q.left(), CanLose: q.canLose()}, nil
+	return &cluster.RemoveResult{Gone: member, Voters: q.left(), CanLose: q.canLose()}, nil
 }
 
 // removal returns the response for a node that is no longer a member.
-func (m *Members) removal(all []cluster.Member, gone cluster.Member) *cluster.Removal {
-	return &cluster.Removal{Gone: gone, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose()}
+func (m *Members) removal(all []cluster.Member, gone cluster.Member) *cluster.RemoveResult {
+	return &cluster.RemoveResult{Gone: gone, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose()}
 }
 
 // FinishRemovals completes the removals that are committed but unfinished. The leader calls it

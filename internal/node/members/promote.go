@@ -135,7 +135,7 @@ const promotePoll = 100 * time.Millisecond
 // Promote makes a member a voter, even if it joined as a non-voter. It first commits the intent to
 // promote, so that the next leader finishes the promotion if this leader fails. No request ID is
 // needed, because a delayed duplicate call can only cause the same promotion.
-func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
+func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*cluster.PromoteResult, error) {
 	over, err := m.mayChange(ctx, by)
 	if err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 }
 
 // promoteNow promotes a member that is ready.
-func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64, by access.Actor) (*cluster.Promotion, error) {
+func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64, by access.Actor) (*cluster.PromoteResult, error) {
 	if !m.wantsVote(member) {
 		if _, err := core.CommitSystemMutation(ctx, m.Node, by.String(), mutation.SysVote, mutation.Vote{NodeID: member.ID}); err != nil {
 			return nil, err
@@ -202,8 +202,8 @@ func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member c
 }
 
 // promotion returns the response for a member that is a voter.
-func (m *Members) promotion(all []cluster.Member, member cluster.Member, changed bool) *cluster.Promotion {
-	return &cluster.Promotion{Member: member, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose(), Changed: changed}
+func (m *Members) promotion(all []cluster.Member, member cluster.Member, changed bool) *cluster.PromoteResult {
+	return &cluster.PromoteResult{Member: member, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose(), Changed: changed}
 }
 
 // addVoter makes a member a voter. It checks readiness again under the lock, because a removal may

@@ -32,7 +32,7 @@ import (
 
 // Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
 // members would have no quorum.
-func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {
+func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.RemoveResult, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by acce
 }
 
 // removeLocked implements Remove for a request that is not a retry.
-func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {
+func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.RemoveResult, error) {
 	// 1. Finish earlier removals.
 	for _, leaving := range clusterinfo.Leaving(m.Node.Image()).Nodes {
 		if _, err := m.finishLocked(ctx, leaving); err != nil {
@@ -92,7 +92,7 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 	for id, record := range clusterinfo.Nodes(m.Node.Image()) {
 		if (record.Name == req.Name || id == req.Name) && !record.Removed() {
 			leave := mutation.Leave{NodeID: id, Name: record.Name, Why: why}
-			removal := &cluster.Removal{Gone: cluster.Member{ID: id, Name: record.Name}, Voters: CountVoters(all)}
+			removal := &cluster.RemoveResult{Gone: cluster.Member{ID: id, Name: record.Name}, Voters: CountVoters(all)}
 			return removal, m.decide(ctx, req, by.String(), leave)
 		}
 	}
@@ -219,7 +219,7 @@ func notFinished(member cluster.Member, err error) error {
 }
 
 // answerRepeatedLocked responds to a retry. It returns nil, nil for a new request.
-func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRequest) (*cluster.Removal, error) {
+func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 	img := m.Node.Image()
 	known := img.Request(req.RequestID)
 	if req.RequestID == "" || known == nil {

@@ -81,7 +81,7 @@ func NewMux(ln net.Listener, config Config) *Mux {
 	config.handshakeTimeout = cmp.Or(config.handshakeTimeout, HandshakeTimeout)
 	config.maxHandshakes = cmp.Or(config.maxHandshakes, maxHandshakes)
 
-	m := &Mux{ln: ln, config: config, listeners: map[string]*protoListener{}, handshakes: limit.Conns{Most: config.maxHandshakes}, pacer: newPacer()}
+	m := &Mux{ln: ln, config: config, listeners: map[string]*protoListener{}, handshakes: limit.Conns{Max: config.maxHandshakes}, pacer: newPacer()}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(m.accept)
 	return m

@@ -21,7 +21,7 @@ type pacer struct {
 }
 
 func newPacer() *pacer {
-	return &pacer{turns: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)), handshakes: limit.Conns{Most: maxPacedHandshakes}}
+	return &pacer{turns: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)), handshakes: limit.Conns{Max: maxPacedHandshakes}}
 }
 
 // config returns the TLS configuration for one connection. *done is the function that the caller

@@ -34,9 +34,9 @@ type Outlook struct {
 	Answers  []Answer       // running nodes found by Ask
 }
 
-// Judge selects the best directory to recover from. All directories must belong to the same
+// ChooseSurvivor selects the best directory to recover from. All directories must belong to the same
 // generation of the same cluster.
-func Judge(all []*Survivor) (*Outlook, error) {
+func ChooseSurvivor(all []*Survivor) (*Outlook, error) {
 	if err := checkBegunOnce(all); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func Judge(all []*Survivor) (*Outlook, error) {
 
 	// 2. Pick the intact directory with the most up-to-date log.
 	ranked := slices.SortedStableFunc(slices.Values(all), compareEnds)
-	best := slices.IndexFunc(ranked, (*Survivor).Whole)
+	best := slices.IndexFunc(ranked, (*Survivor).Intact)
 	if best < 0 {
 		return o, nil
 	}
@@ -100,14 +100,14 @@ func (o *Outlook) forked() bool {
 		return true
 	}
 	// Acknowledged changes that only a damaged directory has prove nothing, unless a majority lacks them.
-	if slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged && (o.Majority || l.Of.Whole()) }) {
+	if slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged && (o.Majority || l.Of.Intact()) }) {
 		return true
 	}
 
 	// The logs have not forked yet, but would if a majority that lacks acknowledged entries started first.
 	lacking := 0
 	for _, m := range o.Best.Members {
-		lacks := func(s *Survivor) bool { return s.NodeID == m.ID && s.Whole() && s.LastIndex < o.Best.Shown }
+		lacks := func(s *Survivor) bool { return s.NodeID == m.ID && s.Intact() && s.LastIndex < o.Best.Shown }
 		if m.Voter && slices.ContainsFunc(o.All, lacks) {
 			lacking++
 		}
@@ -156,7 +156,7 @@ func (o *Outlook) reason() string {
 		if s == best {
 			continue
 		}
-		if !s.Whole() {
+		if !s.Intact() {
 			damaged = append(damaged, cmp.Or(s.Name, s.Dir))
 			continue
 		}

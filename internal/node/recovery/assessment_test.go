@@ -20,10 +20,10 @@ func TestEntriesPublishedByAnyNodeCountAsCommitted(t *testing.T) {
 	d := survey(t, copyOf(t, early))
 	d.raft.shown.Index, d.Shown, d.committed = 1, 1, 1
 	e := survey(t, copyOf(t, early))
-	if alone, err := Judge([]*Survivor{d}); err != nil || alone.Unsure != 3 {
+	if alone, err := ChooseSurvivor([]*Survivor{d}); err != nil || alone.Unsure != 3 {
 		t.Errorf("alone: %+v, %v", alone, err)
 	}
-	if both, err := Judge([]*Survivor{d, e}); err != nil || both.Unsure != 2 {
+	if both, err := ChooseSurvivor([]*Survivor{d, e}); err != nil || both.Unsure != 2 {
 		t.Errorf("both: %+v, %v", both, err)
 	}
 }
@@ -38,14 +38,14 @@ func TestRecoveryPrefersTheDirWithTheLongestLog(t *testing.T) {
 	logtest.AppendEpoch(t, goesOn, 9)
 	longer := survey(t, goesOn)
 	longer.raft.shownKnown, longer.Shown = false, 0 // its published index is unknown
-	if o, err := Judge([]*Survivor{behind, ahead, longer}); assert.NoError(t, err) {
+	if o, err := ChooseSurvivor([]*Survivor{behind, ahead, longer}); assert.NoError(t, err) {
 		assert.Same(t, longer, o.Best)
 		assert.Empty(t, o.Lost)
 		assert.Equal(t, 1, o.Unsure, "Unsure")
 	}
 	// In a tie, a voter is preferred.
 	behind.Members = nil
-	if o, err := Judge([]*Survivor{behind, ahead}); assert.NoError(t, err) {
+	if o, err := ChooseSurvivor([]*Survivor{behind, ahead}); assert.NoError(t, err) {
 		assert.Same(t, ahead, o.Best)
 		assert.Contains(t, o.Why, "all intact directories end at the same entry")
 	}
@@ -62,7 +62,7 @@ func TestChoosingAnOlderDirReportsTheLostEntries(t *testing.T) {
 	last := logtest.AppendEpoch(t, late, 8)
 	shorter, a, b := survey(t, whole), survey(t, early), survey(t, late)
 	judge := func(chosen *Survivor) *Outlook {
-		o, err := Judge([]*Survivor{shorter, a, b})
+		o, err := ChooseSurvivor([]*Survivor{shorter, a, b})
 		require.NoError(t, err)
 		require.Same(t, b, o.Best)
 		require.Same(t, b, o.From())
@@ -89,7 +89,7 @@ func TestChoosingAnOlderDirReportsTheLostEntries(t *testing.T) {
 	// The newest log is in an unusable directory. Its extra entries may have been
 	// committed.
 	b.Sealed = "its key is missing"
-	if o, err := Judge([]*Survivor{shorter, a, b}); assert.NoError(t, err) {
+	if o, err := ChooseSurvivor([]*Survivor{shorter, a, b}); assert.NoError(t, err) {
 		assert.Same(t, a, o.Best)
 		if want := []Loss{{Of: b, From: first, To: last}}; !slices.Equal(o.Lost, want) {
 			t.Errorf("Lost = %+v, want %+v", o.Lost, want)

@@ -67,7 +67,7 @@ func TestUnsureCountTrustsAnotherSnapshotOnlyIfTheTermsAgree(t *testing.T) {
 			}
 			require.NoError(t, os.Remove(filepath.Join(other, tt.missing)))
 
-			o, err := Judge([]*Survivor{survey(t, chosen), survey(t, other)})
+			o, err := ChooseSurvivor([]*Survivor{survey(t, chosen), survey(t, other)})
 			require.NoError(t, err)
 			require.Equal(t, chosen, o.Best.Dir)
 			assert.Equal(t, tt.unsure, o.Unsure, "Unsure")

@@ -106,7 +106,7 @@ func (s *Survivor) checkRecoverable() error {
 	if s.Gone != "" {
 		return store.Errorf(store.CodeRefused, "cannot recover the cluster from %s: %s", s.Dir, s.Gone)
 	}
-	if !s.Whole() {
+	if !s.Intact() {
 		return store.Errorf(store.CodeIntegrity, "cannot recover the cluster from %s: it is damaged", s.Dir).WithHint("see: cpctl recover plan --dir %s", store.ShellWord(s.Dir))
 	}
 	return checkRaftMovable(s.Dir)

@@ -59,7 +59,7 @@ func checkOneCluster(all []*Survivor) error {
 func differing(ranked []*Survivor) (pairs [][2]*Survivor) {
 	var first *Survivor
 	for _, s := range ranked {
-		if !s.Whole() {
+		if !s.Intact() {
 			continue
 		}
 		if first == nil || s.LastTerm != first.LastTerm || s.LastIndex != first.LastIndex {

@@ -95,13 +95,13 @@ func surveyLocked(dir string, locked *nodedir.Dir) (*Survivor, error) {
 // Close unlocks the directory.
 func (s *Survivor) Close() error { return s.dir.Close() }
 
-// Whole reports whether the directory is intact, so that the cluster can be recovered from it.
-func (s *Survivor) Whole() bool {
+// Intact reports whether the directory is intact, so that the cluster can be recovered from it.
+func (s *Survivor) Intact() bool {
 	return s.Image != nil && s.Sealed == "" && s.Begun == 0 && s.Drift == nil && s.Gone == ""
 }
 
 // Starts reports whether the node would start on the directory as it is.
-func (s *Survivor) Starts() bool { return s.Whole() && s.Nobody == "" && !s.Ahead }
+func (s *Survivor) Starts() bool { return s.Intact() && s.Nobody == "" && !s.Ahead }
 
 // Votes reports whether the node has a vote in the last configuration in its log.
 func (s *Survivor) Votes() bool {

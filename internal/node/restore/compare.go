@@ -23,7 +23,7 @@ const minChanges = 64
 
 // difference is what a restore changes.
 type difference struct {
-	result *cluster.Restored // the summary that is returned to the caller
+	result *cluster.RestoreResult // the summary that is returned to the caller
 	need   spaceNeeded
 	*goal
 
@@ -104,7 +104,7 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 		return nil, err
 	}
 
-	d.result = &cluster.Restored{
+	d.result = &cluster.RestoreResult{
 		Archive:  contents.Manifest,
 		Before:   live.Counts(),
 		After:    d.target.Counts(),

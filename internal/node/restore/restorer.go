@@ -66,7 +66,7 @@ func New(o Options) *Restorer { return &Restorer{Options: o} }
 // replaced tenants are revoked.
 //
 // Only one restore at a time reads its archive, because each may need as much memory as the state.
-func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, by access.Actor) (*cluster.Restored, error) {
+func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, by access.Actor) (*cluster.RestoreResult, error) {
 	// 1. Authorize the caller and wait for any other restore.
 	if err := core.MayDo(ctx, r.Node, by, access.Restore, ""); err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 
 // restore replaces the state with the contents of an archive. The caller must hold the
 // [staging.Lock].
-func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (_ *cluster.Restored, err error) {
+func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (_ *cluster.RestoreResult, err error) {
 	// 1. Find out what would change.
 	live := r.Node.Image()
 	diff, err := r.compare(live, contents, req, actor)

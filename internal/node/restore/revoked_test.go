@@ -73,7 +73,7 @@ func (w *world) publishes(kid string) bool {
 	return jwks != nil && bytes.Contains(jwks.Bytes, []byte(kid))
 }
 
-func (w *world) mustRestore(t *testing.T, archive []byte, id string) *cluster.Restored {
+func (w *world) mustRestore(t *testing.T, archive []byte, id string) *cluster.RestoreResult {
 	t.Helper()
 	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: id}, admin)
 	if err != nil {

@@ -32,7 +32,7 @@ var _ raft.StreamLayer = (*streamLayer)(nil)
 
 // newStreamLayer returns the stream layer of a transport. config.Conns must not be nil.
 func newStreamLayer(alive context.Context, config Config) *streamLayer {
-	return &streamLayer{Listener: config.Listener, config: config, alive: alive, inbound: limit.Conns{Most: maxConnections}}
+	return &streamLayer{Listener: config.Listener, config: config, alive: alive, inbound: limit.Conns{Max: maxConnections}}
 }
 
 // Addr returns the advertised address, not the listen address. Raft sends it to followers as the

@@ -39,7 +39,7 @@ type Service struct {
 func New(issuer *certs.Issuer) *Service {
 	s := &Service{node: issuer.Node, issuer: issuer, log: issuer.Log, keys: newKeyCache(issuer.Node.Go, issuer.Log)}
 	s.logins.Rate = loginRate
-	s.logins.Most = applier.MaxTokens
+	s.logins.Max = applier.MaxTokens
 	return s
 }
 

@@ -35,7 +35,7 @@ type callerQuota struct{ buckets limit.Buckets }
 
 func newCallerQuota() *callerQuota {
 	rate := limit.Rate{PerSecond: changesPerSecond, AtOnce: changesAtOnce}
-	return &callerQuota{buckets: limit.Buckets{Rate: rate, Most: maxBuckets}}
+	return &callerQuota{buckets: limit.Buckets{Rate: rate, Max: maxBuckets}}
 }
 
 // take charges the cost of a write to the actor's quota. If the quota is used up, it returns an

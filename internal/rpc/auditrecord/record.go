@@ -59,8 +59,8 @@ func New(host *local.Host, documents *documents.Service) *Writer {
 		documents:   documents,
 		Newcomers:   limit.Bucket{Rate: DeniedRate},
 		Replays:     limit.Bucket{Rate: DeniedRate},
-		denials:     limit.Buckets{Rate: DeniedRate, Most: maxDenied},
-		ineffective: limit.Buckets{Rate: ineffectiveRate, Most: maxDenied},
+		denials:     limit.Buckets{Rate: DeniedRate, Max: maxDenied},
+		ineffective: limit.Buckets{Rate: ineffectiveRate, Max: maxDenied},
 	}
 }
 

@@ -43,7 +43,7 @@ const (
 type Node interface {
 	Name() string
 	Members() []cluster.Member
-	Sound() *store.Error
+	CheckState() *store.Error
 	Readable() error
 	Age() (age time.Duration, known bool)
 	WaitApplied(ctx context.Context, index uint64) error
@@ -116,7 +116,7 @@ func New(o Options) *Feed {
 	f.lookups = make(chan struct{}, maxLookups)
 	f.inbox.wake = make(chan struct{}, 1)
 	f.connects.Rate = connectRate
-	f.connects.Most = applier.MaxTokens
+	f.connects.Max = applier.MaxTokens
 	o.Node.WatchImages(f.inbox.put)
 	return f
 }

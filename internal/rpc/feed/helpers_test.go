@@ -145,7 +145,7 @@ func (n fakeNode) Members() (members []cluster.Member) {
 	return members
 }
 
-func (n fakeNode) Sound() (why *store.Error) {
+func (n fakeNode) CheckState() (why *store.Error) {
 	n.w.locked(func() { why = n.w.unsound })
 	return why
 }

@@ -76,7 +76,7 @@ func (f *Feed) catchUpForToken(ctx context.Context) *mirrorwire.Goodbye {
 // checkNode returns a goodbye if the node's state must not be served. It takes precedence over the
 // token's state, because a diverged node must not make mirrors withdraw their files.
 func (f *Feed) checkNode() *mirrorwire.Goodbye {
-	if why := f.Node.Sound(); why != nil {
+	if why := f.Node.CheckState(); why != nil {
 		return goodbyef(mirrorwire.Withdrawn, "%v", why)
 	}
 	if err := f.Node.Readable(); err != nil {

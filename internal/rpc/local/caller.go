@@ -49,7 +49,7 @@ func (h *Host) ConfirmCaller(ctx context.Context, by access.Actor) error {
 	if err := h.Node.WaitApplied(within, index); err != nil {
 		return err // this node is behind the leader
 	}
-	return h.Node.Good(by)
+	return h.Node.CheckCertificate(by)
 }
 
 // Baseline returns the data that the node uses to attribute records without a tenant UID to
@@ -71,7 +71,7 @@ func (h *Host) BoundTenant(img *store.Image, by access.Actor) (*store.Tenant, er
 
 	// Replacing a tenant revokes its certificates. The node's state is at least as new as img, so a
 	// certificate that is still valid cannot belong to an earlier tenant with this slug.
-	if why, _ := h.Node.Farewell(by.Serial, ""); why != nil {
+	if why, _ := h.Node.RejectionFor(by.Serial, ""); why != nil {
 		return nil, why
 	}
 	doc := img.Get(store.TenantPath(by.Tenant))

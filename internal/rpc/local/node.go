@@ -32,8 +32,8 @@ type Node interface {
 
 	Progress() cluster.Progress
 	Check(ctx context.Context, repair bool) *cluster.SelfCheck
-	// Sound returns an error if this node's state has diverged and must not be served.
-	Sound() *store.Error
+	// CheckState returns an error if this node's state has diverged and must not be served.
+	CheckState() *store.Error
 	// DigestAt returns this node's state digest at index. theirs is the calling node's digest.
 	DigestAt(ctx context.Context, index uint64, theirs string) (string, error)
 	// LastHeard returns another member's most recent progress report.
@@ -56,10 +56,10 @@ type Node interface {
 	// ClusterKey returns a cluster key to send to another node.
 	ClusterKey(keyID string) ([]byte, error)
 
-	// Good returns an error if the caller's certificate is invalid according to this node's state.
-	Good(by access.Actor) error
-	// Farewell returns the reason to reject a certificate, or nil to accept it.
-	Farewell(serial, nodeID string) (why *store.Error, removed bool)
+	// CheckCertificate returns an error if the caller's certificate is invalid according to this node's state.
+	CheckCertificate(by access.Actor) error
+	// RejectionFor returns the reason to reject a certificate, or nil to accept it.
+	RejectionFor(serial, nodeID string) (why *store.Error, removed bool)
 	Dial(ctx context.Context, m cluster.Member, protocol string) (net.Conn, error)
 	Listener(protocol string) net.Listener
 
@@ -75,11 +75,11 @@ type Node interface {
 	Admit(ctx context.Context, req cluster.AdmitRequest) error
 	CreateToken(ctx context.Context, args cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error)
 	RevokeToken(ctx context.Context, id string, by access.Actor) (*cluster.TokenAnswer, error)
-	Remove(ctx context.Context, args cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error)
-	Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error)
+	Remove(ctx context.Context, args cluster.RemoveRequest, by access.Actor) (*cluster.RemoveResult, error)
+	Promote(ctx context.Context, name string, by access.Actor) (*cluster.PromoteResult, error)
 	SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (index uint64, err error)
 	Transfer(ctx context.Context, args cluster.TransferRequest, by access.Actor) (*cluster.Transferred, error)
-	Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest, by access.Actor) (*cluster.Restored, error)
+	Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest, by access.Actor) (*cluster.RestoreResult, error)
 	Rekey(ctx context.Context, args cluster.RekeyRequest, by access.Actor) (*cluster.Rekeyed, error)
 	Renew(ctx context.Context, csr []byte, by access.Actor) (*cluster.Enrolment, error)
 	Revoke(ctx context.Context, serial string, by access.Actor) (revoked mutation.Certificate, index uint64, err error)

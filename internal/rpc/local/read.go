@@ -67,11 +67,11 @@ func (h *Host) ReadState(ctx context.Context, by access.Actor, o cluster.ReadOpt
 	// only for revocation.
 	img := h.Node.Image()
 	if !stale {
-		if err := h.Node.Good(by); err != nil {
+		if err := h.Node.CheckCertificate(by); err != nil {
 			return nil, info, err
 		}
 	} else if by.Tenant != "" {
-		if why, _ := h.Node.Farewell(by.Serial, ""); why != nil {
+		if why, _ := h.Node.RejectionFor(by.Serial, ""); why != nil {
 			return nil, info, why
 		}
 	}
@@ -126,7 +126,7 @@ func (h *Host) CatchUp(ctx context.Context, index uint64) error {
 // CheckNotDiverged returns an error if this node's state has diverged. The error tells the client
 // that nothing was done and that it should try another node.
 func (h *Host) CheckNotDiverged() error {
-	if why := h.Node.Sound(); why != nil {
+	if why := h.Node.CheckState(); why != nil {
 		return &wire.Goodbye{Err: why, Unsound: true}
 	}
 	return nil

@@ -74,8 +74,8 @@ type Handler struct {
 func New(o Options) *Handler {
 	return &Handler{
 		Options:         o,
-		requests:        limit.Buckets{Rate: requestRate, Most: maxAddresses},
-		writes:          limit.Buckets{Rate: writeRate, Most: maxAddresses},
+		requests:        limit.Buckets{Rate: requestRate, Max: maxAddresses},
+		writes:          limit.Buckets{Rate: writeRate, Max: maxAddresses},
 		allWrites:       limit.Bucket{Rate: allWriteRate},
 		validationSlots: make(chan struct{}, checksAtOnce),
 		writeSlots:      make(chan struct{}, writesAtOnce),

@@ -39,7 +39,7 @@ type Quota struct {
 func NewCallers() *Callers {
 	return &Callers{
 		quotas:      map[string]*Quota{},
-		nodes:       limit.Conns{Most: maxConnsPerNode},
+		nodes:       limit.Conns{Max: maxConnsPerNode},
 		port:        Pool{Size: MaxConnections, Extra: extraConnections, Share: connectionShare},
 		memory:      limit.NewMemory(totalMemory),
 		adminMemory: limit.NewMemory(totalMemory),

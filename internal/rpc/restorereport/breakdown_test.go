@@ -38,7 +38,7 @@ func TestRestoreReportGroupsChangesByTenant(t *testing.T) {
 		Back:         []string{"tenant/hooli"},
 		BackTotal:    1,
 	}
-	reply := Answer(&cluster.Restored{Changes: changes, LostKeys: []string{"key/acme/k1"}}, true)
+	reply := Answer(&cluster.RestoreResult{Changes: changes, LostKeys: []string{"key/acme/k1"}}, true)
 	if !reflect.DeepEqual(*reply.Breakdown, want) {
 		t.Errorf("got  %+v\nwant %+v", *reply.Breakdown, want)
 	}
@@ -49,7 +49,7 @@ func TestRestoreReportSizeIsBounded(t *testing.T) {
 	for i := range cluster.MaxTenants + 5 {
 		changes = append(changes, snapshot.Change{Op: '-', Path: store.TenantPath(fmt.Sprintf("t%04d", i))})
 	}
-	b := Answer(&cluster.Restored{Changes: changes}, true).Breakdown
+	b := Answer(&cluster.RestoreResult{Changes: changes}, true).Breakdown
 	assert.Equal(t, cluster.MaxTenants, len(b.Tenants), "the number of listed tenants")
 	assert.Equal(t, cluster.MaxTenants+5, b.TenantsTotal, "TenantsTotal")
 	assert.Equal(t, cluster.MaxGone, len(b.Gone), "the number of listed names")

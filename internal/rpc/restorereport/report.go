@@ -13,7 +13,7 @@ import (
 )
 
 // Answer converts the leader's report of a restore to the response for the client.
-func Answer(r *cluster.Restored, dryRun bool) *cluster.RestoreAnswer {
+func Answer(r *cluster.RestoreResult, dryRun bool) *cluster.RestoreAnswer {
 	out := &cluster.RestoreAnswer{
 		FormatVersion: store.FormatVersion,
 		Kind:          "restore",

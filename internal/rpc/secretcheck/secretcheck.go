@@ -41,7 +41,7 @@ type Checks struct {
 
 // New returns an empty [Checks].
 func New() *Checks {
-	c := &Checks{slow: slowhash.New(1), guesses: limit.Buckets{Rate: guessRate, Most: maxGuessed}}
+	c := &Checks{slow: slowhash.New(1), guesses: limit.Buckets{Rate: guessRate, Max: maxGuessed}}
 	rand.Read(c.key[:]) // crypto/rand never fails
 	return c
 }

@@ -40,7 +40,7 @@ func newNewcomers() *newcomers {
 	return &newcomers{
 		slots:   make(chan struct{}, EnrolAtOnce),
 		logins:  make(chan struct{}, loginsAtOnce),
-		waiting: limit.Conns{Most: EnrolWaiting},
+		waiting: limit.Conns{Max: EnrolWaiting},
 	}
 }
 

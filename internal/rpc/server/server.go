@@ -286,7 +286,7 @@ func (s *Server) peerCaller(conn net.Conn) (*wire.Caller, error) {
 	if err != nil {
 		return nil, err
 	}
-	if why, removed := s.node.Farewell(id.Serial, id.NodeID); why != nil {
+	if why, removed := s.node.RejectionFor(id.Serial, id.NodeID); why != nil {
 		goodbye := &wire.Goodbye{Err: why, Removed: removed}
 		s.record.Refused(id.Actor(conn.RemoteAddr().String()), t.ConnectionState().NegotiatedProtocol, goodbye)
 		return nil, goodbye

@@ -126,7 +126,7 @@ type Provider struct {
 // New reads the files that c names. It connects to nothing.
 func New(c Config) (p *Provider, err error) {
 	p = &Provider{config: c, metrics: metrics.NewSet()}
-	p.wrongPaths = limit.Buckets{Rate: wrongPathRate, Most: 10_000}
+	p.wrongPaths = limit.Buckets{Rate: wrongPathRate, Max: 10_000}
 	p.machineTokens = p.requests("token", "client_credentials", "ok")
 	if p.files, err = reader.Open(c.DataDir); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w; use the --data-dir of a running \"cpctl mirror\"", err)

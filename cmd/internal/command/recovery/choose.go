@@ -47,7 +47,7 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 		s := cmp.Or(best, o.All[0])
 		return nil, store.Errorf(store.CodeRefused, "cannot recover from node %q (%s): %s", s.Name, s.Dir, s.Gone).
 			WithHint("its data is outdated; use the directories of other members\nnothing was changed")
-	case best == nil, !best.Whole() && best.Begun == 0:
+	case best == nil, !best.Intact() && best.Begun == 0:
 		message := "all of these directories are damaged"
 		if best != nil {
 			message = fmt.Sprintf("the directory of node %q is damaged: %s", best.Name, strings.Join(faultsOf(best), "; "))

@@ -69,7 +69,7 @@ func planOf(o *node.Outlook) *planDocument {
 		p.ClusterID, p.Generation = cmp.Or(p.ClusterID, s.ClusterID), cmp.Or(p.Generation, s.Generation)
 		d := planDirectory{Dir: s.Dir, Node: s.Name, NodeID: s.NodeID, ClusterID: s.ClusterID, Generation: s.Generation,
 			LastTerm: s.LastTerm, LastIndex: s.LastIndex, SnapshotIndex: s.Snapshot, ShownIndex: s.Shown,
-			Whole: s.Whole(), KeyOpens: s.Image != nil && s.Sealed == "", Faults: faultsOf(s)}
+			Whole: s.Intact(), KeyOpens: s.Image != nil && s.Sealed == "", Faults: faultsOf(s)}
 		if s.Image != nil {
 			d.Voter = new(s.Votes())
 			d.Revision = s.Image.Revision()

@@ -81,7 +81,7 @@ func unsureText(n int) string {
 // anywhere in the cluster's past.
 func warnIfNeverJoined(e *cli.Env, s *node.Survivor) {
 	listed := slices.ContainsFunc(s.Members, func(m cluster.Member) bool { return m.ID == s.NodeID })
-	if s.Whole() && !listed {
+	if s.Intact() && !listed {
 		cli.Warn(e, cli.EvenIfQuiet, "node %q (%s) never finished joining, or was removed: its state may be very old and lack revocations; "+
 			"check whether a backup is newer", s.Name, s.Dir)
 	}

@@ -53,7 +53,7 @@ func surveyDirs(env *cli.Env, dirs []string) (o *node.Outlook, release func(), e
 		all = append(all, s)
 	}
 
-	o, err = node.Judge(all)
+	o, err = node.ChooseSurvivor(all)
 	if err != nil {
 		release()
 		return nil, nil, err

@@ -74,11 +74,11 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 		switch {
 		case s.Begun != 0:
 			state = "unfinished"
-		case s.Whole() && s.Ahead:
+		case s.Intact() && s.Ahead:
 			state = "ahead"
-		case s.Whole() && len(s.Faults) == 0:
+		case s.Intact() && len(s.Faults) == 0:
 			state = "intact"
-		case s.Whole():
+		case s.Intact():
 			state = "usable"
 		case s.Gone != "":
 			state = "removed"

@@ -76,7 +76,7 @@ func (s *Server) run(ctx context.Context, l net.Listener, err error, o Options) 
 	var logged limit.Once
 	for {
 		if err == nil {
-			err = s.http.Serve(&boundedListener{Listener: l, open: limit.Conns{Most: o.Conns}})
+			err = s.http.Serve(&boundedListener{Listener: l, open: limit.Conns{Max: o.Conns}})
 			s.address.Store(nil)
 		}
 		if ctx.Err() != nil {

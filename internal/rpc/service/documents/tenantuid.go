@@ -23,7 +23,7 @@ func (s *Service) CheckReplay(ctx context.Context, by access.Actor, id string) e
 	if record == nil {
 		return nil // the request is new
 	}
-	if img.TenantUID(by.Tenant) == "" || s.Node.Good(by) != nil {
+	if img.TenantUID(by.Tenant) == "" || s.Node.CheckCertificate(by) != nil {
 		return nil // the node will reject the caller anyway
 	}
 	if s.HadSlug(ctx, img, by.Tenant, record.Revision) {

@@ -41,7 +41,7 @@ func (s *Service) admitHere(ctx context.Context, by local.Caller, args cluster.A
 		if _, err := s.Node.ReadIndex(ctx); err != nil { // fails on a follower, which then forwards the call
 			return struct{}{}, err
 		}
-		if err := s.Node.Good(by.Actor); err != nil {
+		if err := s.Node.CheckCertificate(by.Actor); err != nil {
 			return struct{}{}, err
 		}
 	}

@@ -51,8 +51,8 @@ func TestExpiringCAIsReportedUntilItIsRetired(t *testing.T) {
 		"not due":   {mutation.Found{CA: ca(181)}, 0, ""},
 		"due":       {mutation.Found{CA: ca(180)}, onDay(180), cluster.CAOne},
 		"expired":   {mutation.Found{CA: ca(-1)}, onDay(-1), cluster.CAOne},
-		"announced": {mutation.Found{CA: ca(9), Heirs: mutation.Heirs{NextCA: ca(3000)}}, onDay(9), cluster.CAAnnounced},
-		"switched":  {mutation.Found{Heirs: mutation.Heirs{OldCA: ca(9)}, CA: ca(3000)}, onDay(9), cluster.CASwitched},
+		"announced": {mutation.Found{CA: ca(9), ExtraCA: mutation.ExtraCA{NextCA: ca(3000)}}, onDay(9), cluster.CAAnnounced},
+		"switched":  {mutation.Found{ExtraCA: mutation.ExtraCA{OldCA: ca(9)}, CA: ca(3000)}, onDay(9), cluster.CASwitched},
 	} {
 		if expiry, phase := expiringCA(imageOf(t, map[string]any{applier.ClusterPath: c.state}), onDay(0)); expiry != c.expiry || phase != c.phase {
 			t.Errorf("%s: got %s, %q; want %s, %q", name, expiry, phase, c.expiry, c.phase)

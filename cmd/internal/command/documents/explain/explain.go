@@ -47,7 +47,7 @@ func (flags Flags) Items(found []fields.Field) []Item {
 	for i, f := range found {
 		items[i] = Item{
 			Of: f.Kind, Path: f.Path, Type: f.Type, List: f.List, Default: f.Default,
-			Values: f.Values, Never: f.Never, MaxItems: f.Items, MaxLength: f.Length, Maximum: f.Most,
+			Values: f.Values, Never: f.Never, MaxItems: f.Items, MaxLength: f.Length, Maximum: f.Max,
 			ServerSet: f.ServerSet, Summary: f.Summary, Meaning: f.Meaning, Source: f.Source, Flags: []string{},
 		}
 		if group, ok := f.Group(); ok {
@@ -83,8 +83,8 @@ func typeWords(f fields.Field) string {
 		one += fmt.Sprintf(", up to %d characters each", f.Length)
 	case f.Length > 0:
 		one += fmt.Sprintf(", at most %d characters", f.Length)
-	case f.Most > 0:
-		one += fmt.Sprintf(", %d to %d", f.Least, f.Most)
+	case f.Max > 0:
+		one += fmt.Sprintf(", %d to %d", f.Least, f.Max)
 	}
 	return one
 }

@@ -37,7 +37,7 @@ type Node interface {
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
 	Readable() error                             // returns an error if the state is a replayed one, or has diverged
-	Sound() *store.Error                         // returns an error if the state has diverged
+	CheckState() *store.Error                    // returns an error if the state has diverged
 	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
 	Space(dir string) (spare bool, total uint64) // spare is false if the free space in dir is reserved for the Raft log
 }
@@ -133,7 +133,7 @@ func (k *Keeper) isEmpty() bool { return k.Node.Image().Revision() == 0 }
 
 // isCatchingUp reports whether the node is still replaying old states. Unlike a divergence, that is not
 // a failure.
-func (k *Keeper) isCatchingUp() bool { return k.Node.Readable() != nil && k.Node.Sound() == nil }
+func (k *Keeper) isCatchingUp() bool { return k.Node.Readable() != nil && k.Node.CheckState() == nil }
 
 // waitWhile polls a condition until it is false. It returns false if ctx is done first.
 func waitWhile(ctx context.Context, condition func() bool) bool {

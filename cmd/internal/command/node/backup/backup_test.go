@@ -35,8 +35,8 @@ type node struct {
 	diverged      *store.Error
 }
 
-func (n *node) Readable() error     { return n.unreadable }
-func (n *node) Sound() *store.Error { return n.diverged }
+func (n *node) Readable() error          { return n.unreadable }
+func (n *node) CheckState() *store.Error { return n.diverged }
 
 func (n *node) Image() *store.Image {
 	tx := store.NewImage().Begin()

@@ -22,10 +22,10 @@ func TestEveryLoggedAuditTypeIsListed(t *testing.T) {
 	maps.Copy(events, searchSource(t, `\b(?:Type|op)[A-Z]\w* += "(\w+\.[\w.]+)"`))
 	require.Subset(t, slices.Collect(maps.Keys(events)), []string{"recover", "node.start"}, "types found in the source")
 
-	documented := documentedNames(t, "../docs/formats.md", "| Type | Event |")
+	documented := documentedNames(t, "../docs/reference/audit.md", "| Type | Event |")
 	for name, file := range events {
 		if !slices.Contains(documented, name) {
-			t.Errorf("%s logs %s; add it to the audit events in docs/formats.md", file, name)
+			t.Errorf("%s logs %s; add it to the audit events in docs/reference/audit.md", file, name)
 		}
 	}
 

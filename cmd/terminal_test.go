@@ -466,9 +466,9 @@ func TestCompletionOfRevisions(t *testing.T) {
 
 func TestCompletionOfEveryDocumentedAuditType(t *testing.T) {
 	offered := strings.Fields(clitest.NewWorld().Run("__complete", "audit", "--type", "").Out)
-	for _, name := range documentedNames(t, "../docs/formats.md", "| Type | Event |") {
+	for _, name := range documentedNames(t, "../docs/reference/audit.md", "| Type | Event |") {
 		if !slices.Contains(offered, name) {
-			t.Errorf("docs/formats.md lists %s; add it to eventTypes in cmd/internal/command/audit/types.go", name)
+			t.Errorf("docs/reference/audit.md lists %s; add it to eventTypes in cmd/internal/command/audit/types.go", name)
 		}
 	}
 }

@@ -16,5 +16,5 @@
 // # Limits
 //
 // No caller may exhaust a node's memory, lock others out, or flood the audit log with requests that
-// change nothing. docs/reference/security.md and docs/formats.md list the limits.
+// change nothing. docs/reference/security.md and docs/reference/audit.md list the limits.
 package server

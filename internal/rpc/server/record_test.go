@@ -15,7 +15,7 @@ func (c *Method[A, R]) eventType() string {
 }
 
 func TestAuditEventsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/formats.md")
+	page, err := os.ReadFile("../../../docs/reference/audit.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestAuditEventsAreDocumented(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(string(page), "`"+c.eventType()+"`") {
-			t.Errorf("%s logs %s; add it to the audit events in docs/formats.md", name, c.eventType())
+			t.Errorf("%s logs %s; add it to the audit events in docs/reference/audit.md", name, c.eventType())
 		}
 	}
 }

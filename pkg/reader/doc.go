@@ -18,7 +18,7 @@
 //     authorization request, check [Client.AllowsRedirect] before you send any error to the redirect URI.
 //  5. Sign tokens with [Cache.SigningKey] and [Client.Lifetimes], and serve [Cache.JWKS].
 //
-// The functions authenticate and authorize in test/manual/reader_test.go are short examples.
+// The examples authenticate and authorize show these checks for a token request and an authorization request.
 // docs/servers/authorization-server.md lists all the rules that a server must enforce.
 //
 // # Guarantees

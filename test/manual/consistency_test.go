@@ -164,3 +164,36 @@ func line(text string) []byte {
 	text += strings.Repeat(" ", 502-len(text)) + "\n"
 	return fmt.Appendf(nil, "%08x %s", crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)), text)
 }
+
+// scopesOf returns a client and its scopes from one consistent state. View calls the
+// function again if the files change while it runs.
+func scopesOf(files *reader.Reader, tenant, id string) (client *reader.Client, scopes []*reader.Scope, err error) {
+	_, err = files.View(func(v *reader.View) (err error) {
+		if client, err = v.Client(tenant, id); err != nil {
+			return err // for example, reader.ErrNotFound
+		}
+		scopes = nil
+		for _, name := range client.Scopes {
+			s, err := v.Scope(tenant, name)
+			if err != nil {
+				return err
+			}
+			scopes = append(scopes, s)
+		}
+		return nil
+	})
+	return client, scopes, err
+}
+
+// follow calls load once, and again after every change, until ctx is canceled.
+func follow(ctx context.Context, files *reader.Reader, load func(*reader.View) error) error {
+	for {
+		moment, err := files.View(load)
+		if err != nil {
+			return err
+		}
+		if _, err := files.Changed(ctx, moment); err != nil {
+			return err
+		}
+	}
+}

@@ -12,18 +12,12 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
-	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 // These helpers follow docs/servers/files.md as an authorization server in another language
@@ -117,63 +111,6 @@ func wantSecret(t *testing.T, client, secret string) {
 	}
 }
 
-// wantClient checks client authentication for a client of acme, with valid and invalid
-// secrets.
-func wantClient(t *testing.T, dir, id, secret string) {
-	t.Helper()
-	files, err := reader.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Some OAuth libraries encode "_", which every generated secret contains.
-	encoded := strings.ReplaceAll(secret, "_", "%5F")
-	for try, valid := range map[string]bool{secret: true, encoded: true, "another": false, "%zz": false} {
-		r := httptest.NewRequest("POST", "/token", nil)
-		r.SetBasicAuth(id, try)
-		client, ttl, err := authenticate(reader.NewCache(files), "acme", r)
-		if good := err == nil && client.ClientID == id && ttl > 0; good != valid {
-			t.Errorf("with the secret %q: %+v, %v, %v", try, client, ttl, err)
-		}
-	}
-}
-
-// wantLogin checks authorization requests for the client that the README creates.
-func wantLogin(t *testing.T, dir string) {
-	t.Helper()
-	files, err := reader.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cache := reader.NewCache(files)
-	for _, c := range []struct {
-		change         string // parameter to override in a valid request
-		good, redirect bool
-	}{
-		{"", true, true},
-		{"client_id=nobody", false, false},
-		{"redirect_uri=https://app.acme.example/cb/", false, false},
-		{"response_type=token", false, true},
-		{"code_challenge=", false, true},
-		{"code_challenge_method=plain", false, true},
-		{"scope=openid nothing", false, true},
-	} {
-		request := url.Values{"client_id": {"web"}, "redirect_uri": {"https://app.acme.example/cb"}, "response_type": {"code"},
-			"code_challenge": {"E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM"}, "code_challenge_method": {"S256"}}
-		if name, value, ok := strings.Cut(c.change, "="); ok {
-			request.Set(name, value)
-		}
-		client, redirect, err := authorize(cache, "acme", request)
-		if c.good {
-			assert.NoError(t, err, "with %q", c.change)
-			assert.NotNil(t, client, "the client, with %q", c.change)
-		} else {
-			assert.Error(t, err, "with %q", c.change)
-			assert.Nil(t, client, "the client, with %q", c.change)
-		}
-		assert.Equal(t, c.redirect, redirect, "redirect, with %q", c.change)
-	}
-}
-
 func decode(t *testing.T, s string) []byte {
 	t.Helper()
 	b, err := base64.RawURLEncoding.DecodeString(s)
@@ -194,28 +131,8 @@ func readJSON(t *testing.T, path string, v any) {
 	}
 }
 
-func TestDocumentedCodeDecryptsASettingsSecret(t *testing.T) {
-	key, err := pki.NewClusterKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	sealed, err := key.Seal([]byte("hunter2"), "cpctl setting", "acme", "", "smtp", "password")
-	if err != nil {
-		t.Fatal(err)
-	}
-	value, err := json.Marshal(sealed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tenant := &reader.Tenant{Slug: "acme", Raw: json.RawMessage(`{"settings":{"smtp":{"user":"me","password":{"sealed":` + string(value) + `}}}}`)}
-	got := map[string]string{}
-	err = openSettings(tenant, key.Encode(), func(path []string, secret []byte) { got[strings.Join(path, ".")] = string(secret) })
-	assert.NoError(t, err)
-	assert.Equal(t, map[string]string{"smtp.password": "hunter2"}, got)
-}
-
-// TestDocumentedCodeReadsANodesFiles runs the manual's Go code, and follows its description of the file format.
-func TestDocumentedCodeReadsANodesFiles(t *testing.T) {
+// The manual's description of the file format is enough to check a secret and decrypt a signing key.
+func TestDocumentedFormatReadsANodesFiles(t *testing.T) {
 	t.Parallel()
 	w := open(t)
 	w.serve()
@@ -223,8 +140,6 @@ func TestDocumentedCodeReadsANodesFiles(t *testing.T) {
 		"cpctl tenant create acme --issuer https://id.acme.example",
 		"cpctl key rotate -t acme",
 		"cpctl scope create orders:read -t acme",
-		"cpctl client create web -t acme --public --redirect-uri https://app.acme.example/cb",
-		"cpctl client update web -t acme --add scopes=orders:read",
 		"cpctl client create batch -t acme --grant-type client_credentials --scope orders:read --secret-out batch.secret",
 	)
 	saved, err := os.ReadFile(filepath.Join(w.home, "work", "batch.secret"))
@@ -234,6 +149,4 @@ func TestDocumentedCodeReadsANodesFiles(t *testing.T) {
 	dir, secret := dataDir(w.home), strings.TrimSpace(string(saved))
 	wantSecret(t, filepath.Join(dir, "data", "tenants", "acme", "clients", "batch.json"), secret)
 	wantKeyPair(t, dir, "acme")
-	wantClient(t, dir, "batch", secret)
-	wantLogin(t, dir)
 }

@@ -50,7 +50,7 @@ func (c *slowCluster) logInAdmin(name, server string) (*rpc.Client, access.Actor
 	c.must(err)
 	keyPEM, err := pki.EncodeKeyPEM(key)
 	c.must(err)
-	enrolled, err := rpc.EnrolWith(c.soon(), c.net.LookupHost, []string{"n1.example:7700"}, token, cluster.EnrolRequest{CSR: csr})
+	enrolled, err := rpc.Enrol(c.soon(), c.net.LookupHost, []string{"n1.example:7700"}, token, cluster.EnrolRequest{CSR: csr})
 	c.must(err)
 	credentials := pki.Credentials{CertPEM: enrolled.CertPEM, KeyPEM: keyPEM, CAPEM: enrolled.CAPEM}
 	id, err := credentials.Identity()

@@ -15,9 +15,11 @@ import (
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/members"
+	"github.com/cpctl/cpctl/internal/rpc/server"
+	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -26,8 +28,8 @@ import (
 // audit log. Both are created after the node, so the node's calls block until the server exists, and
 // are canceled if the node fails to start.
 type callbacks struct {
-	ready  chan struct{} // closed when the server exists or the start has failed
-	server *rpc.Server   // set before ready is closed; nil if the node did not start
+	ready  chan struct{}  // closed when the server exists or the start has failed
+	server *server.Server // set before ready is closed; nil if the node did not start
 
 	auditDir string
 	log      *slog.Logger
@@ -39,7 +41,7 @@ type callbacks struct {
 	// refusalServer is the RPC server, for recording rejected connections without blocking. It is nil
 	// while the node is starting. Waiting on the channel ready to get the server could deadlock the
 	// start.
-	refusalServer atomic.Pointer[rpc.Server]
+	refusalServer atomic.Pointer[server.Server]
 }
 
 // newCallbacks creates the callbacks and sets them in config, except for [Member.readIndex].
@@ -61,13 +63,13 @@ func newCallbacks(config *node.Config) *callbacks {
 }
 
 // release unblocks the node's calls. A nil server cancels them.
-func (c *callbacks) release(server *rpc.Server) {
+func (c *callbacks) release(server *server.Server) {
 	c.server = server
 	close(c.ready)
 }
 
 // waitServer blocks until the server exists. It returns an error if the node failed to start.
-func (c *callbacks) waitServer() (*rpc.Server, error) {
+func (c *callbacks) waitServer() (*server.Server, error) {
 	<-c.ready
 	if c.server == nil {
 		return nil, context.Canceled
@@ -178,15 +180,15 @@ func (c *callbacks) refused(by access.Actor, protocol string, err error) {
 	}
 }
 
-// convertGoodbye handles the error with which another node rejects this one, an [rpc.Goodbye]. It
-// converts that error to [node.ErrRemoved] or [node.ErrRevoked], and returns other errors unchanged.
+// convertGoodbye handles the error with which another node rejects this one, an [wire.Goodbye]. It
+// converts that error to [members.ErrRemoved] or [members.ErrRevoked], and returns other errors unchanged.
 func convertGoodbye(err error) error {
-	var why *rpc.Goodbye
+	var why *wire.Goodbye
 	switch {
 	case !errors.As(err, &why) || why.Err.Code != store.CodeDenied:
 		return err
 	case why.Removed:
-		return fmt.Errorf("%w: %w", node.ErrRemoved, why.Err)
+		return fmt.Errorf("%w: %w", members.ErrRemoved, why.Err)
 	}
-	return fmt.Errorf("%w: %w", node.ErrRevoked, why.Err)
+	return fmt.Errorf("%w: %w", members.ErrRevoked, why.Err)
 }

@@ -19,8 +19,10 @@ type Joiner struct {
 	// Servers are members of the cluster. They must pass [Joiner.Check].
 	Servers []string
 
-	// Token returns the join token, and Request exchanges it for a certificate, as [rpc.Enrol] does.
-	Token   func() (pki.Token, error)
+	// Token returns the join token.
+	Token func() (pki.Token, error)
+
+	// Request exchanges the token for a certificate. If it is nil, [rpc.Enrol] does.
 	Request func(context.Context, []string, pki.Token, cluster.EnrolRequest) (*cluster.Enrolment, error)
 
 	// Lookup resolves a host name. If it is nil, the system resolver is used.
@@ -98,7 +100,10 @@ func (j *Joiner) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.
 	if err != nil {
 		return nil, err
 	}
-	return j.Request(ctx, j.Servers, token, req)
+	if j.Request != nil {
+		return j.Request(ctx, j.Servers, token, req)
+	}
+	return rpc.Enrol(ctx, j.Lookup, j.Servers, token, req)
 }
 
 // Admit implements node.Joiner.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -332,7 +333,7 @@ func TestLogCountsTheRefusalsOfAHost(t *testing.T) {
 			check()
 		}
 		assert.Equal(c, "[0]", leftOut())
-		check(node.ProtocolRPC)
+		check(port.ProtocolRPC)
 		assert.Equal(c, "[0 0]", leftOut(), "another protocol has its own limit")
 		time.Sleep(time.Minute)
 		check()

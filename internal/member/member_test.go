@@ -35,11 +35,11 @@ func TestAgeForMirrorsStaysLowWhileFilesCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	create := &mutation.Request{ID: "create-acme-0001", Seed: make([]byte, 32), Op: mutation.OpTenantCreate, Name: "acme"}
-	if _, err := m.Node.Write(t.Context(), create, access.Local("0")); err != nil {
+	if _, err := m.Node.Writer.Write(t.Context(), create, access.Local("0")); err != nil {
 		t.Fatal(err)
 	}
 
-	server := nodeServer{Node: m.Node, currentAt: &m.currentAt}
+	server := amendedNode{Node: m.Node, currentAt: &m.currentAt}
 	poll.Until(t, patience, "the files are older than the state", func() bool {
 		files, _ := m.Node.Age()
 		state, known := server.Age()

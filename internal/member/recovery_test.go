@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/datadir"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/tempdir"
 )
@@ -23,7 +24,7 @@ import (
 // interruptRecovery runs a recovery that fails after its commit point, when it replaces node.json.
 func interruptRecovery(t *testing.T, dir string) {
 	t.Helper()
-	s, err := node.Survey(dir)
+	s, err := recovery.Survey(dir, nil)
 	require.NoError(t, err)
 	defer s.Close()
 

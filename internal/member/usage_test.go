@@ -66,7 +66,7 @@ func TestRetiringSecretIsCountedUntilItIsRevoked(t *testing.T) {
 			r.ID = "request-" + strings.ReplaceAll(string(r.Op), ".", "-")
 			r.Seed = make([]byte, 32)
 			copy(r.Seed, r.ID)
-			answer, err := m.Node.Write(t.Context(), &r, access.Local("0"))
+			answer, err := m.Node.Writer.Write(t.Context(), &r, access.Local("0"))
 			if err != nil {
 				t.Fatal(err)
 			}

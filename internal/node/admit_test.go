@@ -30,7 +30,7 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 		defer cancel()
 		id := uuid.NewString()
 		enroll := cluster.EnrolRequest{NodeID: id, Name: "n2", CSR: csr, Voter: true, Level: mutation.Level}
-		if _, err := c.leader().Enrol(ctx, enroll, access.Local("0")); err != nil {
+		if _, err := c.leader().Issuer.Enrol(ctx, enroll, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		founder := c.leader().Members()
@@ -41,7 +41,7 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 			"127.0.0.1",        // no port
 			"",
 		} {
-			err := c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: id, Address: address, Level: mutation.Level})
+			err := c.leader().MemberSet.Admit(ctx, cluster.AdmitRequest{NodeID: id, Address: address, Level: mutation.Level})
 			if !errors.Is(err, store.ErrUnavailable) {
 				t.Errorf("admitted at %q: %v, want %s", address, err, store.CodeUnavailable)
 			}
@@ -50,7 +50,7 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 			}
 			c.must(tenantNamed(fmt.Sprintf("still-%d", i)))
 		}
-		err = c.leader().Admit(ctx, cluster.AdmitRequest{NodeID: uuid.NewString(), Address: founder[0].Address})
+		err = c.leader().MemberSet.Admit(ctx, cluster.AdmitRequest{NodeID: uuid.NewString(), Address: founder[0].Address})
 		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("a node without a certificate is admitted: %v", err)
 		}

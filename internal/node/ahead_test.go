@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/node/nodedir"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -92,7 +93,7 @@ func TestAheadNodeStopsAndKeepsItsLog(t *testing.T) {
 				require.Equal(t, 11, ExitCode(err), "exit code of %v", err)
 				require.Contains(t, e.Hint, marker)
 
-				survivor, err := Survey(c.dirs["n3"])
+				survivor, err := recovery.Survey(c.dirs["n3"], nil)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -40,17 +40,12 @@ func (n *Node) newKeptArchives() keptArchives {
 // archive is authenticated with an HMAC that uses the active cluster key of img. If this node has
 // not received that key yet, it omits the HMAC, which is better than writing no backup.
 func (n *Node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
-	key, err := n.keys.SealingKey(img)
+	key, err := n.Keys.SealingKey(img)
 	if err != nil {
 		n.cfg.Log.Warn("writing an archive without an HMAC", "error", err)
 		return snapshot.ManifestOf(img, n.ClusterID()), snapshot.Write(w, img, n.ClusterID())
 	}
 	return snapshot.WriteAuthenticated(w, img, n.ClusterID(), key)
-}
-
-// AuthenticateArchive checks the origin of an archive with the current cluster keys.
-func (n *Node) AuthenticateArchive(proof snapshot.Proof) snapshot.Authenticity {
-	return n.keys.Authenticate(proof)
 }
 
 // Archives returns the archives that this node wrote before restores and before tenant deletions.

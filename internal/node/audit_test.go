@@ -115,20 +115,20 @@ func TestAuditNamesRefusedCertificateHolders(t *testing.T) {
 	}}}
 	m := port.NewMux(ln, port.Config{TLS: cfg, Refused: n.tellRefused})
 	defer m.Close()
-	go peers.Echo(m.Listener(ProtocolRPC), 'a')
-	m.Listener(ProtocolRaft)
+	go peers.Echo(m.Listener(port.ProtocolRPC), 'a')
+	m.Listener(port.ProtocolRaft)
 
 	noTLS := peers.Dial(t, ln)
 	noTLS.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
-	stranger := peers.ClientTLS(t, foreign.Member(t, access.Operator, "mallory"), ProtocolRPC, "")
+	stranger := peers.ClientTLS(t, foreign.Member(t, access.Operator, "mallory"), port.ProtocolRPC, "")
 	stranger.VerifyConnection = nil
 	peers.Ask(peers.Dial(t, ln), stranger)
-	peers.Ask(peers.Dial(t, ln), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ProtocolRPC}})
+	peers.Ask(peers.Dial(t, ln), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{port.ProtocolRPC}})
 	// There is no listener for this protocol.
-	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Node, "n2"), ProtocolStream, ""))
-	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, eve, ProtocolRPC, ""))
-	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRaft, ""))
-	valid := peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")
+	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Node, "n2"), port.ProtocolStream, ""))
+	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, eve, port.ProtocolRPC, ""))
+	peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), port.ProtocolRaft, ""))
+	valid := peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), port.ProtocolRPC, "")
 	if got, err := peers.Ask(peers.Dial(t, ln), valid); got != 'a' || err != nil {
 		t.Errorf("a valid caller: %q, %v", got, err)
 	}

@@ -39,7 +39,7 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 			return access.Actor{Role: access.Admin, Name: name, Serial: serial, Source: "10.0.0.9:1"}
 		}
 		ada, eve, old := admin("a1", "ada", ""), admin("e1", "eve", ""), admin("o1", "otto", "an authority of before")
-		if _, _, err := n.Revoke(ctx, "e1", ada); err != nil {
+		if _, _, err := n.Issuer.Revoke(ctx, "e1", ada); err != nil {
 			t.Fatal(err)
 		}
 		unknown := access.Actor{Role: access.Admin, Name: "mallory", Serial: "none", Source: "10.0.0.9:1"}
@@ -48,16 +48,16 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 			says string
 		}{{eve, "was revoked by admin/ada"}, {old, "was retired"}, {unknown, "is unknown to this cluster"}} {
 			for what, do := range map[string]func() error{
-				"write":  func() error { _, err := n.Write(ctx, tenantNamed("acme"), who.by); return err },
-				"token":  func() error { _, err := n.RevokeToken(ctx, "0123456789abcdef", who.by); return err },
-				"remove": func() error { _, err := n.Remove(ctx, RemoveRequest{Name: "n1"}, who.by); return err },
-				"enrol":  func() error { _, err := n.Enrol(ctx, cluster.EnrolRequest{Name: "n9"}, who.by); return err },
-				"export": func() error { _, _, err := n.RecordExport(ctx, "acme", "", "n1", who.by); return err },
-				"revoke": func() error { _, _, err := n.Revoke(ctx, "a1", who.by); return err },
-				"rotate": func() error { _, err := n.Rotate(ctx, cluster.RotateRequest{}, who.by); return err },
-				"rekey":  func() error { _, err := n.Rekey(ctx, "r", who.by); return err },
+				"write":  func() error { _, err := n.Writer.Write(ctx, tenantNamed("acme"), who.by); return err },
+				"token":  func() error { _, err := n.Issuer.RevokeToken(ctx, "0123456789abcdef", who.by); return err },
+				"remove": func() error { _, err := n.MemberSet.Remove(ctx, cluster.RemoveRequest{Name: "n1"}, who.by); return err },
+				"enrol":  func() error { _, err := n.Issuer.Enrol(ctx, cluster.EnrolRequest{Name: "n9"}, who.by); return err },
+				"export": func() error { _, _, err := n.Writer.RecordExport(ctx, "acme", "", "n1", who.by); return err },
+				"revoke": func() error { _, _, err := n.Issuer.Revoke(ctx, "a1", who.by); return err },
+				"rotate": func() error { _, err := n.Issuer.Rotate(ctx, cluster.RotateRequest{}, who.by); return err },
+				"rekey":  func() error { _, err := n.Keys.Rekey(ctx, cluster.RekeyRequest{Roll: "r"}, who.by); return err },
 				"restore": func() error {
-					_, err := n.Restore(ctx, strings.NewReader(""), RestoreRequest{ID: "r"}, who.by)
+					_, err := n.Restorer.Restore(ctx, strings.NewReader(""), cluster.RestoreRequest{RequestID: "r"}, who.by)
 					return err
 				},
 			} {
@@ -68,7 +68,7 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 		}
 		req := tenantNamed("acme")
 		req.ID = "made-by-ada"
-		if _, err := n.Write(ctx, req, ada); err != nil {
+		if _, err := n.Writer.Write(ctx, req, ada); err != nil {
 			t.Errorf("a valid certificate: %v", err)
 		}
 	})

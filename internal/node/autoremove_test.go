@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/activity/audit"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -51,7 +49,7 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 		lost := func(n *Node, long time.Duration) {
 			t.Helper()
 			c.until(n.Name()+" is lost", func() error {
-				if s := leader.members.SilentFor(leader.currentTerm.Load().over, n.ID()); s < long {
+				if s := leader.MemberSet.SilentFor(leader.currentTerm.Load().over, n.ID()); s < long {
 					return errors.New(s.String())
 				}
 				return nil
@@ -91,7 +89,7 @@ func TestAutoremoveRespectsMinVoters(t *testing.T) {
 		lost(others[1], 3*after)
 		all, index := leader.Roster()
 		m, _ := members.Find(all, others[1].Name())
-		err := leader.members.RemoveOneLost(leader.members.Autoremove(), all, index, m)
+		err := leader.MemberSet.RemoveOneLost(leader.MemberSet.Autoremove(), all, index, m)
 		assert.ErrorIs(t, err, store.ErrRefused, "one too many")
 		assert.ErrorContains(t, err, "of which 2 respond", "one too many")
 		assert.ErrorContains(t, err, "--min-voters requires 3 responding voters", "one too many")
@@ -142,7 +140,7 @@ func TestAutoremoveKeepsAMemberThatRecovers(t *testing.T) {
 		})
 		all, index := leader.Roster()
 		m, _ := members.Find(all, back.Name())
-		err := leader.members.RemoveOneLost(&mutation.Autoremove{MinVoters: 1}, all, index, m)
+		err := leader.MemberSet.RemoveOneLost(&mutation.Autoremove{MinVoters: 1}, all, index, m)
 		assert.ErrorIs(t, err, store.ErrRefused, "removing a node that is back")
 		assert.ErrorContains(t, err, "is responding again", "removing a node that is back")
 		if !leader.isMember(back.ID()) {
@@ -156,11 +154,11 @@ func TestSetAutoremoveChecksInputRoleAndConflicts(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		set := func(a mutation.Autoremove, by access.Actor) error {
-			_, err := c.leader().SetAutoremove(c.soon(), a, nil, by)
+			_, err := c.leader().MemberSet.SetAutoremove(c.soon(), "", a, nil, by)
 			return err
 		}
 		minute := store.Duration(time.Minute)
-		if c.leader().members.Autoremove() != nil {
+		if c.leader().MemberSet.Autoremove() != nil {
 			t.Error("autoremove is on by default")
 		}
 		for _, a := range []mutation.Autoremove{
@@ -178,36 +176,35 @@ func TestSetAutoremoveChecksInputRoleAndConflicts(t *testing.T) {
 		}
 		setting := mutation.Autoremove{After: minute, MinVoters: 3}
 		assert.NoError(t, set(setting, access.Local("0")))
-		assert.Equal(t, &setting, c.leader().members.Autoremove())
+		assert.Equal(t, &setting, c.leader().MemberSet.Autoremove())
 		// A delayed request that expects another current value is a conflict, unless it
 		// changes nothing.
 		longer := mutation.Autoremove{After: 2 * minute, MinVoters: 3}
 		for _, seen := range []mutation.Autoremove{{}, {After: minute, MinVoters: 2}} {
-			_, err := c.leader().SetAutoremove(c.soon(), longer, &seen, access.Local("0"))
+			_, err := c.leader().MemberSet.SetAutoremove(c.soon(), "", longer, &seen, access.Local("0"))
 			if !errors.Is(err, store.ErrConflict) {
 				t.Errorf("expecting %+v: %v", seen, err)
 			}
-			if _, err := c.leader().SetAutoremove(c.soon(), setting, &seen, access.Local("0")); err != nil {
+			if _, err := c.leader().MemberSet.SetAutoremove(c.soon(), "", setting, &seen, access.Local("0")); err != nil {
 				t.Errorf("no change, expecting %+v: %v", seen, err)
 			}
 		}
-		if *c.leader().members.Autoremove() != (mutation.Autoremove{After: minute, MinVoters: 3}) {
-			t.Errorf("it is %+v", c.leader().members.Autoremove())
+		if *c.leader().MemberSet.Autoremove() != (mutation.Autoremove{After: minute, MinVoters: 3}) {
+			t.Errorf("it is %+v", c.leader().MemberSet.Autoremove())
 		}
-		current := c.leader().members.Autoremove()
-		if _, err := c.leader().SetAutoremove(c.soon(), longer, current, access.Local("0")); err != nil {
+		current := c.leader().MemberSet.Autoremove()
+		if _, err := c.leader().MemberSet.SetAutoremove(c.soon(), "", longer, current, access.Local("0")); err != nil {
 			t.Errorf("expecting the current value: %v", err)
 		}
 		assert.NoError(t, set(mutation.Autoremove{}, access.Local("0")))
-		assert.Nil(t, c.leader().members.Autoremove(), "the setting after it was turned off")
+		assert.Nil(t, c.leader().MemberSet.Autoremove(), "the setting after it was turned off")
 	})
 }
 
 // setAutoremoveOnce sets the delay with a request ID, as a caller does who has seen that autoremove is off.
 func (c *trio) setAutoremoveOnce(id string, after time.Duration) (index uint64, err error) {
-	ctx := context.WithValue(c.soon(), fullnode.RequestIDKey{}, id)
 	setting := mutation.Autoremove{After: store.Duration(after), MinVoters: 3}
-	return c.leader().SetAutoremove(ctx, setting, &mutation.Autoremove{}, access.Local("0"))
+	return c.leader().MemberSet.SetAutoremove(c.soon(), id, setting, &mutation.Autoremove{}, access.Local("0"))
 }
 
 // A retry succeeds with the index of the first attempt, whatever another admin has set in between.
@@ -222,14 +219,14 @@ func TestSetAutoremoveRetryKeepsALaterChange(t *testing.T) {
 				c := newTrio(t, "n1")
 				first, err := c.setAutoremoveOnce("r1", time.Minute)
 				require.NoError(t, err)
-				require.NotNil(t, c.leader().members.Autoremove())
+				require.NotNil(t, c.leader().MemberSet.Autoremove())
 				c.setAutoremove(later)
-				want := c.leader().members.Autoremove()
+				want := c.leader().MemberSet.Autoremove()
 
 				again, err := c.setAutoremoveOnce("r1", time.Minute)
 				require.NoError(t, err, "the retry")
 				assert.Equal(t, first, again, "the index")
-				assert.Equal(t, want, c.leader().members.Autoremove())
+				assert.Equal(t, want, c.leader().MemberSet.Autoremove())
 			})
 		})
 	}
@@ -243,7 +240,7 @@ func TestSetAutoremoveRejectsAnUnusableRequestID(t *testing.T) {
 		write.ID = "write"
 		c.must(write)
 		policy := cluster.PolicyRequest{RequestID: "policy", Set: &cluster.Policy{KeyImport: cluster.KeyImportAdmins}}
-		_, err := c.leader().Policy(c.soon(), policy, access.Local("0"))
+		_, err := c.leader().Writer.Policy(c.soon(), policy, access.Local("0"))
 		require.NoError(t, err)
 
 		for id, want := range map[string]error{
@@ -253,7 +250,7 @@ func TestSetAutoremoveRejectsAnUnusableRequestID(t *testing.T) {
 		} {
 			_, err := c.setAutoremoveOnce(id, time.Minute)
 			assert.ErrorIs(t, err, want, "request ID %q", id)
-			assert.Nil(t, c.leader().members.Autoremove(), "request ID %q", id)
+			assert.Nil(t, c.leader().MemberSet.Autoremove(), "request ID %q", id)
 		}
 	})
 }

@@ -23,7 +23,7 @@ func TestRemovedNodeReportsAReplacedCA(t *testing.T) {
 		c.close(away)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if _, err := c.leader().Remove(ctx, RemoveRequest{Name: away}, access.Local("0")); err != nil {
+		if _, err := c.leader().MemberSet.Remove(ctx, cluster.RemoveRequest{Name: away}, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.rotate(cluster.RotateRequest{}); err != nil {

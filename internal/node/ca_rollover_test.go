@@ -46,7 +46,7 @@ func (c *trio) enrolledIn(name, tenant string) pki.Credentials {
 // calls connects to a node with a user's credentials. A rejection by the server shows
 // up only at the first read.
 func (c *trio) calls(who pki.Credentials, n *Node) (net.Conn, error) {
-	cfg, err := pki.ClientTLS(who, n.ClusterID(), 1, nil, ProtocolStream, "")
+	cfg, err := pki.ClientTLS(who, n.ClusterID(), 1, nil, port.ProtocolStream, "")
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (c *trio) calls(who pki.Credentials, n *Node) (net.Conn, error) {
 // takes accepts connections to a node on behalf of package rpc, and leaves the
 // valid ones open.
 func (c *trio) takes(n *Node) {
-	listener := n.Listener(ProtocolStream) // registers the protocol before takes returns
+	listener := n.Listener(port.ProtocolStream) // registers the protocol before takes returns
 	go func() {
 		for {
 			conn, err := listener.Accept()
@@ -87,7 +87,7 @@ func (c *trio) takes(n *Node) {
 func (c *trio) rotate(req cluster.RotateRequest) (*cluster.Authorities, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	return c.leader().Rotate(ctx, req, access.Local("0"))
+	return c.leader().Issuer.Rotate(ctx, req, access.Local("0"))
 }
 
 func (c *trio) phase(want string) *cluster.Authorities {
@@ -134,7 +134,7 @@ func TestCARolloverKeepsClientsConnected(t *testing.T) {
 			return err
 		})
 		was := c.leader()
-		was.issuer.AdvanceRollover(t.Context()) // normally done in the background
+		was.Issuer.AdvanceRollover(t.Context()) // normally done in the background
 		waiting, err := c.rotate(cluster.RotateRequest{})
 		require.NoError(t, err)
 		assert.Equal(t, cluster.CAAnnounced, waiting.Phase, "while waiting for %s", away)
@@ -235,7 +235,7 @@ func TestRevokedHolderIsDisconnectedEverywhere(t *testing.T) {
 		serial := mustValue(ana.Identity()).Serial
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if _, _, err := c.leader().Revoke(ctx, serial, access.Local("0")); err != nil {
+		if _, _, err := c.leader().Issuer.Revoke(ctx, serial, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		for i, conn := range conns {
@@ -272,14 +272,14 @@ func TestRemovedNodeIsDisconnectedInBothDirections(t *testing.T) {
 			c.takes(n)
 		}
 		dial := func(from, to *Node) (net.Conn, error) {
-			return from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, ProtocolStream)
+			return from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, port.ProtocolStream)
 		}
 		there := mustValue(dial(leader, gone))
 		back := mustValue(dial(gone, leader))
 		t.Cleanup(func() { there.Close(); back.Close() })
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if _, err := leader.Remove(ctx, RemoveRequest{Name: gone.Name()}, access.Local("0")); err != nil {
+		if _, err := leader.MemberSet.Remove(ctx, cluster.RemoveRequest{Name: gone.Name()}, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		for _, conn := range []net.Conn{there, back} {
@@ -342,7 +342,7 @@ func TestCARetirementNamesTheNodesToRemove(t *testing.T) {
 				}
 				return nil
 			})
-			if _, err := c.leader().Remove(c.soon(), RemoveRequest{Name: name}, access.Local("0")); err != nil {
+			if _, err := c.leader().MemberSet.Remove(c.soon(), cluster.RemoveRequest{Name: name}, access.Local("0")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -392,10 +392,10 @@ func TestCARotationRetrySucceedsWhileTheFirstAttemptIsInFlight(t *testing.T) {
 
 		brief, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		_, err := leader.Rotate(brief, start, access.Local("0"))
+		_, err := leader.Issuer.Rotate(brief, start, access.Local("0"))
 		require.ErrorIs(t, err, store.ErrUnknown, "the first attempt")
 
-		a, err := leader.Rotate(c.soon(), start, access.Local("0"))
+		a, err := leader.Issuer.Rotate(c.soon(), start, access.Local("0"))
 		require.NoError(t, err, "the retry")
 		assert.Equal(t, cluster.CAAnnounced, a.Phase)
 	})

@@ -100,7 +100,7 @@ func TestClusterReportsAnExpiredCAUntilItIsRotated(t *testing.T) {
 			Name: "n3",
 			TTL:  store.Duration(time.Hour),
 		}
-		_, err = c.leader().CreateToken(c.soon(), tokenRequest, access.Local("0"))
+		_, err = c.leader().Issuer.CreateToken(c.soon(), tokenRequest, access.Local("0"))
 		var e *store.Error
 		require.ErrorAs(t, err, &e, "creating a token with an expired CA")
 		assert.Equal(t, store.CodeRefused, e.Code)
@@ -108,7 +108,7 @@ func TestClusterReportsAnExpiredCAUntilItIsRotated(t *testing.T) {
 		assert.Contains(t, e.Hint, "--offline")
 
 		before := c.phase(cluster.CAOne).Signs
-		if _, err := c.leader().Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {
+		if _, err := c.leader().Issuer.Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		c.until("valid credentials from the new CA", func() error {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -65,7 +66,7 @@ func (c *trio) renewed(before map[string]string) {
 // open connection.
 func (c *trio) dialSerial(from, to *Node) (string, net.Conn) {
 	c.t.Helper()
-	conn, err := from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, ProtocolRPC)
+	conn, err := from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, port.ProtocolRPC)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -107,7 +108,7 @@ func TestCertificateIsRenewedAtTwoThirdsOfItsLifetime(t *testing.T) {
 			other = c.nodes["n3"]
 		}
 		accepted := make(chan net.Conn, 8)
-		listener := other.Listener(ProtocolRPC)
+		listener := other.Listener(port.ProtocolRPC)
 		go func() { // this test runs no RPC server
 			for {
 				conn, err := listener.Accept()
@@ -202,7 +203,7 @@ func TestNodeConnectionOutlivesTheRecordOfItsCertificate(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		first := c.serials()
-		go c.node("n2").Listener(ProtocolRPC).Accept() // this test runs no RPC server
+		go c.node("n2").Listener(port.ProtocolRPC).Accept() // this test runs no RPC server
 		_, conn := c.dialSerial(c.node("n1"), c.node("n2"))
 		for _, age := range []time.Duration{70 * day, 140 * day} {
 			before := c.serials()
@@ -230,7 +231,7 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		c.until("n3 is removed", func() error {
-			_, err := c.leader().Remove(ctx, RemoveRequest{Name: "n3"}, access.Local("0"))
+			_, err := c.leader().MemberSet.Remove(ctx, cluster.RemoveRequest{Name: "n3"}, access.Local("0"))
 			return err
 		})
 		before := c.serials()
@@ -248,16 +249,16 @@ func TestRemovedNodeCannotRejoinBySelfSigning(t *testing.T) {
 			if why, removed := n.RejectionFor(id.Serial, id.NodeID); why == nil || !removed {
 				t.Errorf("%s tells it %v, removed %v", n.Name(), why, removed)
 			}
-			conn, err := gone.Dial(ctx, cluster.Member{ID: n.ID(), Address: n.Address()}, ProtocolRaft)
+			conn, err := gone.Dial(ctx, cluster.Member{ID: n.ID(), Address: n.Address()}, port.ProtocolRaft)
 			if err == nil && !closedByPeer(conn) {
 				t.Errorf("%s accepted its Raft connection", n.Name())
 			}
-			if _, err := n.Dial(ctx, cluster.Member{ID: gone.ID(), Address: gone.Address()}, ProtocolRaft); err == nil {
+			if _, err := n.Dial(ctx, cluster.Member{ID: gone.ID(), Address: gone.Address()}, port.ProtocolRaft); err == nil {
 				t.Errorf("%s connected to the removed node", n.Name())
 			}
 		}
 		removedNode := access.Actor{Role: access.Node, Name: "n3", Serial: gone.ownCertificate.Credentials().ID.Serial}
-		if _, err := c.leader().Renew(ctx, nil, removedNode); !errors.Is(err, store.ErrDenied) {
+		if _, err := c.leader().Issuer.Renew(ctx, nil, removedNode); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("it asks for a certificate: %v, want denied", err)
 		}
 	})
@@ -271,14 +272,14 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		ownSerial := n.ownCertificate.Credentials().ID.Serial
-		if _, _, err := n.Revoke(ctx, ownSerial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
+		if _, _, err := n.Issuer.Revoke(ctx, ownSerial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a voter's certificate: %v, want refused", err)
 		}
-		if _, _, err := n.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {
+		if _, _, err := n.Issuer.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("one that is not there: %v, want not found", err)
 		}
 		operator := access.Actor{Role: access.Operator, Name: "ana"}
-		if _, _, err := n.Revoke(ctx, "none", operator); !errors.Is(err, store.ErrDenied) {
+		if _, _, err := n.Issuer.Revoke(ctx, "none", operator); !errors.Is(err, store.ErrDenied) {
 			t.Errorf("by an operator: %v, want denied", err)
 		}
 		record := mutation.Certificate{
@@ -293,7 +294,7 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			got, _, err := n.Revoke(ctx, "d1", access.Local("7"))
+			got, _, err := n.Issuer.Revoke(ctx, "d1", access.Local("7"))
 			require.NoError(t, err, "revoking the certificate of a node that is not a member")
 			assert.True(t, got.Revoked, "Revoked")
 			assert.False(t, got.Removed(), "Removed")
@@ -305,7 +306,7 @@ func TestRevokeRejectsAVotersCertificate(t *testing.T) {
 		if why, _ := n.RejectionFor("unknown", "id9"); why == nil {
 			t.Error("an unrecorded certificate of the node was accepted")
 		}
-		if _, err := n.Remove(ctx, RemoveRequest{Name: "id9"}, access.Local("7")); err != nil {
+		if _, err := n.MemberSet.Remove(ctx, cluster.RemoveRequest{Name: "id9"}, access.Local("7")); err != nil {
 			t.Fatal(err)
 		}
 		if why, removed := n.RejectionFor("d1", "id9"); why == nil || !removed {

@@ -9,13 +9,9 @@ import (
 	"github.com/cpctl/cpctl/internal/node/trusts"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// MinCertTTL is the shortest certificate lifetime. It leaves time for an election during a renewal.
-const MinCertTTL = certs.MinTTL
 
 // loadCredentials reads this node's cluster keys and certificate, and creates the components that
 // use them.
@@ -29,8 +25,8 @@ func (n *Node) loadCredentials() error {
 		return err
 	}
 
-	n.keys = n.newKeys()
-	n.keys.Use(ring)
+	n.Keys = n.newKeys()
+	n.Keys.Use(ring)
 
 	n.conns = &port.Conns{Dialer: n.dialTCP, Lookup: n.network().LookupHost, Now: n.cfg.Now}
 	options := certs.Options{
@@ -42,8 +38,8 @@ func (n *Node) loadCredentials() error {
 		TTL:         n.cfg.CertTTL,
 		Clock:       n.cfg.Now,
 		ClockOffset: n.clock.Skew,
-		ClusterKeys: n.keys.Ring,
-		SealingKey:  n.keys.SealingKey,
+		ClusterKeys: n.Keys.Ring,
+		SealingKey:  n.Keys.SealingKey,
 		Settled:     n.settled.Load,
 		Heard:       n.recentStatus,
 		LockMembers: n.lockMembers,
@@ -52,8 +48,8 @@ func (n *Node) loadCredentials() error {
 		Record:      n.cfg.Record,
 	}
 	n.ownCertificate = certs.NewHolder(options)
-	n.issuer = certs.NewIssuer(options, n.ownCertificate)
-	n.trusts = trusts.New(n.issuer)
+	n.Issuer = certs.NewIssuer(options, n.ownCertificate)
+	n.Trusts = trusts.New(n.Issuer)
 
 	n.conns.Check = n.ownCertificate.CheckPeer
 	n.conns.Met = func(peer pki.Identity, err error) {
@@ -74,10 +70,10 @@ func (n *Node) recentStatus(nodeID string) (cluster.Progress, bool) {
 
 // lockMembers blocks membership changes until unlock is called.
 func (n *Node) lockMembers(ctx context.Context) (unlock func(), err error) {
-	if err := n.members.Lock(ctx); err != nil {
+	if err := n.MemberSet.Lock(ctx); err != nil {
 		return nil, err
 	}
-	return n.members.Unlock, nil
+	return n.MemberSet.Unlock, nil
 }
 
 // RejectionFor returns an error if this node's state shows that a certificate was revoked or its node
@@ -93,43 +89,6 @@ func (n *Node) RejectionFor(serial, nodeID string) (why *store.Error, removed bo
 // CheckCertificate validates an actor's certificate against this node's state, which must be current. It
 // returns nil for an actor without a certificate.
 func (n *Node) CheckCertificate(by access.Actor) error { return certs.CheckActor(n.Image(), by) }
-
-// Renew signs a certificate for the key in csr, for an actor that already has a certificate. It
-// runs only on the leader.
-func (n *Node) Renew(ctx context.Context, csr []byte, by access.Actor) (*cluster.Enrolment, error) {
-	return n.issuer.Renew(ctx, csr, by)
-}
-
-// Enrol signs and records the first certificate of a node or user. The request must carry a token,
-// or the actor must be allowed to admit members. It runs only on the leader.
-func (n *Node) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
-	return n.issuer.Enrol(ctx, req, by)
-}
-
-// CreateToken records a new join, login or registrar token. It runs only on the leader.
-func (n *Node) CreateToken(
-	ctx context.Context,
-	req cluster.TokenRequest,
-	by access.Actor,
-) (*cluster.TokenAnswer, error) {
-	return n.issuer.CreateToken(ctx, req, by)
-}
-
-// RevokeToken revokes an unused token. It runs only on the leader.
-func (n *Node) RevokeToken(ctx context.Context, id string, by access.Actor) (*cluster.TokenAnswer, error) {
-	return n.issuer.RevokeToken(ctx, id, by)
-}
-
-// Revoke revokes a certificate and all others in its renewal chain. It returns the log index at
-// which each node closes the holder's connections. It runs only on the leader.
-func (n *Node) Revoke(ctx context.Context, serial string, by access.Actor) (mutation.Certificate, uint64, error) {
-	return n.issuer.Revoke(ctx, serial, by)
-}
-
-// Rotate starts a CA rotation, reports its progress, or finishes it. It runs only on the leader.
-func (n *Node) Rotate(ctx context.Context, req cluster.RotateRequest, by access.Actor) (*cluster.Authorities, error) {
-	return n.issuer.Rotate(ctx, req, by)
-}
 
 // authorize checks on the leader that the actor's certificate is valid and that its role allows the
 // action. The node that accepted the connection has already checked the certificate, but it may not
@@ -155,7 +114,7 @@ func (n *Node) stopIfSuperseded(err error) bool {
 
 // certificateProblem returns the status code for a problem with this node's certificate, or "" if it is valid.
 func (n *Node) certificateProblem() string {
-	if n.membership.IsRevoked() {
+	if n.Membership.IsRevoked() {
 		return "certificate_revoked"
 	}
 	return n.ownCertificate.Standing()

@@ -25,7 +25,7 @@ func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 		Watcher:      n.divergence,
 		Log:          n.cfg.Log,
 		Settled:      n.settled.Load,
-		ClusterKey:   func() []byte { return n.keys.Ring().Encode() },
+		ClusterKey:   func() []byte { return n.Keys.Ring().Encode() },
 		Credentials:  n.ownCertificate.CompareFiles,
 		TakeSnapshot: n.takeSnapshot,
 		Advice:       n.recoveryInstructions,

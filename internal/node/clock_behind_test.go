@@ -25,7 +25,7 @@ func TestSlowClockDoesNotDiscardAValidCertificate(t *testing.T) {
 		})
 
 		n := c.node(name)
-		c.until("a certificate of the leader", func() error { return n.ownCertificate.Renew(n.issuer.RenewOwn) })
+		c.until("a certificate of the leader", func() error { return n.ownCertificate.Renew(n.Issuer.RenewOwn) })
 		given := n.ownCertificate.Credentials()
 		if !n.cfg.Now().Before(given.Begins) {
 			t.Fatalf("the certificate is valid from %s, and the clock is at %s", given.Begins, n.cfg.Now())

@@ -117,7 +117,7 @@ func TestLeaderWithASkewedClockExpiresNoKeys(t *testing.T) {
 		})
 		done := make(chan bool)
 		// The leader does this four times a second.
-		go func() { done <- leader.writer.RetireKeys(leader.currentTerm.Load().over) }()
+		go func() { done <- leader.Writer.RetireKeys(leader.currentTerm.Load().over) }()
 		select {
 		case <-done:
 		case <-time.After(patience):
@@ -165,7 +165,7 @@ func TestLeaderExpiresNoKeysBeforeComparingClocks(t *testing.T) {
 			}
 			c.off.Store(leader.Name(), 26*time.Hour)
 			defer c.off.Delete(leader.Name())
-			leader.writer.RetireKeys(lead.over)
+			leader.Writer.RetireKeys(lead.over)
 			if _, is, ok := leader.Image().NextExpiry(); !ok || is != at {
 				t.Errorf("the next key to end is that of %s, %v, it was that of %s", is, ok, at)
 			}
@@ -200,7 +200,7 @@ func TestLeaderWithASkewedClockHandsOver(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := c.leader().handover.Choose(leader.Name())
+		_, err := c.leader().Handover.Choose(leader.Name())
 		assert.ErrorIs(t, err, store.ErrRefused, "choosing the node whose clock is wrong")
 		assert.ErrorContains(t, err, "has a clock skew of -1h0m", "choosing the node whose clock is wrong")
 	})

@@ -69,7 +69,7 @@ func (n *Node) isOnlyMember() (bool, error) {
 // isRunningAt reports whether a server has a valid certificate with this node's ID, generation and
 // recovery. With any other server, the handshake ends before this node has sent its own certificate.
 func (n *Node) isRunningAt(address string, timeout time.Duration) bool {
-	config, err := n.ownCertificate.ClientTLS(n.self.NodeID, ProtocolRPC)
+	config, err := n.ownCertificate.ClientTLS(n.self.NodeID, port.ProtocolRPC)
 	if err != nil {
 		return false
 	}

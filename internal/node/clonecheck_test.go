@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/node/nodedir"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -204,7 +205,7 @@ func TestCopyRefusedByTheLeaderWarnsAndKeepsRunning(t *testing.T) {
 		cfg.Log = log.logger()
 		cfg.Seek = []string{moved.Address()}
 		cfg.Move = func(ctx context.Context, _ cluster.Member, req cluster.AdmitRequest) error {
-			return c.leader().Admit(ctx, req)
+			return c.leader().MemberSet.Admit(ctx, req)
 		}
 		original, err := Open(t.Context(), cfg)
 		if err != nil {
@@ -242,7 +243,7 @@ func TestCallerOfALaterGenerationCannotStopANode(t *testing.T) {
 		leaf, _ := pem.Decode(login.CertPEM)
 		config := &tls.Config{
 			Certificates:       []tls.Certificate{{Certificate: [][]byte{leaf.Bytes}, PrivateKey: key}},
-			NextProtos:         []string{ProtocolRPC},
+			NextProtos:         []string{port.ProtocolRPC},
 			InsecureSkipVerify: true,
 		}
 

@@ -9,10 +9,7 @@ import (
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/clusterkeys"
 	"github.com/cpctl/cpctl/internal/node/propose"
-	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -27,7 +24,7 @@ func (n *Node) newKeys() *clusterkeys.Keys {
 		LockMembers:    n.lockMembers,
 		CheckDiskSpace: n.CheckDiskSpace,
 		ProposeChange: func(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-			return n.writer.ProposeChange(ctx, build)
+			return n.Writer.ProposeChange(ctx, build)
 		},
 		Settled: n.settled.Load,
 		Term:    func() uint64 { return n.raft().CurrentTerm() },
@@ -67,21 +64,6 @@ func (n *Node) onDisk(ctx context.Context, index uint64) (bool, error) {
 	return true, nil
 }
 
-// Rekey starts or continues a rotation of the cluster key. If it returns before the rotation is
-// finished, call it again and pass the rotation ID from the response's Roll field. It runs only on
-// the leader.
-func (n *Node) Rekey(ctx context.Context, roll string, by access.Actor) (*cluster.Rekeyed, error) {
-	return n.keys.Rekey(ctx, roll, by)
-}
-
-// ClusterKey returns the encoded cluster key with the given ID. The caller must have verified that
-// the recipient is a node of this cluster.
-func (n *Node) ClusterKey(id string) ([]byte, error) { return n.keys.Key(id) }
-
-// ExportClusterKey returns the plaintext of cluster.key. The caller must authorize and audit the
-// export, and zero the result after use.
-func (n *Node) ExportClusterKey() []byte { return n.keys.Ring().Encode() }
-
 // EncryptedClusterKey returns the cluster keys that decrypt an archive of img, encrypted with the
 // unlock key. It returns nil if the node does not encrypt its keys.
 func (n *Node) EncryptedClusterKey(img *store.Image) ([]byte, error) {
@@ -90,34 +72,9 @@ func (n *Node) EncryptedClusterKey(img *store.Image) ([]byte, error) {
 	}
 
 	// During a rekey, the node may not have the new key yet, or may have just deleted the old one.
-	ring := n.keys.Ring()
+	ring := n.Keys.Ring()
 	if err := clusterinfo.CheckSealed(img, ring, func(string) error { return nil }); err != nil {
 		return nil, fmt.Errorf("the node's cluster key does not match its state: %w", err)
 	}
 	return n.cfg.Unlock.Encrypt(unlock.ClusterKey, ring.Encode())
-}
-
-// RequestKey returns the key for the keyed digests of requests and client secrets.
-func (n *Node) RequestKey(img *store.Image) (pki.RequestKey, error) { return n.keys.RequestKey(img) }
-
-// RecordExport commits a record that a private signing key is about to be exported through a node's
-// socket, and returns the key ID and the log index.
-func (n *Node) RecordExport(
-	ctx context.Context,
-	tenant, kid, node string,
-	by access.Actor,
-) (exported string, index uint64, err error) {
-	return n.writer.RecordExport(ctx, tenant, kid, node, by)
-}
-
-// SampleTokens signs a test token with each of a tenant's private keys. The tokens have no claims
-// and grant nothing.
-func (n *Node) SampleTokens(tenant string) ([]cluster.SampleToken, error) {
-	return n.keys.SampleTokens(n.Image(), tenant)
-}
-
-// PrivateJWK decrypts a private signing key. The caller must call [Node.RecordExport] first, and
-// zero the result after use.
-func (n *Node) PrivateJWK(tenant, kid string) ([]byte, error) {
-	return n.keys.PrivateJWK(n.Image(), tenant, kid)
 }

@@ -110,5 +110,5 @@ func (n *Node) checkClocks() error {
 		return store.Errorf(store.CodeRefused, "too few voters have reported their time").
 			WithHint("see: cpctl cluster status")
 	}
-	return n.issuer.CheckSigning() // fails for an unset clock, which is earlier than the CA's creation
+	return n.Issuer.CheckSigning() // fails for an unset clock, which is earlier than the CA's creation
 }

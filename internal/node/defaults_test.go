@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/loopback"
 )
@@ -38,26 +39,15 @@ func TestNodeWithoutStopClosesItself(t *testing.T) {
 	openPlain(t, dir)
 }
 
-func TestWriteFillsInTheIDAndTheSeed(t *testing.T) {
+func TestWriteRejectsARequestWithoutAnID(t *testing.T) {
 	t.Parallel()
 	n := openPlain(t, filepath.Join(t.TempDir(), "n1"))
-	write := func(req *mutation.Request) *mutation.Answer {
-		t.Helper()
-		answer, err := n.Write(t.Context(), req, access.Local("0"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return answer
-	}
-	write(&mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
-	create := &mutation.Request{
-		Op:     mutation.OpClientCreate,
-		Tenant: "acme",
-		Name:   "batch",
-		Patch:  []byte(`{"grant_types": ["client_credentials"]}`),
-	}
-	first, again := write(create), write(create)
-	assert.NotEmpty(t, first.Secret)
-	assert.Equal(t, first.Secret, again.Secret, "the secret that the retry returns")
-	assert.True(t, again.Replayed, "Replayed")
+	req := &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme", Seed: make([]byte, 32)}
+	_, err := n.Writer.Write(t.Context(), req, access.Local("0"))
+	assert.ErrorIs(t, err, store.ErrInvalid)
+	assert.ErrorContains(t, err, "has no ID")
+
+	req.ID = "first"
+	_, err = n.Writer.Write(t.Context(), req, access.Local("0"))
+	assert.NoError(t, err, "with an ID")
 }

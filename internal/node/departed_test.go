@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -37,19 +38,19 @@ func TestFormerMemberRefusesToStart(t *testing.T) {
 		{
 			name: "removed",
 			part: func(n *Node) {
-				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, farewell))
+				n.Membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", members.ErrRemoved, farewell))
 			},
-			want: ErrRemoved,
+			want: members.ErrRemoved,
 			exit: 1,
-			is:   ErrRemoved,
+			is:   members.ErrRemoved,
 			says: "certificate 0a was revoked: removed by unix/0",
 		},
 		{
 			name: "left, reported by a peer",
 			part: func(n *Node) {
-				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, left))
+				n.Membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", members.ErrRemoved, left))
 			},
-			want: ErrLeft,
+			want: members.ErrLeft,
 			exit: 1,
 			is:   store.ErrRefused,
 			says: "as unix/0 asked",
@@ -57,13 +58,13 @@ func TestFormerMemberRefusesToStart(t *testing.T) {
 		{
 			name: "left on request",
 			part: func(n *Node) {
-				done := n.Departing()
+				done := n.Membership.HoldDeparture()
 				// The node must not stop for this error before done is called.
-				n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, left))
-				n.Depart("admin/ana")
+				n.Membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", members.ErrRemoved, left))
+				n.Membership.Depart("admin/ana")
 				done()
 			},
-			want: ErrLeft,
+			want: members.ErrLeft,
 			exit: 1,
 			is:   store.ErrRefused,
 			says: "requested by admin/ana",
@@ -112,7 +113,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		gone := c.others()[0]
 		serial := gone.ownCertificate.Credentials().ID.Serial
-		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}
 		why, removed := c.leader().RejectionFor(serial, gone.ID())
@@ -150,12 +151,12 @@ func TestWipedNodeCannotReuseItsIdentity(t *testing.T) {
 				if req.Token != "" {
 					by = access.Newcomer(req.Token, "")
 				}
-				_, err := leader.Enrol(c.soon(), req, by)
+				_, err := leader.Issuer.Enrol(c.soon(), req, by)
 				assert.ErrorIs(t, err, store.ErrExists, "%s %s, under its old ID", name, what)
 				assert.ErrorContains(t, err, "is already used by member", "%s %s, under its old ID", name, what)
 			}
 			oldName := cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true, Level: mutation.Level}
-			_, err := leader.Enrol(c.soon(), oldName, access.Local("0"))
+			_, err := leader.Issuer.Enrol(c.soon(), oldName, access.Local("0"))
 			var e *store.Error
 			assert.ErrorIs(t, err, store.ErrExists, "%s under its old name", name)
 			if assert.ErrorAs(t, err, &e, "%s under its old name", name) {

@@ -32,7 +32,7 @@ func (c *trio) change() error {
 func (c *trio) removes(n *Node) {
 	c.t.Helper()
 	c.until("removal of "+n.Name(), func() error {
-		_, err := c.leader().Remove(c.t.Context(), RemoveRequest{Name: n.Name()}, access.Local("0"))
+		_, err := c.leader().MemberSet.Remove(c.t.Context(), cluster.RemoveRequest{Name: n.Name()}, access.Local("0"))
 		if errors.Is(err, store.ErrNotFound) { // an earlier attempt with an unknown outcome succeeded
 			return nil
 		}
@@ -46,7 +46,7 @@ func changeAt(n *Node) error {
 	defer cancel()
 	req := tenantNamed("t-" + uuid.NewString()[:8])
 	req.ID = uuid.NewString()
-	_, err := n.Write(ctx, req, access.Local("0"))
+	_, err := n.Writer.Write(ctx, req, access.Local("0"))
 	return err
 }
 
@@ -98,7 +98,7 @@ func TestVoterWithAFullDiskDoesNotBlockWrites(t *testing.T) {
 				if n == full {
 					continue
 				}
-				_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: n.Name()}, access.Local("0"))
+				_, err := c.leader().MemberSet.Remove(t.Context(), cluster.RemoveRequest{Name: n.Name()}, access.Local("0"))
 				want := "1 has too little disk space (" + full.Name() + ")"
 				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 					return fmt.Errorf("%s: %v", n.Name(), err)

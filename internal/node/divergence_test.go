@@ -43,7 +43,7 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 		assert.ErrorContains(t, n3.raft().Snapshot().Error(), check.ErrNoSnapshot.Error(),
 			"a snapshot of the wrong state")
 		c.until("the leader to refuse to hand over to it", func() error {
-			_, err := c.leader().handover.Choose("n3")
+			_, err := c.leader().Handover.Choose("n3")
 			if err == nil || !strings.Contains(err.Error(), "a state that differs from the majority's") {
 				return fmt.Errorf("chosen: %v", err)
 			}
@@ -218,7 +218,7 @@ func TestDivergenceIsDetectedOnANonVoter(t *testing.T) {
 		}
 		c.until("the leader to keep the vote from it", func() error {
 			for _, m := range c.leader().Members() {
-				why := c.leader().members.NotReady(c.leader().currentTerm.Load().over, m)
+				why := c.leader().MemberSet.NotReady(c.leader().currentTerm.Load().over, m)
 				if m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
 					return fmt.Errorf("%+v", why)
 				}
@@ -273,7 +273,7 @@ func TestDivergedNodeNeverReportsPeersAsRemoved(t *testing.T) {
 			}
 		}
 		serial := gone.ownCertificate.Credentials().ID.Serial
-		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}
 		if why, removed := n.RejectionFor(serial, gone.ID()); why == nil || !removed {

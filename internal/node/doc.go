@@ -1,13 +1,13 @@
 // Package node runs one Raft member. It starts and stops the node's components, which are the
-// packages under internal/, tracks leadership and serves reads. It is independent of the wire
-// protocol: package rpc calls it through an interface.
+// packages below it, tracks leadership and serves reads. It is independent of the wire protocol:
+// package member hands the node and its components to the RPC server.
 //
 // To run a member in your own program, use package [github.com/cpctl/cpctl/pkg/embedded]. To use
 // your own Raft instead of this package, see [github.com/cpctl/cpctl/pkg/node/leader].
 //
 // A write takes these steps:
 //
-//  1. [Node.Write] receives the request on the leader.
+//  1. The server passes the request to Node.Writer on the leader.
 //  2. write.Writer checks the caller's role, certificate and quota.
 //  3. prepare.PendingRequest.Complete turns the request into a command, which host.Propose
 //     passes to write.Writer.Propose.

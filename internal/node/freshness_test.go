@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/files/freshness"
+	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -20,7 +21,7 @@ func (c *trio) readIndex(name string) func(context.Context) (uint64, error) {
 		nodes := c.running()
 		self := slices.IndexFunc(nodes, func(n *Node) bool { return n.Name() == name })
 		if self < 0 {
-			return 0, ErrNotLeader
+			return 0, core.ErrNotLeader
 		}
 		leader, _ := nodes[self].Leader()
 		for _, n := range nodes {
@@ -28,7 +29,7 @@ func (c *trio) readIndex(name string) func(context.Context) (uint64, error) {
 				return n.ReadIndex(ctx)
 			}
 		}
-		return 0, ErrNotLeader
+		return 0, core.ErrNotLeader
 	}
 }
 

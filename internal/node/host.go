@@ -11,8 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// host adapts a Node to the interfaces of its components, which keeps those methods out of Node's
-// exported API.
+// host adapts a Node to the interfaces of its components. The rest of cpctl cannot call these methods.
 type host struct{ *Node }
 
 var _ core.Node = host{}
@@ -40,7 +39,7 @@ func (h host) Authorize(by access.Actor, do access.Action, tenant string) error 
 }
 
 func (h host) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-	return h.writer.Propose(ctx, h.proposer, build)
+	return h.Writer.Propose(ctx, h.proposer, build)
 }
 
 func (h host) ProposeOwn(

@@ -36,7 +36,7 @@ var errLost = errors.New("the answer was lost, and the power as well")
 func (d *tokenJoiner) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	req.Token, req.Secret = d.token.ID, d.token.Secret[:]
 	d.asked = append(d.asked, req)
-	e, err := d.leader().Enrol(ctx, req, access.Newcomer(req.Token, ""))
+	e, err := d.leader().Issuer.Enrol(ctx, req, access.Newcomer(req.Token, ""))
 	if d.lost > 0 && err == nil {
 		d.lost--
 		return nil, errLost

@@ -60,7 +60,7 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 		apply := func(req cluster.ApplyRequest, wanted ...plan.Wanted) {
 			t.Helper()
 			req.RequestID = uuid.NewString()
-			if _, err := c.leader().Apply(c.soon(), &req, wanted, access.Local("0")); err != nil {
+			if _, err := c.leader().Manifests.Apply(c.soon(), &req, wanted, access.Local("0")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -80,8 +80,8 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 				if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
 					t.Fatal(err)
 				}
-				req := RestoreRequest{ID: uuid.NewString()}
-				if _, err := c.leader().Restore(c.soon(), &archive, req, access.Local("0")); err != nil {
+				req := cluster.RestoreRequest{RequestID: uuid.NewString()}
+				if _, err := c.leader().Restorer.Restore(c.soon(), &archive, req, access.Local("0")); err != nil {
 					t.Fatal(err)
 				}
 			}},

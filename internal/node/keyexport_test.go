@@ -28,7 +28,7 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 		leader := c.leader()
 		ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
 		defer cancel()
-		kid, index, err := leader.RecordExport(ctx, "acme", "", "n2", access.Local("7"))
+		kid, index, err := leader.Writer.RecordExport(ctx, "acme", "", "n2", access.Local("7"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 			if err := n.WaitApplied(ctx, index); err != nil {
 				t.Fatal(err)
 			}
-			b, err := n.PrivateJWK("acme", kid)
+			b, err := n.Keys.PrivateJWK(n.Image(), "acme", kid)
 			var jwk struct{ Kid, Alg, D string }
 			require.NoError(t, err, n.Name())
 			require.NoError(t, json.Unmarshal(b, &jwk), n.Name())
@@ -53,7 +53,7 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 			if n == leader {
 				continue
 			}
-			_, _, err = n.RecordExport(ctx, "acme", "", "n2", access.Local("7"))
+			_, _, err = n.Writer.RecordExport(ctx, "acme", "", "n2", access.Local("7"))
 			if !errors.Is(err, store.ErrUnavailable) {
 				t.Errorf("%s records and does not lead: %v", n.Name(), err)
 			}
@@ -62,18 +62,18 @@ func TestKeyExportIsRecordedAndWorksOnAnyNode(t *testing.T) {
 			t.Error("the record holds a private key")
 		}
 
-		again, _, err := leader.RecordExport(ctx, "acme", kid, "n1", access.Local("7")) // a retry exports the same key
+		again, _, err := leader.Writer.RecordExport(ctx, "acme", kid, "n1", access.Local("7")) // a retry exports the same key
 		assert.NoError(t, err)
 		assert.Equal(t, kid, again, "the key that the retry exports")
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
-		_, _, err = leader.RecordExport(ctx, "acme", kid, "n1", access.Local("7"))
+		_, _, err = leader.Writer.RecordExport(ctx, "acme", kid, "n1", access.Local("7"))
 		if !errors.Is(err, store.ErrRefused) {
 			t.Errorf("a retiring key: %v, want refused", err)
 		}
-		if _, err := leader.PrivateJWK("acme", kid); !errors.Is(err, store.ErrUnavailable) {
+		if _, err := leader.Keys.PrivateJWK(leader.Image(), "acme", kid); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("a key that was retired after the record: %v, want unavailable", err)
 		}
-		if next, _, err := leader.RecordExport(ctx, "acme", "", "n1", access.Local("7")); err != nil || next == kid {
+		if next, _, err := leader.Writer.RecordExport(ctx, "acme", "", "n1", access.Local("7")); err != nil || next == kid {
 			t.Errorf("after a rotation: %q, %v", next, err)
 		}
 		c.agree()

@@ -42,7 +42,7 @@ func (l *leaderTerm) end() {
 func (n *Node) awaitLeaderTerm(ctx context.Context) (*leaderTerm, error) {
 	l := n.currentTerm.Load()
 	if l == nil {
-		return nil, ErrNotLeader
+		return nil, core.ErrNotLeader
 	}
 	if n.Drifted() != nil { // its decisions would be based on a wrong state
 		return nil, errDiverged
@@ -58,16 +58,11 @@ func (n *Node) awaitLeaderTerm(ctx context.Context) (*leaderTerm, error) {
 	case <-l.ready:
 		return l, nil
 	case <-l.over:
-		return nil, ErrNotLeader
+		return nil, core.ErrNotLeader
 	case <-ctx.Done():
 		return nil, store.Errorf(store.CodeUnavailable, "node %s was just elected and is not ready yet", n.self.Name)
 	}
 }
-
-// ErrNotLeader is returned by a node that is not the leader. Nothing was proposed, so the caller
-// may retry on another node. [errors.Is] compares only the code of a [*store.Error], so every
-// "unavailable" error matches ErrNotLeader. Use [Node.Leads] to tell them apart.
-var ErrNotLeader = core.ErrNotLeader
 
 // errDiverged is returned by a leader that is about to step down because its state has diverged.
 var errDiverged = store.Errorf(store.CodeUnavailable, "the leader's state differs from the majority's; another node is about to take over")
@@ -248,7 +243,7 @@ func (n *Node) runLeaderTasks(l *leaderTerm) {
 	tick := time.NewTicker(leaderTaskInterval)
 	defer tick.Stop()
 	var yielding leadership.Backoff
-	upkeep := n.writer.Upkeep(l.over)
+	upkeep := n.Writer.Upkeep(l.over)
 	for {
 		select {
 		case <-l.over:
@@ -260,18 +255,18 @@ func (n *Node) runLeaderTasks(l *leaderTerm) {
 			continue
 		}
 		if n.Drifted() != nil {
-			n.handover.Yield(&yielding)
+			n.Handover.Yield(&yielding)
 			continue
 		}
 		_ = n.levels.RaiseIfReady(n.alive) // the next tick tries again
 		upkeep.Run()
-		n.members.FinishRemovals()
-		n.restorer.DropAbandoned()
-		n.members.PromoteReady(l.over)
-		n.members.RemoveLost(l.over)
-		n.issuer.AdvanceRollover(n.alive)
-		n.trusts.ExpireLogins(n.alive)
-		n.handover.Yield(&yielding)
+		n.MemberSet.FinishRemovals()
+		n.Restorer.DropAbandoned()
+		n.MemberSet.PromoteReady(l.over)
+		n.MemberSet.RemoveLost(l.over)
+		n.Issuer.AdvanceRollover(n.alive)
+		n.Trusts.ExpireLogins(n.alive)
+		n.Handover.Yield(&yielding)
 	}
 }
 
@@ -284,7 +279,7 @@ func (n *Node) unfitToLead() string {
 		return files.Reason
 	case n.disk.LogDisk().Left(diskspace.Changes) <= 0:
 		return "disk_full"
-	case n.keys.Missing(n.Image()):
+	case n.Keys.Missing(n.Image()):
 		return "cluster_key"
 	case n.clock.Skew() != 0:
 		return leadership.ClockSkew

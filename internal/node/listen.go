@@ -7,42 +7,10 @@ import (
 	"net"
 
 	"github.com/cpctl/cpctl/internal/base/network"
-	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// checkConfig validates the configuration before any file is created.
-func checkConfig(c Config) error {
-	if !c.hostName { // a name that defaults to the host name is validated later, and only for a new node
-		if err := clusterinfo.CheckNodeName(c.Name); err != nil {
-			return err
-		}
-	}
-	if err := c.timings().Check(); err != nil {
-		return err
-	}
-	if c.CertTTL < MinCertTTL {
-		return store.Errorf(store.CodeInvalid, "a certificate lifetime of %s is too short for timely renewal", c.CertTTL).
-			WithHint("--cert-ttl must be at least %s", MinCertTTL)
-	}
-
-	host, _, err := port.SplitAddress("--listen", c.Listen)
-	if err != nil {
-		return err
-	}
-	if c.Advertise == "" {
-		// Use a placeholder, because the real port is not known until the node listens.
-		return port.CheckReachable(host, "1", c.Listen)
-	}
-
-	host, number, err := port.SplitAddress("--advertise", c.Advertise)
-	if err != nil {
-		return err
-	}
-	return port.CheckReachable(host, number, c.Advertise)
-}
 
 // network returns the network that the node listens and dials on.
 func (n *Node) network() network.Network { return network.For(n.cfg.Dir) }

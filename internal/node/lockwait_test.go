@@ -28,21 +28,21 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		n := c.leader()
-		if err := n.members.Lock(c.soon()); err != nil {
+		if err := n.MemberSet.Lock(c.soon()); err != nil {
 			t.Fatal(err)
 		}
 		serial := n.ownCertificate.Credentials().ID.Serial
 		for what, ask := range map[string]func() error{
 			"a removal": func() error {
-				_, err := n.Remove(briefly(t), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0"))
+				_, err := n.MemberSet.Remove(briefly(t), cluster.RemoveRequest{Name: "n1", RequestID: uuid.NewString()}, access.Local("0"))
 				return err
 			},
 			"a revocation": func() error {
-				_, _, err := n.Revoke(briefly(t), serial, access.Local("0"))
+				_, _, err := n.Issuer.Revoke(briefly(t), serial, access.Local("0"))
 				return err
 			},
 			"another address": func() error {
-				return n.Admit(briefly(t), cluster.AdmitRequest{NodeID: n.ID(), Address: n.Address()})
+				return n.MemberSet.Admit(briefly(t), cluster.AdmitRequest{NodeID: n.ID(), Address: n.Address()})
 			},
 		} {
 			done := make(chan error, 1)
@@ -54,8 +54,8 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 				t.Fatalf("%s waits forever", what)
 			}
 		}
-		n.members.Unlock()
-		_, err := n.Remove(c.soon(), RemoveRequest{Name: "n1", ID: uuid.NewString()}, access.Local("0"))
+		n.MemberSet.Unlock()
+		_, err := n.MemberSet.Remove(c.soon(), cluster.RemoveRequest{Name: "n1", RequestID: uuid.NewString()}, access.Local("0"))
 		if !errors.Is(err, store.ErrRefused) {
 			t.Errorf("after that: %v", err)
 		}
@@ -72,34 +72,34 @@ func TestRestoreLockHonorsTheCallersDeadline(t *testing.T) {
 		write := func(ctx context.Context) error {
 			req := tenantNamed("acme")
 			req.ID, req.Seed = uuid.NewString(), make([]byte, 32)
-			_, err := n.Write(ctx, req, access.Local("0"))
+			_, err := n.Writer.Write(ctx, req, access.Local("0"))
 			return err
 		}
-		if err := n.restorer.Writers.Enter(c.soon()); err != nil {
+		if err := n.Restorer.Writers.Enter(c.soon()); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.restorer.Writers.Close(briefly(t)); !errors.Is(err, store.ErrUnavailable) {
+		if err := n.Restorer.Writers.Close(briefly(t)); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("a restore while a writer is inside: %v", err)
 		}
 		shut := make(chan error, 1)
-		go func() { shut <- n.restorer.Writers.Close(c.soon()) }()
+		go func() { shut <- n.Restorer.Writers.Close(c.soon()) }()
 		c.until("the gate is shut", func() error {
-			if n.restorer.Writers.Enter(briefly(t)) != nil {
+			if n.Restorer.Writers.Enter(briefly(t)) != nil {
 				return nil
 			}
-			n.restorer.Writers.Leave()
+			n.Restorer.Writers.Leave()
 			return errors.New("it is open")
 		})
 		if err := write(briefly(t)); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("a write at a gate that is shut: %v", err)
 		}
-		n.restorer.Writers.Leave()
+		n.Restorer.Writers.Leave()
 		if err := <-shut; err != nil {
 			t.Errorf("a restore when all are out: %v", err)
 		}
 		written := make(chan error, 1)
 		go func() { written <- write(c.soon()) }()
-		n.restorer.Writers.Open()
+		n.Restorer.Writers.Open()
 		if err := <-written; err != nil {
 			t.Errorf("a write when it is open again: %v", err)
 		}

@@ -24,13 +24,13 @@ func TestLogWriteErrorsHaveHintsAndExitCodes(t *testing.T) {
 	}{
 		{
 			err:   &os.PathError{Op: "write", Path: dir + "/raft.db", Err: unix.ENOSPC},
-			class: ErrLog,
+			class: diskspace.ErrLog,
 			exit:  13,
 			hint:  "free some space on the disk that holds " + dir,
 		},
 		{
 			err:   unix.EDQUOT,
-			class: ErrLog,
+			class: diskspace.ErrLog,
 			exit:  13,
 			hint:  "free some space",
 		},
@@ -42,7 +42,7 @@ func TestLogWriteErrorsHaveHintsAndExitCodes(t *testing.T) {
 		},
 		{
 			err:   unix.EACCES,
-			class: ErrLog,
+			class: diskspace.ErrLog,
 			exit:  13,
 			hint:  "user that runs the node",
 		},
@@ -54,7 +54,7 @@ func TestLogWriteErrorsHaveHintsAndExitCodes(t *testing.T) {
 		},
 		{
 			err:   store.Errorf(store.CodeIntegrity, "entry 7 is damaged").WithHint("join again"),
-			class: ErrLog,
+			class: diskspace.ErrLog,
 			exit:  11,
 			hint:  "join again",
 		},

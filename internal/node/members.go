@@ -12,11 +12,10 @@ import (
 	"github.com/cpctl/cpctl/internal/node/leadership"
 	"github.com/cpctl/cpctl/internal/node/level"
 	"github.com/cpctl/cpctl/internal/node/members"
-	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // changeTimeout is the timeout for a membership change.
@@ -77,7 +76,7 @@ func (n *Node) runRaftOperation(ask func(*raft.Raft) raft.Future) error {
 // openMembers creates the membership and leadership components. The node must have its identity.
 func (n *Node) openMembers() {
 	h := host{n}
-	n.handover = leadership.New(leadership.Options{
+	n.Handover = leadership.New(leadership.Options{
 		Node:            h,
 		Raft:            h,
 		Peers:           h,
@@ -91,13 +90,13 @@ func (n *Node) openMembers() {
 	})
 
 	moved := members.NewMovedMembers(h, n.cfg.Log, func(ctx context.Context, nodeID, address string) (net.Conn, error) {
-		return n.dial(ctx, nodeID, address, ProtocolRPC)
+		return n.dial(ctx, nodeID, address, port.ProtocolRPC)
 	})
-	n.members = members.New(members.Options{
+	n.MemberSet = members.New(members.Options{
 		Node:      h,
 		Raft:      h,
 		Peers:     h,
-		Handover:  n.handover,
+		Handover:  n.Handover,
 		Moved:     moved,
 		Log:       n.cfg.Log,
 		Record:    n.cfg.Record,
@@ -105,11 +104,11 @@ func (n *Node) openMembers() {
 		SteadyFor: n.cfg.steady,
 		Step:      n.callStepHook,
 	})
-	n.membership = members.NewMembership(members.MembershipOptions{
+	n.Membership = members.NewMembership(members.MembershipOptions{
 		Node:        h,
 		Raft:        h,
 		Peers:       h,
-		Members:     n.members,
+		Members:     n.MemberSet,
 		Dir:         n.dir,
 		Identity:    n.self,
 		Log:         n.cfg.Log,
@@ -136,80 +135,3 @@ func (n *Node) callStepHook(at string) error {
 	}
 	return n.cfg.stepHook(n, at)
 }
-
-// Transfer transfers leadership to a voter and waits until it has taken over. It runs only on the
-// leader.
-func (n *Node) Transfer(
-	ctx context.Context,
-	req cluster.TransferRequest,
-	by access.Actor,
-) (*cluster.Transferred, error) {
-	return n.handover.Transfer(ctx, req, by)
-}
-
-// Admit adds an enrolled, reachable node as a non-voter, or updates the address of an existing
-// member. It runs only on the leader.
-func (n *Node) Admit(ctx context.Context, req cluster.AdmitRequest) error {
-	return n.members.Admit(ctx, req)
-}
-
-// Promote makes a non-voter a voter once it has caught up. It runs only on the leader.
-func (n *Node) Promote(ctx context.Context, name string, by access.Actor) (*cluster.PromoteResult, error) {
-	return n.members.Promote(ctx, name, by)
-}
-
-// RemoveRequest asks to remove a member. It mirrors [cluster.RemoveRequest], and is a separate type
-// for compatibility: the request ID field is named ID here and RequestID there.
-type RemoveRequest struct {
-	Name    string     // the member's name or ID
-	ID      string     // the request ID, which makes the removal idempotent
-	AgeUS   int64      // microseconds since the first attempt
-	NoTime  bool       // the request's age is unknown
-	Again   bool       // an earlier attempt may still be in flight
-	Members uint64     // index of the Raft configuration that the caller saw; 0 accepts any configuration
-	Decided store.Time // commit time of the newest unfinished removal that the caller knew about
-	Left    bool       // the node is leaving on request, as opposed to being removed
-}
-
-// Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
-// members would have no quorum. It runs only on the leader.
-func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (*cluster.RemoveResult, error) {
-	return n.members.Remove(ctx, cluster.RemoveRequest{
-		Name:      req.Name,
-		RequestID: req.ID,
-		AgeUS:     req.AgeUS,
-		NoTime:    req.NoTime,
-		Again:     req.Again,
-		Members:   req.Members,
-		Decided:   req.Decided,
-		Left:      req.Left,
-	}, by)
-}
-
-// SetAutoremove changes the autoremove setting to the value a. A zero delay turns automatic removal
-// off. The parameter seen is the setting that the caller last read, or nil. If it is not nil, the
-// call fails unless the current setting equals *seen or already has the new value. SetAutoremove
-// runs only on the leader.
-func (n *Node) SetAutoremove(
-	ctx context.Context,
-	a mutation.Autoremove,
-	seen *mutation.Autoremove,
-	by access.Actor,
-) (uint64, error) {
-	return n.members.SetAutoremove(ctx, a, seen, by)
-}
-
-// [Config.Stop] receives ErrRemoved when this node was removed, and ErrLeft when it has left on
-// request. A probe fails with ErrRevoked when the peer reports this node's certificate as revoked.
-var (
-	ErrRemoved = members.ErrRemoved
-	ErrLeft    = members.ErrLeft
-	ErrRevoked = members.ErrRevoked
-)
-
-// Depart stops this node after the cluster has committed its departure. by is the requesting actor.
-func (n *Node) Depart(by string) { n.membership.Depart(by) }
-
-// Departing delays the shutdown of a leaving node until the returned function is called, so that
-// the requester can receive its response.
-func (n *Node) Departing() func() { return n.membership.HoldDeparture() }

@@ -3,7 +3,6 @@ package node
 import (
 	"sync"
 
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -36,16 +35,4 @@ func (n *Node) WatchImages(observe func(img *store.Image, changed []string, repl
 	}
 	w.observe = observe
 	observe(w.latest, nil, true)
-}
-
-// SignMirror issues a short-lived certificate for a mirror. It works on any member and changes no
-// state. The caller must have verified the token's secret.
-func (n *Node) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, error) {
-	return n.issuer.SignMirror(tokenID, csr)
-}
-
-// PrivateJWKAt decrypts a private signing key in img. The caller must write the audit log before it
-// passes the key on, and zero the result after use.
-func (n *Node) PrivateJWKAt(img *store.Image, tenant, kid string) ([]byte, error) {
-	return n.keys.PrivateJWK(img, tenant, kid)
 }

@@ -129,7 +129,7 @@ func TestCopyOfAMemberCannotTakeItsAddress(t *testing.T) {
 		}
 		// The same node acts as the copy, because it responds under both host names.
 		elsewhere := strings.Replace(was, "127.0.0.1", "localhost", 1)
-		err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
+		err := leader.MemberSet.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
 		var e *store.Error
 		assert.ErrorIs(t, err, store.ErrRefused, "moving while the node still responds at its old address")
 		require.ErrorAs(t, err, &e)
@@ -140,7 +140,7 @@ func TestCopyOfAMemberCannotTakeItsAddress(t *testing.T) {
 		// copy.
 		notRaced(t)
 		c.says.Store(n.Name(), func(p *cluster.Progress) { p.Address = elsewhere })
-		err = leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
+		err = leader.MemberSet.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
 		assert.NoError(t, err)
 		assert.Equal(t, elsewhere, at(), "the address after the move")
 	})

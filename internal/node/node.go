@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -13,11 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/activity/history"
-	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/node/budget"
 	"github.com/cpctl/cpctl/internal/node/certs"
 	"github.com/cpctl/cpctl/internal/node/check"
@@ -37,143 +32,12 @@ import (
 	"github.com/cpctl/cpctl/internal/node/restore"
 	"github.com/cpctl/cpctl/internal/node/trusts"
 	"github.com/cpctl/cpctl/internal/node/write"
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/publish"
-	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// The protocols that share a node's port. They are selected by ALPN.
-const (
-	ProtocolRaft   = port.ProtocolRaft
-	ProtocolRPC    = port.ProtocolRPC
-	ProtocolStream = port.ProtocolStream
-	ProtocolEnrol  = port.ProtocolEnrol // the only one that needs no client certificate
-)
-
-// Config configures a node. Only Dir is required, but such a node lacks most of what a member does;
-// see [Open].
-type Config struct {
-	Dir  string // the data directory; created if it does not exist
-	Name string // unique in the cluster; the host name if empty
-	// Listen is a host:port, 127.0.0.1:7700 if empty. With port 0, the node picks a free port and reuses
-	// it after restarts.
-	Listen    string
-	Advertise string // host:port by which the others reach this node; Listen if empty
-	NonVoter  bool   // join as a non-voter
-	Group     int    // group that may read data/; 0 for none
-	FilesDir  string // parent directory of data/; Dir if empty
-	Version   string // program version, shown in status
-	Founder   string // if set, only the node with this name creates a cluster
-	MaxLevel  uint32 // highest cluster level allowed while this node is a member; mutation.Level if zero
-
-	// SnapshotInterval is how often to check whether a Raft snapshot is due. If zero, it is 10 min, or
-	// 30 s if SnapshotThreshold is set.
-	SnapshotInterval time.Duration
-	// SnapshotThreshold is the number of new entries that make a snapshot due; 1024 if zero.
-	SnapshotThreshold uint64
-	// TrailingLogs is the number of log entries that are kept after a snapshot covers them; 4096 if
-	// zero, and at least 1024.
-	TrailingLogs uint64
-	// HeartbeatTimeout is 500 ms if zero.
-	HeartbeatTimeout time.Duration
-	// ElectionTimeout is 500 ms if zero, or HeartbeatTimeout if that is longer.
-	ElectionTimeout time.Duration
-	// CertTTL is the lifetime of the certificates that this node signs as leader; 90 days if zero, and
-	// at least MinCertTTL.
-	CertTTL time.Duration
-
-	// HistoryBudget is the number of bytes per day that the callers bound to one tenant may add to the
-	// history. Zero means no limit.
-	HistoryBudget int64
-
-	// Log receives all of the node's log records, including Raft's. If it is nil, nothing is logged.
-	Log *slog.Logger
-	Now func() time.Time // the leader's clock; time.Now if nil
-
-	// Stop is called once when the node has to stop, for example after a disk failure. It may end the
-	// process (see [ExitCode]), or have another goroutine call [Node.Close]. It must not wait for the
-	// node. If it is nil, the node closes itself.
-	Stop func(error)
-
-	Join Joiner // used by a new node to join a cluster; if nil, the node creates a new cluster
-
-	// Unlock encrypts the private keys in Dir. Open converts existing keys to the form that it
-	// requires. If it is nil, Dir must not be encrypted.
-	Unlock *unlock.Keys
-
-	hostName      bool // Name was defaulted to the host name
-	defaultListen bool // Listen was empty
-
-	// The remaining unexported fields are for tests. Their zero values select the defaults.
-	space      func(dir string) (free, total uint64) // replaces diskspace.Space
-	disk       disk.FS                               // replaces the real file system
-	stuck      time.Duration                         // see leadership.Options.StuckAfter
-	standstill time.Duration                         // replaces standstillPatience
-	steady     time.Duration                         // see members.Options.SteadyFor
-	behind     time.Duration                         // replaces members.DefaultLagPatience
-	stepHook   func(n *Node, at string) error        // called after each step of a removal
-	boot       string                                // replaces the kernel's boot ID
-
-	keptLog       int64                   // replaces raftlog.DefaultKeptBytes
-	replayed      int64                   // see fsm.Config.Replayed
-	logged        func()                  // called after each log append and each transaction of raft.db
-	beforePropose func(*mutation.Command) // called before this node proposes a command; may block
-
-	wrapFSM func(raft.BatchingFSM) raft.BatchingFSM // wraps the state machine
-
-	// FetchKey asks another member for a cluster key, by its ID. It may be nil.
-	FetchKey func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
-
-	// Probe requests another member's status. If it is nil, only Raft's information is used, and
-	// nodes that join never become voters. The error wraps [ErrRemoved] or [ErrRevoked] if the member
-	// rejects this node for that reason.
-	Probe func(ctx context.Context, m cluster.Member) (cluster.Progress, error)
-
-	// ReadIndex requests the read index from the leader, which may be this node. If it is nil,
-	// [Node.Age] is refreshed only while this node is the leader.
-	ReadIndex func(ctx context.Context) (uint64, error)
-
-	// DigestAt requests another member's state digest at a log index. own is this node's digest,
-	// or "". If DigestAt is nil, states are not compared.
-	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
-	// FetchState downloads another member's state and calls take with the archive and its manifest.
-	// The parameter behind is the lowest acceptable log index of that state. If FetchState is nil,
-	// a diverged state is not repaired.
-	FetchState func(
-		ctx context.Context,
-		m cluster.Member,
-		behind uint64,
-		take func(snapshot.Manifest, io.Reader) error,
-	) error
-	// Seek lists HOST:PORT addresses to search when no member responds at its known address. Every
-	// IP address of each HOST is tried.
-	Seek []string
-	// Lookup resolves a host name. If it is nil, the system resolver is used.
-	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Move asks another member to forward this node's new address to the leader. If it is nil, only
-	// a leader can change its address.
-	Move func(ctx context.Context, to cluster.Member, req cluster.AdmitRequest) error
-
-	// Record receives audit events for the leader's automatic changes, and for changes made by
-	// commands that do not list the objects they affect. It also receives the event of a recovery
-	// that Open finishes. It must not wait for the node. It may be nil.
-	Record func(audit.Event)
-	// Changed receives each command's effect on documents before the change is visible, and again
-	// when the log is replayed at startup. It must not block. It may be nil.
-	Changed func(*history.Effect)
-	// History reads what Changed has recorded. If it is nil, a guarded apply cannot lift any lockout.
-	History history.Source
-	// Refused, if not nil, is called when the node rejects a connection whose peer presented a
-	// certificate from this cluster's CA.
-	Refused func(by access.Actor, protocol string, err error)
-	// Renew requests this node's next certificate from the leader. If it is nil, only a leader can
-	// renew its certificate.
-	Renew func(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error)
-}
 
 // ExitCode is the process's exit code for an error given to Stop.
 func ExitCode(err error) int {
@@ -182,25 +46,33 @@ func ExitCode(err error) int {
 		return 12
 	case errors.Is(err, store.ErrIntegrity): // includes a log entry that was corrupted after it was written
 		return 11
-	case errors.Is(err, ErrLog), errors.Is(err, fsm.ErrMarker):
+	case errors.Is(err, diskspace.ErrLog), errors.Is(err, fsm.ErrMarker):
 		return 13
 	}
 
 	return 1
 }
 
-// Node is a running member.
+// Node is a running Raft node. Its exported fields are the components that handle requests, which never
+// change after [Open]. Its methods report its state.
 type Node struct {
+	Writer     *write.Writer
+	Manifests  *reconcile.Applier
+	Restorer   *restore.Restorer
+	Keys       *clusterkeys.Keys
+	Issuer     *certs.Issuer        // signs certificates
+	Trusts     *trusts.Service      // exchanges JWTs for certificates
+	MemberSet  *members.Members     // admits, promotes and removes members while this node is the leader
+	Membership *members.Membership  // manages this node's own membership
+	Handover   *leadership.Handover // transfers leadership
+
 	cfg  Config
 	dir  *nodedir.Dir
 	self *nodedir.Identity
-	keys *clusterkeys.Keys
 
 	baseline *history.Baseline // never changes after Open
 
-	ownCertificate *certs.Holder   // manages this node's certificate
-	issuer         *certs.Issuer   // signs certificates while this node is the leader
-	trusts         *trusts.Service // exchanges JWTs for certificates while this node is the leader
+	ownCertificate *certs.Holder // manages this node's certificate
 
 	logs             *raftlog.Store
 	committed        *publish.CommittedMarker
@@ -219,11 +91,9 @@ type Node struct {
 	lastEntryAtStart struct{ index, term uint64 } // the last log entry at startup
 
 	proposer         *propose.Proposer
-	handover         *leadership.Handover
 	confirmations    leadership.Rounds
 	currentTerm      atomic.Pointer[leaderTerm]
 	disk             *diskspace.Budget // disk space for the log
-	writer           *write.Writer
 	budget           *budget.History
 	pollNow          chan struct{} // wakes the watch goroutine
 	clock            *clustertime.Clock
@@ -238,12 +108,8 @@ type Node struct {
 	deposed           chan struct{}  // signals that another node was elected while Raft was blocked on the disk
 	peers             *members.Table // latest status of each member
 	losses            members.Losses // only the watch goroutine uses it
-	members           *members.Members
-	membership        *members.Membership // manages this node's own membership
 	levels            *level.Raiser
-	restorer          *restore.Restorer
 	archives          keptArchives
-	manifests         *reconcile.Applier
 	conns             *port.Conns // open connections whose peers presented a certificate
 	closing           chan struct{}
 	alive             context.Context // canceled when the node shuts down
@@ -281,14 +147,14 @@ func (n *Node) ClusterID() string { return n.self.ClusterID }
 // Address returns the host:port by which the others reach this node.
 func (n *Node) Address() string { return n.self.Advertise }
 
-// Listener returns the listener for a protocol, such as [ProtocolRaft]. Every peer that it accepts
-// has presented a certificate from this cluster's CA, unless the protocol is [ProtocolEnrol].
+// Listener returns the listener for a protocol, such as [port.ProtocolRaft]. Every peer that it accepts
+// has presented a certificate from this cluster's CA, unless the protocol is [port.ProtocolEnrol].
 func (n *Node) Listener(protocol string) net.Listener { return n.mux.Listener(protocol) }
 
 // Dial opens a TLS connection to member m and verifies that the peer's certificate belongs to m.
-// protocol is the ALPN protocol to request, such as [ProtocolRaft].
+// protocol is the ALPN protocol to request, such as [port.ProtocolRaft].
 func (n *Node) Dial(ctx context.Context, m cluster.Member, protocol string) (net.Conn, error) {
-	return n.members.Moved.Dial(m.ID, m.Address, func(address string) (net.Conn, error) {
+	return n.MemberSet.Moved.Dial(m.ID, m.Address, func(address string) (net.Conn, error) {
 		return n.dial(ctx, m.ID, address, protocol)
 	})
 }
@@ -366,7 +232,7 @@ func (n *Node) fail(err error) {
 			default:
 			}
 		}
-		if errors.Is(err, ErrLeft) {
+		if errors.Is(err, members.ErrLeft) {
 			n.cfg.Log.Info("stopping the node; do not restart it", "reason", err)
 		} else {
 			n.cfg.Log.Error("stopping the node", "error", err)
@@ -410,7 +276,7 @@ func (n *Node) close() error {
 	if members.CountVoters(n.Members()) == 1 {
 		n.closeSnapshotGap() // the only copy of the state may be in memory
 	} else if n.raft().State() == raft.Leader {
-		n.handover.BeforeStop()
+		n.Handover.BeforeStop()
 	}
 	close(n.closing)
 	n.stop()

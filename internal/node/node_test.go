@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
@@ -261,7 +262,7 @@ func TestRemoveShrinksTheClusterToOneVoter(t *testing.T) {
 			id := uuid.NewString()
 			for {
 				ctx, cancel := context.WithTimeout(context.Background(), patience)
-				_, err := c.leader().Remove(ctx, RemoveRequest{Name: name, ID: id}, access.Local("0"))
+				_, err := c.leader().MemberSet.Remove(ctx, cluster.RemoveRequest{Name: name, RequestID: id}, access.Local("0"))
 				cancel()
 				// After an unknown outcome, the next leader may finish the removal.
 				if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {

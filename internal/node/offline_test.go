@@ -27,7 +27,7 @@ import (
 // archived returns an archive of a cluster with signing keys, and its cluster key.
 func archived(t *testing.T) (*snapshot.Contents, pki.Keyring) {
 	archive, n := archivedNode(t)
-	return archive, n.keys.Ring()
+	return archive, n.Keys.Ring()
 }
 
 // archivedNode is like archived, but returns the cluster's node instead of its key.
@@ -47,7 +47,7 @@ func archivedNode(t *testing.T) (*snapshot.Contents, *Node) {
 func TestOfflineRestoreCreatesANewCluster(t *testing.T) {
 	t.Parallel()
 	archive, before := archivedNode(t)
-	ring := before.keys.Ring()
+	ring := before.Keys.Ring()
 	c := trioIn(t, "")
 	base := t.TempDir()
 	t.Cleanup(func() {
@@ -56,7 +56,7 @@ func TestOfflineRestoreCreatesANewCluster(t *testing.T) {
 		}
 	})
 	c.dirs["m1"] = filepath.Join(base, "m1")
-	o := &Offline{Dir: c.dirs["m1"], Name: "m1", Keys: &ring, Archive: archive, Now: time.Now()}
+	o := &recovery.Offline{Dir: c.dirs["m1"], Name: "m1", Keys: &ring, Archive: archive, Now: time.Now()}
 	if _, err := o.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -82,11 +82,11 @@ func TestOfflineRestoreCreatesANewCluster(t *testing.T) {
 	}
 	// The request key must be preserved. It is used to fingerprint client secrets,
 	// which would otherwise all appear to have changed.
-	was, err := before.keys.RequestKey(before.Image())
+	was, err := before.Keys.RequestKey(before.Image())
 	if err != nil {
 		t.Fatal(err)
 	}
-	is, err := n.keys.RequestKey(img)
+	is, err := n.Keys.RequestKey(img)
 	if err != nil || is != was {
 		t.Errorf("the request key is another one than in the archive: %v", err)
 	}
@@ -183,7 +183,7 @@ func TestOfflineRestoreChecksKeyAndDirectory(t *testing.T) {
 			}
 		}
 		before := dirContents(t, dir)
-		o := &Offline{Dir: dir, Name: "m1", Keys: tt.keys, Archive: archive, Now: time.Now()}
+		o := &recovery.Offline{Dir: dir, Name: "m1", Keys: tt.keys, Archive: archive, Now: time.Now()}
 		_, looked := o.Check()
 		if dirContents(t, dir) != before {
 			t.Errorf("%s: Check changed the directory", tt.fact)
@@ -227,7 +227,7 @@ func packagedDataDir(t *testing.T, dir string) (backup string) {
 }
 
 // checkForeignFilesAreRefused adds files under the unused names of a node's files, one at a time.
-func checkForeignFilesAreRefused(t *testing.T, o *Offline) {
+func checkForeignFilesAreRefused(t *testing.T, o *recovery.Offline) {
 	t.Helper()
 	for _, name := range []string{"cluster.key", "tls", "raft", "node.json"} {
 		path := filepath.Join(o.Dir, name)
@@ -257,7 +257,7 @@ func TestOfflineRestoreKeepsBackupsWhenItReplacesAnEarlierAttempt(t *testing.T) 
 		t.Fatal(err)
 	}
 
-	o := Offline{Dir: d.Path, Name: "m1", Keys: &ring, Archive: archive, Now: time.Now()}
+	o := recovery.Offline{Dir: d.Path, Name: "m1", Keys: &ring, Archive: archive, Now: time.Now()}
 	if _, err := o.Found(); err != nil {
 		t.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 		var f faultdisk.Disk
 		was := f.KillAfter(n)
 		keys := ring
-		o := Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
+		o := recovery.Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
 		_, err := recovery.FoundOn(&f, &o)
 		if killed = was(); killed != (err != nil) {
 			t.Fatalf("killed after %d steps: %v, %v", n, killed, err)
@@ -301,7 +301,7 @@ func TestOfflineRestoreSurvivesAKillAtEveryStep(t *testing.T) {
 			refused++
 			os.RemoveAll(start)
 		}
-		again := Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
+		again := recovery.Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
 		if killed {
 			checkForeignFilesAreRefused(t, &again)
 			var second faultdisk.Disk

@@ -70,7 +70,7 @@ func TestLogAndStateContainNoPlaintextSecrets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		private, err := n.keys.Ring().Open(*k.PrivateKey, prepare.SigningKeyLabel("acme", k.KID, k.Alg)...)
+		private, err := n.Keys.Ring().Open(*k.PrivateKey, prepare.SigningKeyLabel("acme", k.KID, k.Alg)...)
 		if err != nil {
 			t.Errorf("key %s does not open: %v", k.KID, err)
 		}

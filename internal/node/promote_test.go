@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -39,7 +40,7 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := leader.Promote(c.soon(), "n2", access.Local("0"))
+		_, err := leader.MemberSet.Promote(c.soon(), "n2", access.Local("0"))
 		assert.ErrorIs(t, err, store.ErrRefused, "promoting a node that does not respond")
 		assert.ErrorContains(t, err, "respond", "promoting a node that does not respond")
 		if leader.nodeCertificates()[n2.ID()].Voter {
@@ -52,8 +53,8 @@ func TestPromoteMakesANonVoterAVoter(t *testing.T) {
 		// With two voters on a busy machine, the leader may change at any time.
 		promote := func(name string, by access.Actor) (p *cluster.PromoteResult, err error) {
 			c.until("a leader answers", func() error {
-				p, err = c.leader().Promote(c.soon(), name, by)
-				if errors.Is(err, store.ErrUnavailable) || errors.Is(err, ErrNotLeader) {
+				p, err = c.leader().MemberSet.Promote(c.soon(), name, by)
+				if errors.Is(err, store.ErrUnavailable) || errors.Is(err, core.ErrNotLeader) {
 					return err
 				}
 				return nil
@@ -99,7 +100,7 @@ func TestPromoteExplainsWhyAMemberIsNotReady(t *testing.T) {
 			if m, ok = members.Find(all, "n2"); !ok {
 				return errors.New("no member")
 			}
-			if not := leader.members.NotReady(leader.currentTerm.Load().over, m); not != nil {
+			if not := leader.MemberSet.NotReady(leader.currentTerm.Load().over, m); not != nil {
 				return errors.New(not.Reason)
 			}
 			return nil
@@ -112,7 +113,7 @@ func TestPromoteExplainsWhyAMemberIsNotReady(t *testing.T) {
 			change(&p)
 			p.ID = m.ID
 			leader.peers.Set(members.State{Progress: p})
-			if not := leader.members.NotReady(leader.currentTerm.Load().over, m); not != nil && !not.Soon {
+			if not := leader.MemberSet.NotReady(leader.currentTerm.Load().over, m); not != nil && !not.Soon {
 				return not.Reason
 			}
 			return ""
@@ -151,11 +152,11 @@ func TestPromoteRequiresAStableMember(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		leader := c.leader()
-		leader.members.SteadyFor = time.Hour
+		leader.MemberSet.SteadyFor = time.Hour
 		c.dirs["n2"] = t.TempDir() + "/n2"
 		n2 := c.open("n2", true)
 		c.until("it keeps up", func() error {
-			if leader.members.KeptUpFor(leader.currentTerm.Load().over, n2.ID()) < 2*watchEvery {
+			if leader.MemberSet.KeptUpFor(leader.currentTerm.Load().over, n2.ID()) < 2*watchEvery {
 				return errors.New("not yet")
 			}
 			return nil
@@ -165,7 +166,7 @@ func TestPromoteRequiresAStableMember(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		_, err := leader.Promote(ctx, "n2", access.Local("0"))
+		_, err := leader.MemberSet.Promote(ctx, "n2", access.Local("0"))
 		assert.ErrorIs(t, err, store.ErrUnavailable, "promoted by hand")
 		assert.ErrorContains(t, err, "it caught up with the leader only ", "promoted by hand")
 	})

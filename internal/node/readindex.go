@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/internal/node/leadership"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -38,7 +39,7 @@ func (n *Node) confirmIndex() (uint64, error) {
 	r, l := n.raftInstance.Load(), n.currentTerm.Load()
 	term := r.raft.CurrentTerm()
 	if l == nil || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
-		return 0, ErrNotLeader // rereading the term above proves that the leader state belongs to that term
+		return 0, core.ErrNotLeader // rereading the term above proves that the leader state belongs to that term
 	}
 	if n.Image().Term != term {
 		// This node was reelected and has not applied an entry of its new term yet. Its commit index

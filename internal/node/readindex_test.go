@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cpctl/cpctl/internal/node/leadership"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
@@ -40,7 +41,7 @@ func TestReadIndexIsNotBlockedByARemoval(t *testing.T) {
 			return nil
 		}
 		c.mu.Unlock()
-		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := leader.ReadIndex(c.soon()); err != nil {

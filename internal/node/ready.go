@@ -16,10 +16,10 @@ func (n *Node) Ready(ctx context.Context, by access.Actor) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if to := n.handover.UnderWay(); to != "" {
+	if to := n.Handover.UnderWay(); to != "" {
 		return 0, store.Errorf(store.CodeUnavailable, "leadership is being transferred to node %s", to)
 	}
-	if _, err := n.keys.RequestKey(n.Image()); err != nil {
+	if _, err := n.Keys.RequestKey(n.Image()); err != nil {
 		return 0, err
 	}
 	if full := n.disk.Check(); full != nil {
@@ -30,7 +30,7 @@ func (n *Node) Ready(ctx context.Context, by access.Actor) (uint64, error) {
 		return 0, store.Errorf(store.CodeUnavailable, "changes have been waiting %s for a majority of the voters to store them",
 			waited.Round(100*time.Millisecond))
 	}
-	if n.writer.Exhausted(by) {
+	if n.Writer.Exhausted(by) {
 		return 0, store.Errorf(store.CodeUnavailable, "%s has made too many changes and is being rate limited", by)
 	}
 	return index, nil

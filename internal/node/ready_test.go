@@ -52,7 +52,7 @@ func TestReadinessPredictsWhetherAWriteIsAccepted(t *testing.T) {
 		c.free.Clear()
 		c.ready(leader, access.Local("0"), "")
 
-		end, _ := leader.handover.Begin(name)
+		end, _ := leader.Handover.Begin(name)
 		c.ready(leader, access.Local("0"), "leadership is being transferred to node "+name)
 		end()
 
@@ -64,7 +64,7 @@ func TestReadinessPredictsWhetherAWriteIsAccepted(t *testing.T) {
 		ana := access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:4711"}
 		// This request uses up the quota although it is rejected.
 		large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)}
-		if _, err := leader.Write(context.Background(), large, ana); err == nil {
+		if _, err := leader.Writer.Write(context.Background(), large, ana); err == nil {
 			t.Error("8 MiB of zeros were accepted as a client")
 		}
 		_, err := leader.Ready(context.Background(), ana)

@@ -80,9 +80,9 @@ func TestOfflineRestoreSurvivesAnErrorAtEveryStep(t *testing.T) {
 	t.Parallel()
 	archive, ring := archived(t)
 	failEveryStep(t, func(t *testing.T, dir string, f *faultdisk.Disk, failed func() bool) {
-		offline := func() *Offline {
+		offline := func() *recovery.Offline {
 			keys := ring
-			return &Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
+			return &recovery.Offline{Dir: dir, Name: "m1", Keys: &keys, Archive: archive, Now: time.Now()}
 		}
 		_, err := recovery.FoundOn(f, offline())
 		if !failed() {

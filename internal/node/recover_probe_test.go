@@ -11,14 +11,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // probeMembers probes the members listed in a directory, and describes those
 // that respond.
-func probeMembers(t *testing.T, s *Survivor, dial func(context.Context, string) (net.Conn, error)) (*Outlook, string) {
+func probeMembers(t *testing.T, s *recovery.Survivor, dial func(context.Context, string) (net.Conn, error)) (*recovery.Outlook, string) {
 	t.Helper()
-	o, err := ChooseSurvivor([]*Survivor{s})
+	o, err := recovery.ChooseSurvivor([]*recovery.Survivor{s})
 	if err != nil {
 		t.Fatal(err)
 	}

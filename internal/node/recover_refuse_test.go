@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/node/nodedir"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -35,7 +36,7 @@ func TestRecoverRejectsAFormerMember(t *testing.T) {
 		assert.False(t, s.Intact(), "%s: Whole", phase)
 		assert.Equal(t, says, s.Gone, phase)
 		assert.Equal(t, []string{says}, s.Faults, phase)
-		if o, err := ChooseSurvivor([]*Survivor{s}); assert.NoError(t, err, phase) {
+		if o, err := recovery.ChooseSurvivor([]*recovery.Survivor{s}); assert.NoError(t, err, phase) {
 			assert.Nil(t, o.Best, "%s: Best", phase)
 		}
 		if _, err := s.Recover(time.Now()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), says) {
@@ -50,16 +51,16 @@ func TestRecoverRejectsAFormerMember(t *testing.T) {
 func TestRecoverRejectsTwoUnfinishedRecoveries(t *testing.T) {
 	t.Parallel()
 	whole, _ := aloneNode(t)
-	all := make([]*Survivor, 3)
+	all := make([]*recovery.Survivor, 3)
 	for i := range all {
 		all[i] = survey(t, copyDir(t, whole))
 	}
 	all[1].Begun = 2
-	if o, err := ChooseSurvivor(all); err != nil || o.Best != all[1] {
+	if o, err := recovery.ChooseSurvivor(all); err != nil || o.Best != all[1] {
 		t.Errorf("one: %+v, %v", o, err)
 	}
 	all[2].Begun, all[2].Generation = 2, 2 // simulates a recovery that was interrupted during its last steps
-	_, err := ChooseSurvivor(all)
+	_, err := recovery.ChooseSurvivor(all)
 	assert.ErrorIs(t, err, store.ErrRefused, "two interrupted recoveries")
 	assert.ErrorContains(t, err, all[1].Dir, "two interrupted recoveries")
 	assert.ErrorContains(t, err, all[2].Dir, "two interrupted recoveries")
@@ -71,7 +72,7 @@ func TestRecoverReportsDivergedStates(t *testing.T) {
 	t.Parallel()
 	whole, _ := aloneNode(t)
 	a, b, c := survey(t, copyDir(t, whole)), survey(t, copyDir(t, whole)), survey(t, copyDir(t, whole))
-	if o, err := ChooseSurvivor([]*Survivor{a, b}); err != nil || len(o.Differ) > 0 {
+	if o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a, b}); err != nil || len(o.Differ) > 0 {
 		t.Errorf("two that are alike: %+v, %v", o, err)
 	}
 	tx := b.Image.Begin()
@@ -79,14 +80,14 @@ func TestRecoverReportsDivergedStates(t *testing.T) {
 	counters.Time++
 	tx.SetCounters(counters)
 	b.Image, _ = tx.Freeze(b.Image.Index, b.Image.Term)
-	o, err := ChooseSurvivor([]*Survivor{a, b, c})
+	o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a, b, c})
 	require.NoError(t, err)
 	require.Len(t, o.Differ, 1)
 	assert.Same(t, a, o.Differ[0][0])
 	assert.Same(t, b, o.Differ[0][1])
 	assert.Contains(t, o.Why, "their states differ")
 	b.LastIndex++ // logs of different lengths may yield different states
-	if o, err := ChooseSurvivor([]*Survivor{a, b, c}); err != nil || len(o.Differ) > 0 {
+	if o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a, b, c}); err != nil || len(o.Differ) > 0 {
 		t.Errorf("with another end: %+v, %v", o, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/node/logtest"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 )
 
 // Entries that an isolated member appended are kept if its directory is the best one,
@@ -20,12 +21,12 @@ func TestRecoverHandlesUnacknowledgedEntries(t *testing.T) {
 	last := logtest.AppendEpoch(t, early, 7)
 	logtest.AppendEpoch(t, late, 8)
 	a, b, c := survey(t, early), survey(t, late), survey(t, shorter)
-	o, err := ChooseSurvivor([]*Survivor{a, b, c})
+	o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a, b, c})
 	require.NoError(t, err)
 	require.Same(t, b, o.Best)
 	require.Equal(t, 1, o.Unsure, "Unsure")
 	require.False(t, o.Costs(), "Costs")
-	if len(o.Lost) != 1 || o.Lost[0] != (Loss{Of: a, From: last - 1, To: last, Never: true}) {
+	if len(o.Lost) != 1 || o.Lost[0] != (recovery.Loss{Of: a, From: last - 1, To: last, Never: true}) {
 		t.Errorf("lost %+v", o.Lost)
 	}
 	if !strings.Contains(o.Why, "(term 8, index") {

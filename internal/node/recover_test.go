@@ -18,7 +18,9 @@ import (
 	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/node/check"
 	"github.com/cpctl/cpctl/internal/node/nodedir"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/internal/node/raftlog"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -26,9 +28,9 @@ import (
 )
 
 // survey calls Survey and closes the result when the test ends.
-func survey(t *testing.T, dir string) *Survivor {
+func survey(t *testing.T, dir string) *recovery.Survivor {
 	t.Helper()
-	s, err := Survey(dir)
+	s, err := recovery.Survey(dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,11 +166,11 @@ func TestSeparatelyRecoveredNodesCannotConnect(t *testing.T) {
 			}
 			s.Close()
 		}
-		_, err := ChooseSurvivor([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))})
+		_, err := recovery.ChooseSurvivor([]*recovery.Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))})
 		assert.ErrorIs(t, err, store.ErrInvalid, "comparing both directories")
 		assert.ErrorContains(t, err, "come from two separate recoveries of the same cluster (both are generation 2)")
 		a, b := c.open("n2", false), c.open("n3", false)
-		_, err = a.Dial(t.Context(), cluster.Member{ID: b.ID(), Address: b.Address()}, ProtocolRPC)
+		_, err = a.Dial(t.Context(), cluster.Member{ID: b.ID(), Address: b.Address()}, port.ProtocolRPC)
 		var other *pki.OtherGeneration
 		require.ErrorAs(t, err, &other, "one node dials the other")
 		assert.False(t, other.Later(), "Later")
@@ -201,8 +203,8 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 			c.close(n.Name())
 		}
 		a, b := survey(t, c.dirs[short]), survey(t, c.dirs[long])
-		for _, all := range [][]*Survivor{{a, b}, {b, a}} {
-			o, err := ChooseSurvivor(all)
+		for _, all := range [][]*recovery.Survivor{{a, b}, {b, a}} {
+			o, err := recovery.ChooseSurvivor(all)
 			require.NoError(t, err)
 			order := "starting with " + all[0].Dir
 			require.Same(t, b, o.Best, order)
@@ -226,7 +228,7 @@ func TestRecoverPrefersTheNewestLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := survey(t, broken)
-		o, err := ChooseSurvivor([]*Survivor{a, d})
+		o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a, d})
 		require.NoError(t, err)
 		require.Same(t, a, o.Best)
 		require.False(t, d.Intact(), "Whole of the damaged directory")
@@ -259,7 +261,7 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
-		_, err := Survey(c.dirs["n1"])
+		_, err := recovery.Survey(c.dirs["n1"], nil)
 		assert.ErrorIs(t, err, store.ErrRefused, "a running node")
 		assert.ErrorContains(t, err, fmt.Sprintf("is in use by process %d", os.Getpid()), "a running node")
 		c.close("n1")
@@ -275,17 +277,17 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			filepath.Join(file, "not"): "not a directory",
 			file + "-none":             "no such directory",
 		} {
-			if s, err := Survey(dir); err == nil || !strings.Contains(err.Error(), says) {
+			if s, err := recovery.Survey(dir, nil); err == nil || !strings.Contains(err.Error(), says) {
 				t.Errorf("%s: %+v, %v, want %q", dir, s, err, says)
 			}
 		}
 		a, b := survey(t, c.dirs["n1"]), survey(t, other.dirs["n1"])
-		_, err = ChooseSurvivor([]*Survivor{a, b})
+		_, err = recovery.ChooseSurvivor([]*recovery.Survivor{a, b})
 		assert.ErrorIs(t, err, store.ErrInvalid, "directories of two clusters")
 		assert.ErrorContains(t, err, a.ClusterID, "directories of two clusters")
 		assert.ErrorContains(t, err, b.ClusterID, "directories of two clusters")
 		assert.ErrorContains(t, err, b.Dir, "directories of two clusters")
-		if o, err := ChooseSurvivor([]*Survivor{a}); err != nil || !o.Majority {
+		if o, err := recovery.ChooseSurvivor([]*recovery.Survivor{a}); err != nil || !o.Majority {
 			t.Errorf("the only voter: %+v, %v", o, err)
 		}
 		a.Close()
@@ -359,7 +361,7 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 			if s.Intact() || !strings.Contains(strings.Join(append(s.Faults, s.Sealed), "\n"), tt.says) {
 				t.Errorf("%s: faults %q, sealed %q, want %q", tt.fact, s.Faults, s.Sealed, tt.says)
 			}
-			if o, err := ChooseSurvivor([]*Survivor{s}); err != nil || o.Best != nil {
+			if o, err := recovery.ChooseSurvivor([]*recovery.Survivor{s}); err != nil || o.Best != nil {
 				t.Errorf("%s: the best is %+v, %v", tt.fact, o, err)
 			}
 			if _, err := s.Recover(time.Now()); err == nil {
@@ -391,7 +393,7 @@ func TestRecoverStopsAtAnUnreadableEntry(t *testing.T) {
 		if err := errors.Join(logs.StoreLog(unreadable), logs.Close()); err != nil {
 			t.Fatal(err)
 		}
-		_, err = Survey(dir)
+		_, err = recovery.Survey(dir, nil)
 		assert.Equal(t, 12, ExitCode(err), "exit code of %v", err)
 		assert.ErrorContains(t, err, fmt.Sprintf("log entry %d", last+1))
 	})

@@ -36,7 +36,7 @@ func TestRecoverReissuesMissingCredentials(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := survey(t, dir)
-			o, err := ChooseSurvivor([]*Survivor{s})
+			o, err := recovery.ChooseSurvivor([]*recovery.Survivor{s})
 			require.NoError(t, err, fact)
 			require.Same(t, s, o.Best, fact)
 			require.False(t, o.Majority, "%s: Majority", fact)

@@ -41,8 +41,8 @@ func TestRekeySurvivesLeaderLossAtEveryStep(t *testing.T) {
 				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 				before := c.exported("acme")
 				leader := c.leader()
-				old := leader.keys.Ring().First().ID()
-				r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
+				old := leader.Keys.Ring().First().ID()
+				r := &clusterkeys.Call{Keys: leader.Keys, Actor: "test", Began: time.Now()}
 				tt.take(c, r)
 				made := c.madeKey(r)
 				c.close(leader.Name())
@@ -215,7 +215,7 @@ func TestRekeySurvivesFollowerLossAtEveryStep(t *testing.T) {
 				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 				before := c.exported("acme")
 				leader := c.leader()
-				r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
+				r := &clusterkeys.Call{Keys: leader.Keys, Actor: "test", Began: time.Now()}
 				tt.take(c, r)
 				var gone string
 				for _, n := range c.running() {

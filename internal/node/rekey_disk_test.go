@@ -97,7 +97,7 @@ func TestRekeyKeepsTheOldKeyWhileFilesNeedIt(t *testing.T) {
 		c.disk = d
 		n := c.open("n1", false)
 		c.agree()
-		old := n.keys.Ring().First()
+		old := n.Keys.Ring().First()
 		d.mu.Lock()
 		d.files = unix.EIO
 		d.mu.Unlock()
@@ -105,7 +105,7 @@ func TestRekeyKeepsTheOldKeyWhileFilesNeedIt(t *testing.T) {
 		if len(r.Waiting) != 1 || !strings.Contains(r.Waiting[0], "n1 still has the old key") {
 			t.Errorf("the rollover ends with %+v", r)
 		}
-		_, kept := n.keys.Ring().Key(old.ID(), old.Check())
+		_, kept := n.Keys.Ring().Key(old.ID(), old.Check())
 		assert.True(t, kept, "the old key must be kept")
 		keyset := files.Read(t, filepath.Join(c.dirs["n1"], "data/keys/acme/keyset.json"))
 		assert.Contains(t, string(keyset), old.ID(), "the files must not have been written")
@@ -128,11 +128,11 @@ func TestRekeyDeletesTheOldKeyOnlyAfterASync(t *testing.T) {
 		c.disk = d
 		n := c.open("n1", false)
 		c.leader()
-		r := &clusterkeys.Call{Keys: n.keys, Actor: "test", Began: time.Now()}
+		r := &clusterkeys.Call{Keys: n.Keys, Actor: "test", Began: time.Now()}
 		c.begun(r)
 		c.switchNow(r)
 		c.all(r)
-		if _, err := n.keys.Update(n.Image()); err != nil { // update now instead of in the background
+		if _, err := n.Keys.Update(n.Image()); err != nil { // update now instead of in the background
 			t.Fatal(err)
 		}
 		d.mu.Lock()
@@ -140,11 +140,11 @@ func TestRekeyDeletesTheOldKeyOnlyAfterASync(t *testing.T) {
 		d.mu.Unlock()
 		c.retireNow(r)
 		c.until("the old key to go", func() error {
-			if _, err := n.keys.Update(n.Image()); err != nil {
+			if _, err := n.Keys.Update(n.Image()); err != nil {
 				return err
 			}
-			if len(n.keys.Ring().Keys()) > 1 {
-				return errors.New(n.keys.Ring().IDs())
+			if len(n.Keys.Ring().Keys()) > 1 {
+				return errors.New(n.Keys.Ring().IDs())
 			}
 			return nil
 		})
@@ -176,7 +176,7 @@ func TestRekeyWaitsForAVoterThatCannotSaveTheKey(t *testing.T) {
 		full = c.open(name, false)
 		c.disk = nil
 		// Even after an hour, the rollover waits for a voter.
-		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now().Add(-time.Hour)}
+		r := &clusterkeys.Call{Keys: c.leader().Keys, Actor: "test", Began: time.Now().Add(-time.Hour)}
 		c.begun(r)
 		next := clusterinfo.Rollover(c.leader().Image()).Next
 		c.until("the others to have it, and this one to try", func() error {
@@ -189,7 +189,7 @@ func TestRekeyWaitsForAVoterThatCannotSaveTheKey(t *testing.T) {
 			}
 			return nil
 		})
-		if _, ok := full.keys.Ring().Key(next.ID, next.Check); ok {
+		if _, ok := full.Keys.Ring().Key(next.ID, next.Check); ok {
 			t.Error("it says that it has the key")
 		}
 		d.mu.Lock()
@@ -256,11 +256,11 @@ func TestRekeyFinishesWithAnyKeyFileACrashLeaves(t *testing.T) {
 				c.must(tenantNamed("acme"))
 				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 				before := c.exported("acme")
-				old := c.leader().keys.Ring().First()
-				r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+				old := c.leader().Keys.Ring().First()
+				r := &clusterkeys.Call{Keys: c.leader().Keys, Actor: "test", Began: time.Now()}
 				tt.take(c, r)
 				other := old
-				for _, k := range c.leader().keys.Ring().Keys() {
+				for _, k := range c.leader().Keys.Ring().Keys() {
 					if k != old {
 						other = k
 					}

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -61,7 +62,7 @@ func TestRekeyReachesANodeThatWasOffline(t *testing.T) {
 		n := c.open("n3", false)
 		c.wantOneKey(r.KeyID)
 		c.agree()
-		if b, err := n.PrivateJWK("acme", activeKid(t, n, "acme")); err != nil || string(b) != before {
+		if b, err := n.Keys.PrivateJWK(n.Image(), "acme", activeKid(t, n, "acme")); err != nil || string(b) != before {
 			t.Errorf("it opens %d bytes (%v)", len(b), err)
 		}
 	})
@@ -88,7 +89,7 @@ func TestRekeyToleratesAnOutdatedKeyFile(t *testing.T) {
 			if p := n.Progress(); !p.KeyLess || p.HasKey(mutation.KeyName{ID: r.KeyID, Check: "x"}) {
 				t.Errorf("%s says %+v", name, p)
 			}
-			if ripe := n.keys.Missing(n.Image()); !ripe {
+			if ripe := n.Keys.Missing(n.Image()); !ripe {
 				t.Errorf("%s says that it has the key", name)
 			}
 		}
@@ -143,7 +144,7 @@ func TestLeaderWithoutTheClusterKeyHandsOver(t *testing.T) {
 			l.raft().LeadershipTransferToServer(raft.ServerID(keyless.ID()), address).Error()
 			if keyless.Leads() {
 				rotate := &mutation.Request{ID: "poor", Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"}
-				if _, err := keyless.Write(ctx, rotate, access.Local("0")); !errors.Is(err, store.ErrUnavailable) {
+				if _, err := keyless.Writer.Write(ctx, rotate, access.Local("0")); !errors.Is(err, store.ErrUnavailable) {
 					t.Errorf("a key was made without the cluster key: %v", err)
 				}
 				return nil
@@ -184,7 +185,7 @@ func TestMemberWithoutTheClusterKeyIsNotPromoted(t *testing.T) {
 			return nil
 		})
 		leader := c.leader()
-		leader.members.PromoteReady(leader.currentTerm.Load().over)
+		leader.MemberSet.PromoteReady(leader.currentTerm.Load().over)
 		for _, m := range c.leader().Members() {
 			if m.Name == "n3" && m.Voter {
 				t.Error("it votes without the key")
@@ -234,7 +235,7 @@ func TestRekeyWaitsForEveryVoter(t *testing.T) {
 		require.Equal(t, []string{gone + " is not responding"}, joined.Waiting)
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		c.until("the voter to be removed", func() error {
-			_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: gone}, access.Local("0"))
+			_, err := c.leader().MemberSet.Remove(t.Context(), cluster.RemoveRequest{Name: gone}, access.Local("0"))
 			return err
 		})
 		delete(c.dirs, gone)

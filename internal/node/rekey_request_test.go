@@ -64,7 +64,7 @@ func TestRetryIsRecognizedAcrossARekey(t *testing.T) {
 				if has := foundOf(c.leader()).RequestKey != nil; has == tt.old {
 					t.Errorf("a request key is stored: %v", has)
 				}
-				r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+				r := &clusterkeys.Call{Keys: c.leader().Keys, Actor: "test", Began: time.Now()}
 				c.begun(r)
 				known("begun")
 				c.switchNow(r)
@@ -134,7 +134,7 @@ func TestRekeyMakesACommandWithTheOldKeyStale(t *testing.T) {
 		c.must(tenantNamed("acme"))
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		c.must(tenantNamed("globex"))
-		completer := prepare.Completer{Keys: n.keys, Clock: n.clock.ForCommand}
+		completer := prepare.Completer{Keys: n.Keys, Clock: n.clock.ForCommand}
 		late := &mutation.Request{ID: "late", Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"}
 		d, err := completer.Begin(n.Image(), n.proposer.Now(), late, access.Local("0").String())
 		if err != nil {
@@ -166,7 +166,7 @@ func TestRekeyMakesACommandWithTheOldKeyStale(t *testing.T) {
 			t.Errorf("the command that was completed again is refused: %v", res.Refusal)
 		}
 		k := keys[0]
-		private, err := n.keys.Ring().Open(*k.PrivateKey, prepare.SigningKeyLabel("globex", k.KID, "EdDSA")...)
+		private, err := n.Keys.Ring().Open(*k.PrivateKey, prepare.SigningKeyLabel("globex", k.KID, "EdDSA")...)
 		assert.NoError(t, err, "decrypting the private key")
 		assert.NotEmpty(t, private)
 	})

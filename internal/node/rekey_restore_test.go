@@ -33,7 +33,7 @@ func TestRestoreOfAnArchiveWithTheOldClusterKey(t *testing.T) {
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		before, archive := c.exported("acme"), archiveOf(t, n)
 		oldFile := string(files.Read(t, c.keyFile("n1")))
-		r := &clusterkeys.Call{Keys: n.keys, Actor: "test", Began: time.Now()}
+		r := &clusterkeys.Call{Keys: n.Keys, Actor: "test", Began: time.Now()}
 		again := func(when string) {
 			t.Helper()
 			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
@@ -56,7 +56,7 @@ func TestRestoreOfAnArchiveWithTheOldClusterKey(t *testing.T) {
 			t.Errorf("retired with values under it: %v, want it refused", err)
 		}
 		c.until("a file whose first key seals", func() error {
-			if first := n.keys.Ring().First().ID(); first != clusterinfo.ClusterKeys(n.Image())[0].ID {
+			if first := n.Keys.Ring().First().ID(); first != clusterinfo.ClusterKeys(n.Image())[0].ID {
 				return errors.New(first)
 			}
 			return nil
@@ -132,7 +132,7 @@ func TestRekeyDoesNotDisruptRequests(t *testing.T) {
 						}
 					}
 					n := c.leader()
-					if _, err := n.PrivateJWK("t7", activeKid(t, n, "t7")); err != nil {
+					if _, err := n.Keys.PrivateJWK(n.Image(), "t7", activeKid(t, n, "t7")); err != nil {
 						t.Errorf("export during a rollover: %v", err)
 					}
 				}

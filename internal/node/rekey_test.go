@@ -44,7 +44,7 @@ func (c *trio) callRekey(roll string) (r *cluster.Rekeyed) {
 	c.until("answer of a leader", func() (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		r, err = c.leader().Rekey(ctx, roll, access.Local("0"))
+		r, err = c.leader().Keys.Rekey(ctx, cluster.RekeyRequest{Roll: roll}, access.Local("0"))
 		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
 		if err != nil && !retryable {
 			c.t.Fatalf("Rekey = %v, want success, ErrUnavailable or ErrUnknown", err)
@@ -73,7 +73,7 @@ func (c *trio) wantOneKey(id string) {
 			}
 		}
 		for _, n := range c.running() {
-			if has := n.keys.Ring().IDs(); has != id {
+			if has := n.Keys.Ring().IDs(); has != id {
 				return fmt.Errorf("%s holds %s, want %s", n.Name(), has, id)
 			}
 		}
@@ -83,10 +83,10 @@ func (c *trio) wantOneKey(id string) {
 		if ids := snapshot.SealKeyIDs(n.Image()); len(ids) != 1 || ids[0] != id {
 			c.t.Errorf("in %s things are sealed under %v, want %s", n.Name(), ids, id)
 		}
-		if _, err := clusterinfo.Authority(n.Image(), n.keys.Ring()); err != nil {
+		if _, err := clusterinfo.Authority(n.Image(), n.Keys.Ring()); err != nil {
 			c.t.Errorf("%s cannot load the CA: %v", n.Name(), err)
 		}
-		if _, err := n.keys.RequestKey(n.Image()); err != nil {
+		if _, err := n.Keys.RequestKey(n.Image()); err != nil {
 			c.t.Errorf("%s cannot load the request key: %v", n.Name(), err)
 		}
 	}
@@ -95,7 +95,7 @@ func (c *trio) wantOneKey(id string) {
 func (c *trio) exported(tenant string) string {
 	c.t.Helper()
 	n := c.leader()
-	b, err := n.PrivateJWK(tenant, activeKid(c.t, n, tenant))
+	b, err := n.Keys.PrivateJWK(n.Image(), tenant, activeKid(c.t, n, tenant))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestRekeyReplacesTheKeyOnAllNodes(t *testing.T) {
 			c.must(tenantNamed(slug))
 			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug, Alg: "EdDSA"})
 		}
-		before, old := c.exported("t0"), c.leader().keys.Ring().First().ID()
+		before, old := c.exported("t0"), c.leader().Keys.Ring().First().ID()
 		r := c.rekey()
 		assert.Equal(t, old, r.OldKeyID)
 		assert.NotEqual(t, old, r.KeyID)
@@ -146,7 +146,7 @@ func TestRekeyReportsARolloverThatJustFinished(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
-		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+		r := &clusterkeys.Call{Keys: c.leader().Keys, Actor: "test", Began: time.Now()}
 		if p := r.Progress("first", nil); p.Roll != "first" || p.Done {
 			t.Errorf("before it begins: %+v", p)
 		}
@@ -165,7 +165,7 @@ func TestRekeyReportsARolloverThatJustFinished(t *testing.T) {
 		assert.True(t, p.Done, "Done after the last step")
 		assert.Equal(t, "retired", p.Phase)
 		assert.Equal(t, clusterinfo.ClusterKeys(c.leader().Image())[0].ID, p.KeyID)
-		again, err := c.leader().Rekey(t.Context(), "first", access.Local("0"))
+		again, err := c.leader().Keys.Rekey(t.Context(), cluster.RekeyRequest{Roll: "first"}, access.Local("0"))
 		require.NoError(t, err)
 		assert.Equal(t, p.KeyID, again.KeyID, "the key that a retry reports")
 		assert.True(t, again.Done, "Done of a retry")
@@ -178,9 +178,9 @@ func TestRekeyAndCARolloverCanOverlap(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
-		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+		r := &clusterkeys.Call{Keys: c.leader().Keys, Actor: "test", Began: time.Now()}
 		c.begun(r)
-		if _, err := c.leader().Rotate(t.Context(), cluster.RotateRequest{}, access.Local("0")); err != nil {
+		if _, err := c.leader().Issuer.Rotate(t.Context(), cluster.RotateRequest{}, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
 		done := c.rekey()

@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // errDismissal is the error with which a member rejects a removed node.
-var errDismissal = fmt.Errorf("%w: %w", ErrRemoved,
+var errDismissal = fmt.Errorf("%w: %w", members.ErrRemoved,
 	store.Errorf(store.CodeDenied, "certificate 0a was revoked: removed by unix/0"))
 
 // stopAndRestartErrors returns the error with which a node stopped, and the error from starting it
@@ -50,8 +51,8 @@ func TestRemovalReportedByTwoMembersIsFinal(t *testing.T) {
 			if m.ID == n.ID() {
 				continue
 			}
-			n.membership.HandleRefusal(m, errDismissal)
-			n.membership.HandleRefusal(m, errDismissal) // a repeat from the same member does not count
+			n.Membership.HandleRefusal(m, errDismissal)
+			n.Membership.HandleRefusal(m, errDismissal) // a repeat from the same member does not count
 			c.mu.Lock()
 			stops := len(c.stops[n.Name()])
 			c.mu.Unlock()
@@ -60,8 +61,8 @@ func TestRemovalReportedByTwoMembersIsFinal(t *testing.T) {
 			}
 		}
 		stopped, again := c.stopAndRestartErrors(n.Name())
-		assert.ErrorIs(t, stopped, ErrRemoved, "the error that stops the node")
-		assert.ErrorIs(t, again, ErrRemoved, "the error of the next start")
+		assert.ErrorIs(t, stopped, members.ErrRemoved, "the error that stops the node")
+		assert.ErrorIs(t, again, members.ErrRemoved, "the error of the next start")
 	})
 }
 
@@ -71,9 +72,9 @@ func TestRemovalReportedByTheOnlyPeerIsFinal(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		n, says := c.others()[0], c.leader()
-		n.membership.HandleRefusal(cluster.Member{ID: says.ID()}, errDismissal)
+		n.Membership.HandleRefusal(cluster.Member{ID: says.ID()}, errDismissal)
 		stopped, again := c.stopAndRestartErrors(n.Name())
-		assert.ErrorIs(t, stopped, ErrRemoved, "the error that stops the node")
-		assert.ErrorIs(t, again, ErrRemoved, "the error of the next start")
+		assert.ErrorIs(t, stopped, members.ErrRemoved, "the error that stops the node")
+		assert.ErrorIs(t, again, members.ErrRemoved, "the error of the next start")
 	})
 }

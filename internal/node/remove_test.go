@@ -51,9 +51,9 @@ func (c *trio) killAt(step string) <-chan string {
 
 // removal sends a removal to the leader, and retries with the same ID while the result
 // is unavailable or unknown.
-func (c *trio) removal(req RemoveRequest) (*cluster.RemoveResult, error) {
+func (c *trio) removal(req cluster.RemoveRequest) (*cluster.RemoveResult, error) {
 	for {
-		r, err := c.leader().Remove(c.soon(), req, access.Local("0"))
+		r, err := c.leader().MemberSet.Remove(c.soon(), req, access.Local("0"))
 		if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
 			return r, err
 		}
@@ -99,9 +99,9 @@ func TestRemoveSurvivesLeaderLossAtEveryStep(t *testing.T) {
 					}
 				}
 				dead := c.killAt(tt.step)
-				req := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}
+				req := cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}
 				for {
-					_, err := c.leader().Remove(c.soon(), req, access.Local("0"))
+					_, err := c.leader().MemberSet.Remove(c.soon(), req, access.Local("0"))
 					if errors.Is(err, errKilled) {
 						if !errors.Is(err, store.ErrUnknown) {
 							t.Errorf("want an unknown outcome for a decided removal: %v", err)
@@ -134,10 +134,10 @@ func TestRemoveSurvivesLeaderLossAtEveryStep(t *testing.T) {
 				assert.Equal(t, gone.Name(), retried.Gone.Name)
 				assert.Equal(t, 3, retried.Voters, "Voters")
 				assert.Equal(t, spare, retried.CanLose, "CanLose")
-				_, err = c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()})
+				_, err = c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()})
 				assert.ErrorIs(t, err, store.ErrNotFound, "a removal with another ID")
 				assert.ErrorContains(t, err, "anymore: removed by unix/0", "a removal with another ID")
-				if _, err := c.removal(RemoveRequest{Name: "n9", ID: req.ID}); !errors.Is(err, store.ErrRequestReused) {
+				if _, err := c.removal(cluster.RemoveRequest{Name: "n9", RequestID: req.RequestID}); !errors.Is(err, store.ErrRequestReused) {
 					t.Errorf("of another node under the same id: %v", err)
 				}
 				c.close(gone.Name())
@@ -204,7 +204,7 @@ func TestConcurrentRemovalsConflict(t *testing.T) {
 		var done sync.WaitGroup
 		for i, f := range followers {
 			done.Go(func() {
-				_, errs[i] = c.removal(RemoveRequest{Name: f.Name(), ID: uuid.NewString(), Members: seen})
+				_, errs[i] = c.removal(cluster.RemoveRequest{Name: f.Name(), RequestID: uuid.NewString(), Members: seen})
 			})
 		}
 		done.Wait()
@@ -240,12 +240,12 @@ func TestConcurrentRemovalsConflictAcrossAnElection(t *testing.T) {
 			}
 		}
 		dead := c.killAt("decided")
-		first := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: seen}
-		if _, err := c.leader().Remove(c.soon(), first, access.Local("0")); !errors.Is(err, errKilled) {
+		first := cluster.RemoveRequest{Name: followers[0].Name(), RequestID: uuid.NewString(), Members: seen}
+		if _, err := c.leader().MemberSet.Remove(c.soon(), first, access.Local("0")); !errors.Is(err, errKilled) {
 			t.Fatal(err)
 		}
 		c.close(<-dead)
-		_, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen})
+		_, err := c.removal(cluster.RemoveRequest{Name: followers[1].Name(), RequestID: uuid.NewString(), Members: seen})
 		assert.ErrorIs(t, err, store.ErrRefused, "the second removal")
 		assert.ErrorContains(t, err, "the membership has changed", "the second removal")
 		if _, err := c.removal(first); err != nil {
@@ -274,10 +274,10 @@ func TestRefusedRemovalIsNotExecutedLater(t *testing.T) {
 			}
 			return nil
 		})
-		once := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}
-		twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
-		stranger := RemoveRequest{Name: "n9", ID: uuid.NewString(), Again: true}
-		for _, req := range []RemoveRequest{once, twice} {
+		once := cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}
+		twice := cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString(), Again: true}
+		stranger := cluster.RemoveRequest{Name: "n9", RequestID: uuid.NewString(), Again: true}
+		for _, req := range []cluster.RemoveRequest{once, twice} {
 			_, err := c.removal(req)
 			require.ErrorIs(t, err, store.ErrRefused, "with one of two away")
 			require.ErrorContains(t, err, "2 are needed for a quorum", "with one of two away")
@@ -285,7 +285,7 @@ func TestRefusedRemovalIsNotExecutedLater(t *testing.T) {
 		if _, err := c.removal(stranger); !errors.Is(err, store.ErrNotFound) {
 			t.Fatalf("a stranger: %v", err)
 		}
-		if got := c.leader().Image().Request(once.ID); got != nil {
+		if got := c.leader().Image().Request(once.RequestID); got != nil {
 			t.Errorf("a request without retries was stored: %+v", got)
 		}
 		c.mu.Lock()
@@ -295,7 +295,7 @@ func TestRefusedRemovalIsNotExecutedLater(t *testing.T) {
 		_, err := c.removal(twice)
 		assert.ErrorIs(t, err, store.ErrRefused, "the attempt that comes late")
 		assert.ErrorContains(t, err, "2 are needed for a quorum", "the attempt that comes late")
-		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: stranger.ID}); !errors.Is(err, store.ErrNotFound) {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: stranger.RequestID}); !errors.Is(err, store.ErrNotFound) {
 			t.Errorf("under the id of another one: %v", err)
 		}
 		if !c.leader().isMember(gone.ID()) || len(clusterinfo.Leaving(c.leader().Image()).Nodes) > 0 {
@@ -321,13 +321,13 @@ func TestRemoveDoesNotCountAVoterThatJustDied(t *testing.T) {
 			}
 		}
 		c.close(followers[0])
-		_, err := c.removal(RemoveRequest{Name: followers[1], ID: uuid.NewString()})
+		_, err := c.removal(cluster.RemoveRequest{Name: followers[1], RequestID: uuid.NewString()})
 		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 responds (%s) and 1 does not (%s), and 2 are needed for a quorum",
 			followers[1], c.leader().Name(), followers[0])
 		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("refused with %v, want %q", err, want)
 		}
-		removed, err := c.removal(RemoveRequest{Name: followers[0], ID: uuid.NewString()})
+		removed, err := c.removal(cluster.RemoveRequest{Name: followers[0], RequestID: uuid.NewString()})
 		require.NoError(t, err, "removing the dead node")
 		assert.Equal(t, 2, removed.Voters, "Voters")
 		assert.Zero(t, removed.CanLose, "CanLose")
@@ -370,10 +370,10 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 		return nil
 	}
 	c.mu.Unlock()
-	req := RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString()}
+	req := cluster.RemoveRequest{Name: followers[1].Name(), RequestID: uuid.NewString()}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	_, err := c.leader().Remove(ctx, req, access.Local("0"))
+	_, err := c.leader().MemberSet.Remove(ctx, req, access.Local("0"))
 	require.ErrorIs(t, err, store.ErrUnknown, "with one of two away")
 	require.ErrorContains(t, err, "it was decided that node", "with one of two away")
 	require.ErrorContains(t, err, "too few voters would remain", "with one of two away")
@@ -382,7 +382,7 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	}
 	// The lost voter can be removed too, but only by a caller who has seen the pending
 	// removal.
-	away := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: c.indexOfMembers()}
+	away := cluster.RemoveRequest{Name: followers[0].Name(), RequestID: uuid.NewString(), Members: c.indexOfMembers()}
 	_, err = c.removal(away)
 	assert.ErrorIs(t, err, store.ErrRefused, "by a caller who has not seen the pending removal")
 	assert.ErrorContains(t, err, "the membership has changed", "by a caller who has not seen the pending removal")
@@ -405,7 +405,7 @@ func TestRemovalWaitsForAVoterThatHasMissedTheLastMembershipChange(t *testing.T)
 		c.lead("n1")
 		c.says.Store("n3", func(p *cluster.Progress) { p.Commit = 1 })
 
-		_, err := c.leader().Remove(c.soon(), RemoveRequest{Name: "n2", ID: uuid.NewString()}, access.Local("0"))
+		_, err := c.leader().MemberSet.Remove(c.soon(), cluster.RemoveRequest{Name: "n2", RequestID: uuid.NewString()}, access.Local("0"))
 		require.ErrorContains(t, err, "the last change of the members")
 		assert.Len(t, c.leader().Members(), 3)
 

@@ -30,7 +30,7 @@ type halted struct {
 }
 
 // halt starts a restore on the leader and pauses it before the nth command of a kind.
-func (c *trio) halt(ctx context.Context, archive string, req RestoreRequest, kind mutation.Kind, nth int) *halted {
+func (c *trio) halt(ctx context.Context, archive string, req cluster.RestoreRequest, kind mutation.Kind, nth int) *halted {
 	c.t.Helper()
 	h := &halted{at: make(chan struct{}), over: make(chan error, 1)}
 	release := make(chan struct{})
@@ -48,7 +48,7 @@ func (c *trio) halt(ctx context.Context, archive string, req RestoreRequest, kin
 	leader := c.leader()
 	c.before.Store(&stop)
 	go func() {
-		_, err := leader.Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
+		_, err := leader.Restorer.Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
 		h.over <- err
 	}()
 	select {
@@ -92,7 +92,7 @@ func TestRestoreRejectsAConcurrentRestore(t *testing.T) {
 		c.large(4)
 		archive := archiveOf(t, c.leader())
 		c.emptied()
-		h := c.halt(soon(t), archive, RestoreRequest{ID: "first"}, mutation.SysStageCommit, 1)
+		h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: "first"}, mutation.SysStageCommit, 1)
 		since := c.leader().Image().OpenStage().Since
 		_, err := restoreArchive(c.leader(), "no archive at all", "second", false)
 		if !errors.Is(err, store.ErrConflict) {
@@ -132,8 +132,8 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 		c.emptied()
 		now := c.leader().Image()
 		expecting := func(id string, revision uint64, dry bool) error {
-			req := RestoreRequest{ID: id, Expect: &revision, DryRun: dry}
-			_, err := c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
+			req := cluster.RestoreRequest{RequestID: id, ExpectRevision: &revision, DryRun: dry}
+			_, err := c.leader().Restorer.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 			return err
 		}
 		for _, dry := range []bool{true, false} {
@@ -149,7 +149,7 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 		revision := now.Revision()
 		for _, stop := range []mutation.Kind{mutation.SysStagePut, mutation.SysStageCommit} {
 			id := "late-" + string(stop)
-			h := c.halt(soon(t), archive, RestoreRequest{ID: id, Expect: &revision}, stop, 1)
+			h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: id, ExpectRevision: &revision}, stop, 1)
 			// Writers are blocked by now, so simulate one that was already in flight.
 			if stop == mutation.SysStageCommit {
 				c.slip("slipped")
@@ -166,8 +166,8 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 			}
 			c.upToDate(false)
 			other := revision + 1
-			req := RestoreRequest{ID: id, Expect: &other}
-			_, err = c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
+			req := cluster.RestoreRequest{RequestID: id, ExpectRevision: &other}
+			_, err = c.leader().Restorer.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 			if !errors.Is(err, store.ErrRequestReused) {
 				t.Errorf("the same request with another expectation: %v", err)
 			}
@@ -190,7 +190,7 @@ func TestRestoreHonorsTheExpectedRevision(t *testing.T) {
 func (c *trio) slip(slug string) {
 	c.t.Helper()
 	leader := c.leader()
-	completer := prepare.Completer{Keys: leader.keys, Clock: leader.clock.ForCommand}
+	completer := prepare.Completer{Keys: leader.Keys, Clock: leader.clock.ForCommand}
 	req := &mutation.Request{ID: "slip-" + slug, Op: mutation.OpTenantCreate, Name: slug}
 	d, err := completer.Begin(leader.Image(), leader.proposer.Now(), req, access.Local("0").String())
 	if err != nil {
@@ -217,7 +217,7 @@ func TestRestoreRetriesAfterAConcurrentWrite(t *testing.T) {
 		archive := archiveOf(t, c.leader())
 		want := c.leader().Image().DataDigest()
 		c.emptied()
-		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStageCommit, 1)
+		h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: "r"}, mutation.SysStageCommit, 1)
 		c.slip("slipped")
 		h.on()
 		if err := <-h.over; err != nil {
@@ -253,7 +253,7 @@ func TestRestoreUploadIsReplicatedState(t *testing.T) {
 			}
 		}
 		c.close(away.Name())
-		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 3)
+		h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: "r"}, mutation.SysStagePut, 3)
 		leader := c.leader()
 		c.upToDate(true)
 		// Compact the whole log into a snapshot, including the partial upload.
@@ -323,7 +323,7 @@ func TestRestoreDropsAnAbandonedUpload(t *testing.T) {
 			},
 		} {
 			ctx, gone := context.WithCancel(soon(t))
-			h := c.halt(ctx, archive, RestoreRequest{ID: strings.ReplaceAll(name, " ", "-")}, mutation.SysStagePut, 3)
+			h := c.halt(ctx, archive, cluster.RestoreRequest{RequestID: strings.ReplaceAll(name, " ", "-")}, mutation.SysStagePut, 3)
 			c.upToDate(true)
 			abandon(gone)
 			c.before.Store(nil)

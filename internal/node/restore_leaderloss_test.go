@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/node/restore"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -169,7 +170,7 @@ func (c *trio) loseLeader(
 			}
 		}()
 	}
-	r, err := leader.Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: id}, access.Local("0"))
+	r, err := leader.Restorer.Restore(ctx, strings.NewReader(archive), cluster.RestoreRequest{RequestID: id}, access.Local("0"))
 	c.before.Store(nil)
 	select {
 	case <-lost:

@@ -25,7 +25,7 @@ func TestFailedRestoresKeepTheArchiveThatUndoesAnEarlierOne(t *testing.T) {
 		c := newTrio(t, "n1")
 		n := c.leader()
 		restore := func(ctx context.Context, archive string) (*cluster.RestoreResult, error) {
-			return n.Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
+			return n.Restorer.Restore(ctx, strings.NewReader(archive), cluster.RestoreRequest{RequestID: uuid.NewString()}, access.Local("0"))
 		}
 		archives := func() []string {
 			paths, err := filepath.Glob(filepath.Join(c.dirs["n1"], "before", "*"))

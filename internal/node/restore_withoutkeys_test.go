@@ -32,8 +32,8 @@ func signing(t *testing.T, slugs ...string) *trio {
 
 func withoutKeys(t *testing.T, n *Node, archive, id string, dryRun bool) (*cluster.RestoreResult, error) {
 	t.Helper()
-	req := RestoreRequest{ID: id, DryRun: dryRun, WithoutKeys: true}
-	return n.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
+	req := cluster.RestoreRequest{RequestID: id, DryRun: dryRun, WithoutKeys: true}
+	return n.Restorer.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 }
 
 // documentsBelow returns the documents below a prefix, by path.
@@ -127,7 +127,7 @@ func TestRestoreWithoutKeysKeepsConcurrentRotations(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		archive := archiveOf(t, signing(t, "acme", "hooli").leader())
 		c := signing(t, "acme")
-		h := c.halt(soon(t), archive, RestoreRequest{ID: "r1", WithoutKeys: true}, mutation.SysStagePut, 1)
+		h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: "r1", WithoutKeys: true}, mutation.SysStagePut, 1)
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"})
 		c.must(tenantNamed("hooli")) // the restore is about to create this tenant with new keys
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "hooli", Alg: "EdDSA"})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -67,7 +68,7 @@ func TestUndecodableCommandIsNotProposed(t *testing.T) {
 		req := tenantNamed("acme")
 		req.ID = "x"
 		longName := access.Actor{Role: access.Admin, Name: strings.Repeat("a", 300)}
-		if _, err := c.leader().Write(ctx, req, longName); !errors.Is(err, store.ErrInvalid) {
+		if _, err := c.leader().Writer.Write(ctx, req, longName); !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("an actor of 300 bytes: %v, want invalid", err)
 		}
 		c.must(tenantNamed("acme"))
@@ -88,8 +89,8 @@ func TestTimedOutRestoreLeavesNoPartialUpload(t *testing.T) {
 	unfinished := 0
 	for d := 2 * time.Millisecond; unfinished < 40 && d < patience; d += d / 8 {
 		ctx, cancel := context.WithTimeout(context.Background(), d)
-		req := RestoreRequest{ID: fmt.Sprintf("restore-%d", unfinished)}
-		_, err := c.leader().Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
+		req := cluster.RestoreRequest{RequestID: fmt.Sprintf("restore-%d", unfinished)}
+		_, err := c.leader().Restorer.Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
 		cancel()
 		if err == nil {
 			break
@@ -130,8 +131,8 @@ func TestRestoreRejectsALateRetry(t *testing.T) {
 		c.must(tenantNamed("newer"))
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		req := RestoreRequest{ID: "r", AgeUS: (25 * time.Minute).Microseconds()}
-		_, err := c.leader().Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
+		req := cluster.RestoreRequest{RequestID: "r", AgeUS: (25 * time.Minute).Microseconds()}
+		_, err := c.leader().Restorer.Restore(ctx, strings.NewReader(archive), req, access.Local("0"))
 		if !errors.Is(err, store.ErrRequestReused) {
 			t.Errorf("got %v, want it refused", err)
 		}
@@ -148,15 +149,15 @@ func TestRestoreMayOutlastTheDeduplicationWindow(t *testing.T) {
 		c.large(4)
 		archive := archiveOf(t, c.leader())
 		c.emptied()
-		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 1)
+		h := c.halt(soon(t), archive, cluster.RestoreRequest{RequestID: "r"}, mutation.SysStagePut, 1)
 		c.clock.Add(int64(25 * time.Minute))
 		c.must(tenantNamed("meanwhile"))
 		h.on()
 		if err := <-h.over; err != nil {
 			t.Fatal(err)
 		}
-		req := RestoreRequest{ID: "r", AgeUS: (26 * time.Minute).Microseconds()}
-		r, err := c.leader().Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
+		req := cluster.RestoreRequest{RequestID: "r", AgeUS: (26 * time.Minute).Microseconds()}
+		r, err := c.leader().Restorer.Restore(soon(t), strings.NewReader(archive), req, access.Local("0"))
 		if err != nil || !r.Replayed {
 			t.Errorf("the same request again: %+v, %v", r, err)
 		}

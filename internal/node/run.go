@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/leadership"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/internal/node/raftlog"
 	"github.com/cpctl/cpctl/internal/node/raftsnap"
 	"github.com/cpctl/cpctl/internal/node/transport"
@@ -173,7 +174,7 @@ func (n *Node) startRaft() error {
 	config := n.raftConfig()
 	config.Logger = logger
 	r, err := n.newRaft(func() (*raft.Raft, error) {
-		return raft.NewRaft(config, machine, cache, stable, kept, n.handover.Observe(calls))
+		return raft.NewRaft(config, machine, cache, stable, kept, n.Handover.Observe(calls))
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), calls.Close())
@@ -197,12 +198,12 @@ func (n *Node) newTransport(log hclog.Logger) *transport.Transport {
 	return transport.New(transport.Config{
 		Self:     raft.ServerID(n.self.NodeID),
 		Address:  clusterinfo.JoinAddress(n.self.NodeID, n.self.Advertise),
-		Listener: n.mux.Listener(ProtocolRaft),
+		Listener: n.mux.Listener(port.ProtocolRaft),
 		TLS: func(nodeID string) (*tls.Config, error) {
-			return n.ownCertificate.ClientTLS(nodeID, ProtocolRaft)
+			return n.ownCertificate.ClientTLS(nodeID, port.ProtocolRaft)
 		},
 		Conns:           n.conns,
-		Find:            n.members.Moved.Dial,
+		Find:            n.MemberSet.Moved.Dial,
 		FirstIndex:      n.logs.FirstIndex,
 		NewestSnapshot:  n.logs.NewestSnapshot,
 		Restart:         func() { n.askRestart(notLoaded) },

@@ -58,7 +58,7 @@ func TestRepairSetsBackAClusterTimeThatIsAhead(t *testing.T) {
 			Name: "ana",
 			TTL:  store.Duration(time.Hour),
 		}
-		made, err := n.CreateToken(t.Context(), tokenRequest, access.Local("0"))
+		made, err := n.Issuer.CreateToken(t.Context(), tokenRequest, access.Local("0"))
 		if err != nil {
 			t.Fatal(err)
 		}

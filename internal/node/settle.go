@@ -93,7 +93,7 @@ func (n *Node) settle() error {
 	defer n.settling.Unlock()
 
 	img := n.fsm.Image()
-	if err := n.keys.Check(img); err != nil {
+	if err := n.Keys.Check(img); err != nil {
 		return err
 	}
 	if err := n.ownCertificate.CheckCA(img); err != nil {

@@ -103,7 +103,7 @@ func TestJoinSurvivesARekeyDuringItsEnrollment(t *testing.T) {
 			t.Fatal(err)
 		}
 		old := n.Image()
-		if !n.keys.Missing(old) || n.Readable() == nil {
+		if !n.Keys.Missing(old) || n.Readable() == nil {
 			t.Fatalf("the state at index %d is readable, or does not predate the rekey", old.Index)
 		}
 

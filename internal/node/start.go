@@ -1,44 +1,27 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"log/slog"
-	"os"
 	"runtime"
-	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/internal/activity/audit"
-	"github.com/cpctl/cpctl/internal/activity/history"
-	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/base/slowhash"
-	"github.com/cpctl/cpctl/internal/base/testhook"
 	"github.com/cpctl/cpctl/internal/node/budget"
 	"github.com/cpctl/cpctl/internal/node/clustertime"
-	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/internal/node/diskspace"
-	"github.com/cpctl/cpctl/internal/node/founding"
 	"github.com/cpctl/cpctl/internal/node/leadership"
 	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/internal/node/nodedir"
-	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/internal/node/propose"
 	"github.com/cpctl/cpctl/internal/node/raftlog"
-	"github.com/cpctl/cpctl/internal/node/raftsnap"
 	"github.com/cpctl/cpctl/internal/node/reconcile"
-	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/internal/node/restore"
 	"github.com/cpctl/cpctl/internal/node/staging"
 	"github.com/cpctl/cpctl/internal/node/transport"
 	"github.com/cpctl/cpctl/internal/node/write"
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -126,9 +109,9 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		}
 		return &cluster.Saved{Node: n.Name(), Path: path}, nil
 	}
-	n.restorer = restore.New(restore.Options{
+	n.Restorer = restore.New(restore.Options{
 		Node:        host{n},
-		Keys:        n.keys,
+		Keys:        n.Keys,
 		StagingLock: stagingLock,
 		HasRoom:     n.CheckDiskSpace,
 		LeastRoom:   func() (diskspace.Voter, bool) { return n.disk.Least() },
@@ -139,12 +122,12 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	})
 	n.budget = budget.New(cfg.HistoryBudget, cfg.Now)
 	hashes := slowhash.New(runtime.GOMAXPROCS(0))
-	n.writer = write.New(write.Options{
+	n.Writer = write.New(write.Options{
 		Hashes:  hashes,
 		Node:    host{n},
-		Keys:    n.keys,
+		Keys:    n.Keys,
 		Clock:   n.clock,
-		Gate:    &n.restorer.Writers,
+		Gate:    &n.Restorer.Writers,
 		HasRoom: n.CheckDiskSpace,
 		Log:     cfg.Log,
 		Record:  cfg.Record,
@@ -153,11 +136,11 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Deletions: n.archives.deletions,
 	})
 
-	n.manifests = reconcile.New(reconcile.Options{
+	n.Manifests = reconcile.New(reconcile.Options{
 		Hashes:      hashes,
 		Node:        host{n},
-		Keys:        n.keys,
-		Gate:        &n.restorer.Writers,
+		Keys:        n.Keys,
+		Gate:        &n.Restorer.Writers,
 		StagingLock: stagingLock,
 		Clock:       n.clock.ForCommand,
 		HasRoom:     n.CheckDiskSpace,
@@ -207,7 +190,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	host{n}.Go(n.watchDisk)
 	host{n}.Go(n.keepFresh)
 	host{n}.Go(n.replaceDeletedSnapshots)
-	host{n}.Go(n.handover.WatchTransfers)
+	host{n}.Go(n.Handover.WatchTransfers)
 	reporter := leadership.Reporter{
 		Self:   n.self.NodeID,
 		Leader: n.Leader,
@@ -228,191 +211,19 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Paused: func() bool { return n.Image().OpenStage() != nil },
 		Log:    cfg.Log,
 	}.Run)
-	n.done.Go(func() { n.ownCertificate.KeepValid(n.alive, n.issuer.RenewOwn) })
-	host{n}.Go(n.keys.Watch)
+	n.done.Go(func() { n.ownCertificate.KeepValid(n.alive, n.Issuer.RenewOwn) })
+	host{n}.Go(n.Keys.Watch)
 	n.done.Go(func() { n.divergence.Run(n.alive) })
 	n.done.Go(func() { n.divergence.RunRepairs(n.alive) })
 	if joining {
-		host{n}.Go(n.membership.Join)
+		host{n}.Go(n.Membership.Join)
 	} else if !admitted {
-		host{n}.Go(n.membership.ResumeJoin)
+		host{n}.Go(n.Membership.ResumeJoin)
 	}
 	if cfg.Stop == nil {
 		go n.closeOnFailure()
 	}
 	return n, nil
-}
-
-// withDefaults returns c with defaults for its unset fields.
-func (c Config) withDefaults() Config {
-	if c.Name == "" {
-		c.Name, _ = os.Hostname()
-		c.hostName = true
-	}
-	if c.Listen == "" {
-		c.Listen = "127.0.0.1:7700"
-		c.defaultListen = true
-	}
-	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	c.disk = disk.Or(c.disk)
-	if c.space == nil {
-		c.space = testhook.DiskSpace
-	}
-	if c.space == nil {
-		c.space = diskspace.Space
-	}
-	c.keptLog = cmp.Or(c.keptLog, raftlog.DefaultKeptBytes)
-	if c.Record == nil {
-		c.Record = func(audit.Event) {}
-	}
-	if c.Changed == nil {
-		c.Changed = func(*history.Effect) {}
-	}
-	if c.Refused == nil {
-		c.Refused = func(access.Actor, string, error) {}
-	}
-	c.MaxLevel = cmp.Or(c.MaxLevel, mutation.Level)
-	if c.SnapshotInterval == 0 {
-		c.SnapshotInterval = 10 * time.Minute // raftlog.Limit triggers snapshots too
-		if c.SnapshotThreshold != 0 {         // an explicit threshold should take effect promptly
-			c.SnapshotInterval = 30 * time.Second
-		}
-	}
-	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	// With fewer entries, a slow follower could need one snapshot after another.
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs)
-	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
-	// Raft rejects an election timeout below the heartbeat timeout.
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout))
-	c.standstill = cmp.Or(c.standstill, standstillPatience)
-	c.behind = cmp.Or(c.behind, members.DefaultLagPatience)
-	c.CertTTL = cmp.Or(c.CertTTL, founding.DefaultCertTTL)
-	return c
-}
-
-// timings returns the timings of Raft.
-func (c Config) timings() transport.Timings {
-	return transport.Timings{Heartbeat: c.HeartbeatTimeout, Election: c.ElectionTimeout,
-		SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold, TrailingLogs: c.TrailingLogs}
-}
-
-// loadOrCreateIdentity loads this node's identity, or creates one in an empty directory. For a new cluster, it
-// returns the initial records that still have to be committed.
-func (n *Node) loadOrCreateIdentity(ctx context.Context) (*founding.Record, error) {
-	recovered, err := recovery.Finish(n.dir)
-	if err != nil {
-		return nil, err
-	}
-	if recovered != nil {
-		n.cfg.Log.Warn("finished an interrupted recovery",
-			"cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
-		excluded := cmp.Or(strings.Join(recovered.Behind, ", "), "none")
-		n.cfg.Record(audit.Event{
-			Actor:    core.System,
-			Type:     "recover",
-			Target:   "node/" + recovered.Name,
-			Result:   audit.OK,
-			Index:    recovered.Index,
-			Revision: recovered.Revision,
-			Message:  fmt.Sprintf("generation %d, recovery %s; excluded members: %s; finished at startup", recovered.Generation, recovered.Recovery, excluded),
-		})
-	}
-
-	if err := n.checkStopMarkers(); err != nil {
-		return nil, err
-	}
-	if _, err := os.Lstat(n.dir.File(nodedir.OfflineFile)); err == nil {
-		return nil, store.Errorf(store.CodeRefused, "the restore of an archive into %s was interrupted", n.dir.Path).
-			WithHint("run it again, which also cleans up the partial restore: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))
-	}
-
-	id, err := n.dir.Load() // load before any cleanup, in case this is not a data directory
-	if err != nil {
-		return nil, err
-	}
-	if err := cleanUpAfterCrash(n.dir); err != nil {
-		return nil, err
-	}
-	if err := n.dir.CheckModes(); err != nil {
-		return nil, err
-	}
-	if err := members.CheckNotGone(n.dir, id); err != nil {
-		return nil, err
-	}
-	// A crash right after initialization may have left founding.json behind.
-	if id != nil && id.Phase != nodedir.PhaseFounding {
-		if err := disk.Remove(n.cfg.disk, n.dir.File(founding.File)); err != nil {
-			return nil, err
-		}
-	}
-	if _, err := os.Lstat(n.dir.File(members.ApplicantFile)); err == nil {
-		switch {
-		case id != nil: // a crash right after enrollment may have left the file of the join attempt
-			if err := disk.Remove(n.cfg.disk, n.dir.File(members.ApplicantFile)); err != nil {
-				return nil, err
-			}
-		case n.cfg.Join == nil:
-			return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining an existing cluster").
-				WithHint("start the node with --join to finish joining; to create a new cluster, use an empty directory")
-		}
-	}
-
-	if id == nil {
-		err = n.checkNewcomer()
-	} else {
-		n.warnIfRenamed(id)
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	var birth *founding.Record
-	switch {
-	case id == nil && n.cfg.Join == nil && n.cfg.NonVoter:
-		return nil, store.Errorf(store.CodeInvalid, "a non-voter cannot create a cluster").
-			WithHint("use --join to join an existing cluster")
-	case id == nil && n.cfg.Join == nil && n.cfg.Founder != "" && n.cfg.Founder != n.cfg.Name:
-		return nil, store.Errorf(store.CodeRefused, "node %q has no data, and only %q may create a cluster (--founder)", n.cfg.Name, n.cfg.Founder).
-			WithHint("join the cluster with --join and --token-file; on Kubernetes, add the component three-nodes")
-	case id == nil && n.cfg.Join == nil:
-		n.port, err = port.Open(n.network(), n.cfg.Listen) // do not create a cluster if the port is unavailable
-		if err != nil {
-			return nil, err
-		}
-		id, birth, err = founding.Begin(n.dir, n.cfg.Name, n.cfg.CertTTL, n.cfg.Now())
-		if err != nil {
-			return nil, fmt.Errorf("create a cluster: %w", err)
-		}
-		n.cfg.Log.Info("created a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
-		if birth.Keep != nil {
-			n.cfg.Log.Warn("cluster.key has two keys, so the first rekey retires only the second; to replace both, run cpctl cluster rekey twice",
-				"first", birth.Found.KeyID, "second", birth.Keep.Key.ID)
-		}
-	case id == nil:
-		id, err = n.enrol(ctx)
-		if err != nil {
-			return nil, err
-		}
-	case n.cfg.Join != nil && id.Phase != nodedir.PhaseJoining:
-		n.cfg.Log.Info("this data directory already belongs to a cluster: --token-file is ignored, and --join is used only to find other members",
-			"cluster", id.ClusterID, "node", id.NodeID)
-	}
-
-	if id.Phase == nodedir.PhaseJoining && n.cfg.Join == nil {
-		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining",
-			id.ClusterID)
-	}
-	if id.Phase == nodedir.PhaseFounding && birth == nil {
-		birth = new(founding.Record)
-		if _, err := n.dir.LoadRecord(founding.File, birth); err != nil {
-			return nil, err
-		}
-	}
-	n.self = id
-	return birth, nil
 }
 
 func (n *Node) raftConfig() *raft.Config {
@@ -447,12 +258,4 @@ func (n *Node) closeAfterFailedOpen() {
 		n.logs.Close()
 	}
 	n.dir.Close()
-}
-
-// cleanUpAfterCrash finishes or removes what a crash has left behind in a data directory.
-func cleanUpAfterCrash(d *nodedir.Dir) error {
-	if err := raftsnap.Tidy(d.Disk, d.File("raft", "snapshots")); err != nil {
-		return err
-	}
-	return d.Tidy(recovery.UnfinishedRaft)
 }

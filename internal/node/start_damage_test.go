@@ -356,7 +356,7 @@ func TestLogDamageStopsARunningNode(t *testing.T) {
 	defer cancel()
 	lost := tenantNamed("globex")
 	lost.ID, lost.Seed = "lost", make([]byte, 32)
-	if _, err := n.Write(ctx, lost, access.Local("0")); err == nil {
+	if _, err := n.Writer.Write(ctx, lost, access.Local("0")); err == nil {
 		t.Error("a write without a log was acknowledged")
 	}
 	c.until("the end of the node", func() error {

@@ -31,12 +31,12 @@ func (n *Node) openState() error {
 	raftDir := n.dir.File("raft")
 	snapshotsDir := filepath.Join(raftDir, "snapshots")
 	if err := disk.MakeAll(n.cfg.disk, snapshotsDir); err != nil {
-		return diskspace.Explain(ErrLog, err, n.cfg.Dir)
+		return diskspace.Explain(diskspace.ErrLog, err, n.cfg.Dir)
 	}
 	// An interrupted run may have created a directory or finished a snapshot without syncing its parent.
 	for _, dir := range []string{n.cfg.Dir, raftDir, snapshotsDir} {
 		if err := disk.SyncDir(n.cfg.disk, dir); err != nil {
-			return diskspace.Explain(ErrLog, err, n.cfg.Dir)
+			return diskspace.Explain(diskspace.ErrLog, err, n.cfg.Dir)
 		}
 	}
 
@@ -316,22 +316,20 @@ func (n *Node) allowSnapshot() error {
 	return n.readBack.Hold()
 }
 
-// ErrLog is wrapped by the error given to Stop, or returned by Open, when the
-// log cannot be written.
-var ErrLog = diskspace.ErrLog
-
-// noLog classifies an error from opening the log. It wraps [ErrLog] unless the log is corrupt or in
+// noLog classifies an error from opening the log. It wraps [diskspace.ErrLog] unless the log is corrupt or in
 // use by another process.
 func noLog(err error, dir string) error {
 	var damaged *store.Error
 	if errors.Is(err, raftlog.ErrInUse) || errors.As(err, &damaged) {
 		return err
 	}
-	return diskspace.Explain(ErrLog, err, dir)
+	return diskspace.Explain(diskspace.ErrLog, err, dir)
 }
 
 // stopLog stops the node because the log cannot be written.
-func (n *Node) stopLog(err error) { n.fail(diskspace.Explain(ErrLog, err, n.dir.File("raft"))) }
+func (n *Node) stopLog(err error) {
+	n.fail(diskspace.Explain(diskspace.ErrLog, err, n.dir.File("raft")))
+}
 
 // stopMarker stops the node when raft/committed cannot be written.
 func (n *Node) stopMarker(err error) {

@@ -64,7 +64,7 @@ func TestTransferSkipsAVoterWithAHungDisk(t *testing.T) {
 	c.until("refusals of "+hung.Name(), func() error {
 		leader := c.leader()
 		refused := func() error {
-			_, err := leader.Transfer(ctx, cluster.TransferRequest{Name: hung.Name()}, access.Local("0"))
+			_, err := leader.Handover.Transfer(ctx, cluster.TransferRequest{Name: hung.Name()}, access.Local("0"))
 			if errors.Is(err, store.ErrRefused) && strings.Contains(err.Error(), "has accepted no log entries for") {
 				return nil
 			}
@@ -73,7 +73,7 @@ func TestTransferSkipsAVoterWithAHungDisk(t *testing.T) {
 		if err := refused(); err != nil {
 			return err
 		}
-		err := leader.handover.HandTo(cluster.Member{ID: hung.ID(), Address: hung.Address()})
+		err := leader.Handover.HandTo(cluster.Member{ID: hung.ID(), Address: hung.Address()})
 		if !errors.Is(err, leadership.ErrNoEntries) {
 			return fmt.Errorf("without a look at it before: %v", err)
 		}

@@ -33,7 +33,7 @@ func (c *trio) makeToken(role access.Role, name, tenant string) pki.Token {
 		Tenant: tenant,
 		TTL:    store.Duration(time.Hour),
 	}
-	a, err := c.leader().CreateToken(c.soon(), req, access.Local("0"))
+	a, err := c.leader().Issuer.CreateToken(c.soon(), req, access.Local("0"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func show(t *testing.T, token pki.Token, nodeID, name string) cluster.EnrolReque
 }
 
 func (c *trio) use(req cluster.EnrolRequest) (*cluster.Enrolment, error) {
-	return c.leader().Enrol(c.soon(), req, access.Newcomer(req.Token, "10.0.0.9:4711"))
+	return c.leader().Issuer.Enrol(c.soon(), req, access.Newcomer(req.Token, "10.0.0.9:4711"))
 }
 
 // A node's directory holds only a token's hash, whether or not the token was used.

@@ -27,7 +27,7 @@ func (c *trio) transfer(req cluster.TransferRequest) (*cluster.Transferred, erro
 	c.t.Helper()
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		t, err := c.leader().Transfer(ctx, req, access.Local("0"))
+		t, err := c.leader().Handover.Transfer(ctx, req, access.Local("0"))
 		cancel()
 		if !errors.Is(err, store.ErrUnavailable) {
 			return t, err
@@ -210,7 +210,7 @@ func TestTransferIsDeniedToReaders(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1")
 		reader := access.Actor{Role: access.Reader, Name: "eve"}
-		_, err := c.leader().Transfer(context.Background(), cluster.TransferRequest{Name: "n1"}, reader)
+		_, err := c.leader().Handover.Transfer(context.Background(), cluster.TransferRequest{Name: "n1"}, reader)
 		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("got %v, want denied", err)
 		}

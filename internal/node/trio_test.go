@@ -24,6 +24,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/disk"
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/files/unlock"
+	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -263,7 +264,7 @@ func (c *trio) running() (out []*Node) {
 }
 
 func (c *trio) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
-	e, err := c.leader().Enrol(ctx, req, access.Local("0"))
+	e, err := c.leader().Issuer.Enrol(ctx, req, access.Local("0"))
 	if err == nil && c.stale != nil {
 		e.ClusterKey = c.stale
 	}
@@ -275,10 +276,10 @@ func (c *trio) Ready() error { return nil }
 func (c *trio) Admit(ctx context.Context, req cluster.AdmitRequest, _ pki.Credentials) error {
 	for _, n := range c.running() {
 		if n.Leads() {
-			return n.Admit(ctx, req)
+			return n.MemberSet.Admit(ctx, req)
 		}
 	}
-	return ErrNotLeader
+	return core.ErrNotLeader
 }
 
 func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enrolment, error) {
@@ -286,7 +287,7 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 	n := c.nodes[name]
 	c.mu.Unlock()
 	if n == nil { // the node is starting or stopping
-		return nil, ErrNotLeader
+		return nil, core.ErrNotLeader
 	}
 	for _, leader := range c.running() {
 		caller := access.Actor{
@@ -295,12 +296,12 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 			Serial: n.ownCertificate.Credentials().ID.Serial,
 			Source: "test",
 		}
-		e, err := leader.Renew(ctx, csr, caller)
+		e, err := leader.Issuer.Renew(ctx, csr, caller)
 		if err == nil || !errors.Is(err, store.ErrUnavailable) {
 			return e, err
 		}
 	}
-	return nil, ErrNotLeader
+	return nil, core.ErrNotLeader
 }
 
 func (c *trio) probe(_ context.Context, m cluster.Member) (cluster.Progress, error) {
@@ -351,21 +352,21 @@ func (c *trio) move(ctx context.Context, m cluster.Member, req cluster.AdmitRequ
 	at := m.Address
 	for _, n := range c.running() {
 		if n.ID() == req.NodeID {
-			at = n.members.Moved.At(m.ID, m.Address)
+			at = n.MemberSet.Moved.At(m.ID, m.Address)
 		}
 	}
 	for _, n := range c.running() {
 		if n.ID() != m.ID || n.Address() != at {
 			continue
 		}
-		err := n.Admit(ctx, req)
+		err := n.MemberSet.Admit(ctx, req)
 		leader, known := n.Leader()
 		if !errors.Is(err, store.ErrUnavailable) || !known {
 			return err
 		}
 		for _, l := range c.running() {
 			if l.ID() == leader.ID && l.Address() == leader.Address {
-				return l.Admit(ctx, req)
+				return l.MemberSet.Admit(ctx, req)
 			}
 		}
 		return err
@@ -379,7 +380,7 @@ func (c *trio) fetchKey(_ context.Context, m cluster.Member, keyID string) ([]by
 	}
 	for _, n := range c.running() {
 		if n.ID() == m.ID {
-			return n.ClusterKey(keyID)
+			return n.Keys.ClusterKey(keyID)
 		}
 	}
 	return nil, fmt.Errorf("%s does not run", m.Name)
@@ -429,7 +430,7 @@ func (c *trio) write(req *mutation.Request) (*mutation.Answer, error) {
 			req.AgeUS = age + time.Since(began).Microseconds()
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		a, err := leader.Write(ctx, req, access.Local("0"))
+		a, err := leader.Writer.Write(ctx, req, access.Local("0"))
 		cancel()
 		if e, ok := err.(*store.Error); ok && (e.Code == store.CodeUnavailable || e.Code == store.CodeUnknown) {
 			continue
@@ -524,5 +525,5 @@ func archiveOf(t *testing.T, n *Node) string {
 func restoreArchive(n *Node, archive, id string, dryRun bool) (*cluster.RestoreResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	return n.Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: id, DryRun: dryRun}, access.Local("0"))
+	return n.Restorer.Restore(ctx, strings.NewReader(archive), cluster.RestoreRequest{RequestID: id, DryRun: dryRun}, access.Local("0"))
 }

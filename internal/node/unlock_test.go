@@ -70,7 +70,7 @@ func TestUnlockFileKeepsPlaintextKeysOffTheDisk(t *testing.T) {
 		c.close("n2")
 
 		// 2. Recover with the unlock files of two nodes. The node must still start with its own.
-		s, err := SurveyUnlocked(c.dirs["n2"], foreign.Append(own))
+		s, err := recovery.Survey(c.dirs["n2"], foreign.Append(own))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestCopiedDataDirIsUselessWithoutUnlockFile(t *testing.T) {
 		c.agree()
 		peer := c.node("n1")
 		c.takes(peer)
-		clusterKey := peer.keys.Ring().First()
+		clusterKey := peer.Keys.Ring().First()
 		stopAndCopy := func() string {
 			c.close("n2")
 			dir := filepath.Join(t.TempDir(), "copy")
@@ -171,7 +171,7 @@ func TestCopiedDataDirIsUselessWithoutUnlockFile(t *testing.T) {
 			if !errors.Is(err, store.ErrInvalid) {
 				t.Errorf("start: %v", err)
 			}
-			if _, err := SurveyUnlocked(dir, wrong); !errors.Is(err, store.ErrInvalid) {
+			if _, err := recovery.Survey(dir, wrong); !errors.Is(err, store.ErrInvalid) {
 				t.Errorf("survey: %v", err)
 			}
 		}

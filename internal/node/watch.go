@@ -45,7 +45,7 @@ func (n *Node) Progress() cluster.Progress {
 	img := n.Image()
 	files := n.files.Status()
 	disk := n.disk.LogDisk()
-	ring := n.keys.Ring()
+	ring := n.Keys.Ring()
 	p := cluster.Progress{
 		Name:        n.self.Name,
 		ID:          n.self.NodeID,
@@ -63,7 +63,7 @@ func (n *Node) Progress() cluster.Progress {
 		Reason:      files.Reason,
 		KeyCheck:    ring.First().Check(),
 		KeyChecks:   ring.Checks(),
-		KeyLess:     n.keys.Missing(img),
+		KeyLess:     n.Keys.Missing(img),
 		LogDir:      disk.Dir,
 		LogFree:     disk.Free,
 		LogTotal:    disk.Total,
@@ -114,9 +114,9 @@ func (n *Node) watch() {
 		n.peers.Note(members.State{Progress: self}, self.Applied)
 		if n.raft().State() == raft.Shutdown {
 			if n.cfg.Probe != nil {
-				n.membership.AwaitReason(n.alive)
+				n.Membership.AwaitReason(n.alive)
 			}
-			n.fail(ErrRemoved)
+			n.fail(members.ErrRemoved)
 			return
 		}
 		if n.cfg.Probe != nil && (n.Leads() || turn%followerTurns == 0 || !n.clock.Known()) {
@@ -128,7 +128,7 @@ func (n *Node) watch() {
 			}
 		}
 		n.noteDisks()
-		n.membership.KeepAddress()
+		n.Membership.KeepAddress()
 		n.clock.Update()
 		n.clock.LookAhead(n.Image().Counters().Time)
 		select {
@@ -244,7 +244,7 @@ func (n *Node) probeAll() map[string]bool {
 	l, all := n.currentTerm.Load(), n.Members()
 	answered, well := n.probeMembers(all)
 	if l != nil && l == n.currentTerm.Load() {
-		n.members.NoteHealth(l.over, time.Now(), all, answered, well)
+		n.MemberSet.NoteHealth(l.over, time.Now(), all, answered, well)
 	}
 	return answered
 }
@@ -270,7 +270,7 @@ func (n *Node) probeMembers(targets []cluster.Member) (answered, well map[string
 			if err != nil {
 				n.cfg.Log.Debug("a member is not responding", "name", m.Name, "error", err)
 				n.peers.NoteMissedPoll(m.ID)
-				n.membership.HandleRefusal(m, err)
+				n.Membership.HandleRefusal(m, err)
 				return
 			}
 
@@ -278,7 +278,7 @@ func (n *Node) probeMembers(targets []cluster.Member) (answered, well map[string
 			p.ID = m.ID
 			n.peers.Note(members.State{Progress: p, Released: released}, n.Image().Index)
 			mu.Lock()
-			answered[m.ID], well[m.ID] = true, n.members.KeepsUp(p)
+			answered[m.ID], well[m.ID] = true, n.MemberSet.KeepsUp(p)
 			mu.Unlock()
 			if m.Voter {
 				n.noteDisks() // update now, so that an unresponsive member does not delay the others' results

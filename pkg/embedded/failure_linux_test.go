@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/base/testhook"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/diskspace"
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -93,9 +93,9 @@ func TestDiskFailureAfterARestartDoesNotEndTheHost(t *testing.T) {
 		want    error
 		inStart bool
 	}{
-		{"term during Start", 1, breakLog, node.ErrLog, true},
+		{"term during Start", 1, breakLog, diskspace.ErrLog, true},
 		{"entry during Start", 1, damageEntry, store.ErrIntegrity, true},
-		{"term of its own election", 2, breakLog, node.ErrLog, false},
+		{"term of its own election", 2, breakLog, diskspace.ErrLog, false},
 		{"committed entry", 2, damageEntry, store.ErrIntegrity, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestDiskFailureDuringAnElectionEndsOnlyThatMember(t *testing.T) {
 		createTenant(t, members[0], "before")
 		breakWrites(t, configs[1].Dir, "raft.db")
 		members[0].Close()
-		if err := members[1].Wait(testContext(t)); !errors.Is(err, node.ErrLog) {
+		if err := members[1].Wait(testContext(t)); !errors.Is(err, diskspace.ErrLog) {
 			t.Fatalf("Wait = %v, want ErrLog", err)
 		}
 
@@ -139,7 +139,7 @@ func TestDiskFailureDuringAnElectionEndsOnlyThatMember(t *testing.T) {
 }
 
 func TestDiskFailureOfTheLeaderIsNotAcknowledged(t *testing.T) {
-	for file, want := range map[string]error{"journal": node.ErrLog, "committed": fsm.ErrMarker} {
+	for file, want := range map[string]error{"journal": diskspace.ErrLog, "committed": fsm.ErrMarker} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			cfg := newConfig(t, "a")

@@ -93,7 +93,7 @@ func TestContextErrorIsMatchedByEnrolHealthAndRekey(t *testing.T) {
 		if _, err := c.Health(ctx, false); !errors.Is(err, context.Canceled) {
 			t.Errorf("Health = %v, want context.Canceled", err)
 		}
-		_, err = Enrol(ctx, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{})
+		_, err = Enrol(ctx, nil, []string{f.enrolPort.Addr().String()}, pki.Token{}, cluster.EnrolRequest{})
 		assert.ErrorIs(t, err, context.Canceled, "Enrol")
 	})
 }

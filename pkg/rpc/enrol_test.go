@@ -151,7 +151,7 @@ func TestEnrolReturnsACertificate(t *testing.T) {
 			asked, by = args, who
 			return h.certify(args, who)
 		}
-		e, err := Enrol(soon(t), []string{"127.0.0.1:1", h.address}, h.token, request(t))
+		e, err := Enrol(soon(t), nil, []string{"127.0.0.1:1", h.address}, h.token, request(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -181,7 +181,7 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 					asked.Add(1)
 					return nil, store.Errorf(code, "no").WithHint("do this")
 				}
-				_, err := Enrol(soon(t), []string{h.address, h.address}, h.token, request(t))
+				_, err := Enrol(soon(t), nil, []string{h.address, h.address}, h.token, request(t))
 				refusal := requireCode(t, err, code)
 				assert.Equal(t, "do this", refusal.Hint, "the hint of %s", code)
 				assert.Equal(t, int32(1), asked.Load(), "the number of attempts after %s", code)
@@ -199,11 +199,11 @@ func TestEnrolRetriesOnlyTemporaryErrors(t *testing.T) {
 					}
 					return h.certify(args, by)
 				}
-				if e, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil || e == nil {
+				if e, err := Enrol(soon(t), nil, []string{h.address}, h.token, request(t)); err != nil || e == nil {
 					t.Errorf("asked %d times, %v", asked.Load(), err)
 				}
 				asked.Store(-1 << 20)
-				_, err := Enrol(within(t, time.Second), []string{h.address}, h.token, request(t))
+				_, err := Enrol(within(t, time.Second), nil, []string{h.address}, h.token, request(t))
 				e := requireCode(t, err, store.CodeUnavailable, "after the timeout")
 				assert.Contains(t, e.Message+e.Hint, h.address)
 			})
@@ -254,7 +254,7 @@ func TestEnrolSendsTheTokenOnlyToItsCluster(t *testing.T) {
 			"127.0.0.1":             "must be HOST:PORT",
 			"unix:/tmp/cpctl.sock":  "must be HOST:PORT",
 		} {
-			_, err := Enrol(soon(t), []string{server}, other.token, request(t))
+			_, err := Enrol(soon(t), nil, []string{server}, other.token, request(t))
 			assert.ErrorContains(t, err, wantText, server)
 			assert.NotErrorIs(t, err, store.ErrUnavailable, server)
 		}
@@ -270,11 +270,11 @@ func TestEnrolValidatesTheResponse(t *testing.T) {
 		h.enrol = func(_ cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
 			return h.certify(other, by)
 		}
-		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrIntegrity) {
+		if _, err := Enrol(soon(t), nil, []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrIntegrity) {
 			t.Errorf("a certificate for another key: %v", err)
 		}
 		h.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) { return nil, nil }
-		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrInternal) {
+		if _, err := Enrol(soon(t), nil, []string{h.address}, h.token, request(t)); !errors.Is(err, store.ErrInternal) {
 			t.Errorf("no certificate: %v", err)
 		}
 	})
@@ -360,7 +360,7 @@ func TestIdleConnectionsDoNotBlockEnrollment(t *testing.T) {
 			silent = append(silent, h.dialAnonymous(t))
 		}
 		began := time.Now()
-		if _, err := Enrol(soon(t), []string{h.address}, h.token, request(t)); err != nil {
+		if _, err := Enrol(soon(t), nil, []string{h.address}, h.token, request(t)); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took >= server.EnrolSpeak {
@@ -404,7 +404,7 @@ func TestEnrolLimitsConcurrency(t *testing.T) {
 		for range many {
 			args := request(t)
 			go func() {
-				_, err := Enrol(soon(t), []string{h.address}, h.token, args)
+				_, err := Enrol(soon(t), nil, []string{h.address}, h.token, args)
 				done <- err
 			}()
 		}

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -24,10 +23,7 @@ func callFrom[A any](by access.Actor, from *access.Actor, args A) *wire.Call[A] 
 
 func TestReadsRequirePermission(t *testing.T) {
 	t.Parallel()
-	s, err := server.New(&fake{leads: true, img: stateWith(t, nil)}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := serverOf(&fake{leads: true, img: stateWith(t, nil)})
 	bound := access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme", Source: "10.0.0.9:1"}
 	forged := access.Local("0")
 	for name, ask := range map[string]func(by access.Actor) *store.Error{
@@ -78,10 +74,7 @@ func TestReadsRequirePermission(t *testing.T) {
 
 func TestDenialOfATenantBoundCallerHasAHint(t *testing.T) {
 	t.Parallel()
-	s, err := server.New(&fake{leads: true, img: stateWith(t, nil)}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := serverOf(&fake{leads: true, img: stateWith(t, nil)})
 	for _, tt := range []struct{ by, wantText, hint string }{
 		{
 			by:       "reader",
@@ -116,10 +109,7 @@ func TestRemoteNodeEnrollmentRequiresAToken(t *testing.T) {
 	f.enrol = func(cluster.EnrolRequest, access.Actor) (*cluster.Enrolment, error) {
 		return &cluster.Enrolment{}, nil
 	}
-	s, err := server.New(f, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := serverOf(f)
 	enrol := func(by access.Actor) *store.Error {
 		var r wire.Reply[*cluster.Enrolment]
 		forged := access.Local("0")

@@ -62,7 +62,7 @@ func logIn(t *testing.T, m *embedded.Member, name string) config.Context {
 	csr, key, _ := pki.NewCSR(name)
 	keyPEM, _ := pki.EncodeKeyPEM(key)
 	servers := []string{m.Address()}
-	issued, err := rpc.Enrol(simnet.Context(t), servers, token, cluster.EnrolRequest{CSR: csr})
+	issued, err := rpc.Enrol(simnet.Context(t), nil, servers, token, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}

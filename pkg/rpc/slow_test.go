@@ -148,7 +148,7 @@ func TestCustomLookupIsNotCalledConcurrently(t *testing.T) {
 			NewClient(Options{Servers: servers, Lookup: lookup}).serversInOrder(ctx)
 		},
 		"enrollment": func(ctx context.Context, lookup hosts.Lookup) {
-			EnrolWith(ctx, lookup, servers, pki.Token{}, cluster.EnrolRequest{})
+			Enrol(ctx, lookup, servers, pki.Token{}, cluster.EnrolRequest{})
 		},
 	} {
 		simnet.Run(t, func(t *testing.T) {

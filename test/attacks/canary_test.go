@@ -297,7 +297,7 @@ func (c *target) enroll(t *testing.T, can *canaries, role access.Role, name stri
 	}
 	block, _ := pem.Decode(keyPEM)
 	can.addKey(t, "the key of "+name, block.Bytes)
-	e, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
+	e, err := rpc.Enrol(t.Context(), nil, []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -109,7 +109,7 @@ func (c *target) user(role access.Role, name, tenant string) pki.Credentials {
 		}
 		var token pki.Token
 		if token, err = pki.ParseToken(c.Must(c.Nodes[0].Server(), args...).Stdout); err == nil {
-			e, err = rpc.Enrol(c.t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
+			e, err = rpc.Enrol(c.t.Context(), nil, []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr})
 		}
 	}
 	if err != nil {

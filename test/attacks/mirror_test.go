@@ -114,7 +114,7 @@ func TestMirrorAndLoginTokensAreNotInterchangeable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, req := range []cluster.EnrolRequest{{CSR: csr}, {CSR: csr, NodeID: "4e1b6a52-5a39-4d34-9c5e-0b8b2d1f0a11", Name: "login"}} {
-		if _, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, req); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is for mirrors") {
+		if _, err := rpc.Enrol(t.Context(), nil, []string{c.at(0)}, token, req); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is for mirrors") {
 			t.Errorf("a mirror token for node ID %q: %v", req.NodeID, err)
 		}
 	}

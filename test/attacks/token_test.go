@@ -46,14 +46,14 @@ func TestEnrollmentRejectsReusedOrAlteredTokens(t *testing.T) {
 	}
 	ana := csr()
 	token := c.token(t, access.Operator, "ana")
-	first, err := rpc.Enrol(t.Context(), servers, token, cluster.EnrolRequest{CSR: ana})
+	first, err := rpc.Enrol(t.Context(), nil, servers, token, cluster.EnrolRequest{CSR: ana})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(first.ClusterKey) != 0 {
 		t.Error("a person was given the cluster key")
 	}
-	again, err := rpc.Enrol(t.Context(), servers, token, cluster.EnrolRequest{CSR: ana})
+	again, err := rpc.Enrol(t.Context(), nil, servers, token, cluster.EnrolRequest{CSR: ana})
 	if err != nil || string(again.CertPEM) != string(first.CertPEM) {
 		t.Errorf("the same request again, as after a lost answer: %v", err)
 	}
@@ -74,12 +74,12 @@ func TestEnrollmentRejectsReusedOrAlteredTokens(t *testing.T) {
 		"a node's token with a node's id as path": {c.token(t, access.Node, "n9"), cluster.EnrolRequest{CSR: csr(), NodeID: "../../n1", Name: "n9"}},
 		"a node's token for a person":             {c.token(t, access.Node, "n8"), cluster.EnrolRequest{CSR: csr()}},
 	} {
-		if e, err := rpc.Enrol(t.Context(), servers, try.token, try.req); !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) {
+		if e, err := rpc.Enrol(t.Context(), nil, servers, try.token, try.req); !errors.Is(err, store.ErrDenied) && !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("Enrol(%s) = %v, %v; want ErrDenied or ErrInvalid", name, e, err)
 		}
 	}
 	c.Must(c.Servers(0), "token", "revoke", "--yes", open.ID)
-	if _, err := rpc.Enrol(t.Context(), servers, open, cluster.EnrolRequest{CSR: csr()}); !errors.Is(err, store.ErrDenied) {
+	if _, err := rpc.Enrol(t.Context(), nil, servers, open, cluster.EnrolRequest{CSR: csr()}); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("a token that was revoked: %v", err)
 	}
 	b.More(t, 5)
@@ -128,7 +128,7 @@ func TestEnrollmentSurvivesSlowAndIdleConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := rpc.Enrol(t.Context(), []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr}); err != nil {
+	if _, err := rpc.Enrol(t.Context(), nil, []string{c.at(0)}, token, cluster.EnrolRequest{CSR: csr}); err != nil {
 		t.Errorf("an honest newcomer among them: %v", err)
 	}
 	wantEnd(t, "a newcomer that sends a byte a second", slow, 10*time.Second)

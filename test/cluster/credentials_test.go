@@ -79,7 +79,7 @@ func (c *cluster) tryLogin(token pki.Token, name string) (*pki.Credentials, erro
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
-	e, err := rpc.Enrol(ctx, []string{c.address(c.Leader())}, token, messages.EnrolRequest{CSR: csr})
+	e, err := rpc.Enrol(ctx, nil, []string{c.address(c.Leader())}, token, messages.EnrolRequest{CSR: csr})
 	if err != nil {
 		return nil, err
 	}

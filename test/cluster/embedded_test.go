@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -90,7 +90,7 @@ func TestEmbeddedMemberSharesAClusterWithNodes(t *testing.T) {
 	poll.Until(t, live.Patience, "all three are voters", canLoseOne)
 
 	c.Must(guest.Server(), "cluster", "leave", "--yes")
-	if err := m.Wait(t.Context()); !errors.Is(err, node.ErrLeft) {
+	if err := m.Wait(t.Context()); !errors.Is(err, members.ErrLeft) {
 		t.Errorf("Wait = %v, want ErrLeft", err)
 	}
 }

@@ -221,7 +221,7 @@ func TestLostCredentialsAreRecoveredByFollowingTheAdvice(t *testing.T) {
 		var stderr strings.Builder
 		env := &cmd.Env{Out: io.Discard, Err: &stderr}
 		env.Enrol = func(ctx context.Context, servers []string, token pki.Token, req messages.EnrolRequest) (*messages.Enrolment, error) {
-			if _, err := rpc.EnrolWith(ctx, nil, servers, token, req); err != nil {
+			if _, err := rpc.Enrol(ctx, nil, servers, token, req); err != nil {
 				t.Error(err)
 			}
 			return nil, store.Errorf(store.CodeUnknown, "no response")

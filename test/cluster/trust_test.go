@@ -394,7 +394,7 @@ func (w *trustWorld) testIssuer() {
 	w.check(err)
 	csr, _, err := pki.NewCSR("ana")
 	w.check(err)
-	_, err = rpc.Enrol(w.context(), []string{w.addresses[leader]}, parsed, messages.EnrolRequest{CSR: csr})
+	_, err = rpc.Enrol(w.context(), nil, []string{w.addresses[leader]}, parsed, messages.EnrolRequest{CSR: csr})
 	w.check(err)
 	w.run("cert revoke ana --yes")
 	resume()

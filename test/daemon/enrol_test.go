@@ -127,7 +127,7 @@ func enrol(t *testing.T, c *live.Cluster, servers []string, file string) *pki.Cr
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), live.Patience)
 	defer cancel()
-	e, err := rpc.Enrol(ctx, servers, shown, cluster.EnrolRequest{CSR: csr})
+	e, err := rpc.Enrol(ctx, nil, servers, shown, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}

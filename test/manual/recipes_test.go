@@ -37,8 +37,9 @@ var recipePlaces = []recipePlace{
 	{start: "ClusterCounts =", file: "internal/rpc/server/recipe.go", wrap: "var "},
 	{start: "func (c *Client)", file: "pkg/rpc/recipe.go"},
 	{start: "type NoticeRequest", file: "pkg/cluster/recipe.go"},
-	{start: "func (n *Node)", file: "internal/node/recipe.go"},
-	{start: "SetNotice(", file: "internal/member/fullnode/fullnode.go", after: "type Node interface {\n"},
+	{start: "func (w *Writer)", file: "internal/node/write/recipe.go"},
+	{start: "SetNotice(context.Context, cluster.NoticeRequest, access", file: "internal/rpc/local/node.go", after: "type Writer interface {\n"},
+	{start: "SetNotice(", file: "cmd/internal/cli/connect.go", after: "type Cluster interface {\n"},
 	{start: "ClusterSetNotice =", file: "internal/rpc/server/recipe.go", wrap: "var "},
 	{start: "func notice", file: "internal/rpc/server/recipe.go"},
 	{start: "func newClusterNotice", file: "cmd/internal/command/members/recipe.go"},
@@ -50,7 +51,7 @@ var recipePlaces = []recipePlace{
 }
 
 // recipeImports are the packages of cpctl that the blocks may use.
-var recipeImports = strings.Fields(`cmd/internal/cli cmd/internal/writing internal/member/fullnode pkg/access internal/activity/audit pkg/cluster
+var recipeImports = strings.Fields(`cmd/internal/cli cmd/internal/writing pkg/access internal/activity/audit pkg/cluster
 	pkg/mutation internal/node/core pkg/rpc internal/rpc/local internal/rpc/server internal/rpc/service/status pkg/store`)
 
 // The Go blocks are added to the source through an overlay, which changes no file.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -215,7 +215,7 @@ func (o *operator) rebuildDuringRekey() {
 	n := o.m.Add()
 	dir, err := o.sim.newDir(n)
 	o.check("create a directory", err)
-	_, err = (&node.Offline{Dir: dir, Name: n.Name, Keys: &ring, Archive: archive, Now: time.Now()}).Found()
+	_, err = (&recovery.Offline{Dir: dir, Name: n.Name, Keys: &ring, Archive: archive, Now: time.Now()}).Found()
 	o.check("rebuild", err)
 	o.sim.states = newStateChecker(o.t) // the new cluster has its own log
 	n.Start()
@@ -229,7 +229,7 @@ func (o *operator) recover() {
 	o.killAll()
 	dir, err := os.Readlink(o.node.Dir)
 	o.check("find the directory", err)
-	survivor, err := node.Survey(dir)
+	survivor, err := recovery.Survey(dir, nil)
 	o.check("read the directory", err)
 	_, err = survivor.Recover(time.Now())
 	survivor.Close()

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -246,7 +246,7 @@ func (r *reverter) wantRecoverable(n *live.Node, slug string) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	survivor, err := node.Survey(dir)
+	survivor, err := recovery.Survey(dir, nil)
 	if err != nil {
 		r.t.Fatal(err)
 	}

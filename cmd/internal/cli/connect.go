@@ -15,8 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
-// Cluster has the methods of the client that the commands use. *rpc.Client implements it. Other
-// programs may implement it too, so it cannot grow: commands reach newer methods with writing.Call.
+// Cluster has the methods of the client that the commands use. *rpc.Client implements it, and tests replace it.
 type Cluster interface {
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
@@ -34,7 +33,8 @@ type Cluster interface {
 	Usage(context.Context, cluster.UsageRequest) ([]cluster.Use, error)
 	CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error)
 
-	Mirrors(context.Context) (*cluster.MirrorList, error)
+	ListMirrors(context.Context, cluster.MirrorsRequest) (*cluster.MirrorList, error)
+	DismissMirrors(context.Context, cluster.DismissRequest) (*cluster.Dismissed, error)
 	Confirmations(context.Context, cluster.WaitRequest) (*cluster.WaitAnswer, error)
 
 	Addresses(context.Context) ([]string, error)
@@ -65,6 +65,7 @@ type Cluster interface {
 	Audit(context.Context, cluster.AuditRequest) (*cluster.AuditAnswer, error)
 	AuditCheck(context.Context, cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error)
 	Snapshot(context.Context, io.Writer) (*snapshot.Manifest, error)
+	StaleSnapshot(context.Context, io.Writer) (*cluster.StaleArchive, error)
 	Restore(context.Context, io.Reader, cluster.RestoreRequest) (*cluster.RestoreAnswer, error)
 	AuthenticateArchive(context.Context, snapshot.Proof) (*cluster.Origin, error)
 	Archives(context.Context, cluster.ArchivesRequest) (*cluster.ArchiveList, error)
@@ -109,5 +110,5 @@ func (e *Env) RequestCertificate(ctx context.Context, servers []string, token pk
 	if e.Enrol != nil {
 		return e.Enrol(ctx, servers, token, req)
 	}
-	return rpc.EnrolWith(ctx, e.Lookup, servers, token, req)
+	return rpc.Enrol(ctx, e.Lookup, servers, token, req)
 }

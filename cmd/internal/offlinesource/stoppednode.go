@@ -6,14 +6,14 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // WithStoppedNode calls work with the state of a stopped node. The node cannot start until work
 // returns.
 func WithStoppedNode(dir string, work func(*store.Image) error) (err error) {
-	s, err := node.Survey(dir)
+	s, err := recovery.Survey(dir, nil)
 	if err != nil {
 		return err
 	}

@@ -85,27 +85,18 @@ func (s *changeSet) waitAgainHint(e *cli.Env, cmd *cobra.Command) string {
 }
 
 // Call calls a method of the client that changes no tenant's documents, and makes --wait cover the
-// change. C is [cli.Cluster], or *[rpc.Client] for a method that is newer than that interface:
+// change:
 //
 //	writing.Call(ctx, e, c, cli.Cluster.CreateTrust, trust)
 //
 // The response reports the log index of the change in a field named Index. If it has none, --wait
 // waits for everything that is committed. Call passes a field named RaisedLevel to [NoteSideEffects].
-func Call[C, A, R any](ctx context.Context, e *cli.Env, c cli.Cluster, method func(C, context.Context, A) (*R, error), args A) (*R, error) {
-	r, recording := c.(changeTrackingClient)
-	if recording {
-		c = r.Cluster
-	}
-	client, ok := c.(C)
-	if !ok { // a program that embeds the commands has replaced the client
-		return nil, store.Errorf(store.CodeRefused, "the client of this program does not support this command")
-	}
-
-	answer, err := method(client, ctx, args)
+func Call[A, R any](ctx context.Context, e *cli.Env, c cli.Cluster, method func(cli.Cluster, context.Context, A) (*R, error), args A) (*R, error) {
+	answer, err := method(c, ctx, args)
 	if err != nil {
 		return answer, err
 	}
-	if recording {
+	if r, recording := c.(changeTrackingClient); recording {
 		r.changes.add(field[uint64](answer, "Index"))
 	}
 	NoteSideEffects(e, cluster.SideEffects{RaisedLevel: field[uint32](answer, "RaisedLevel")}, field[bool](answer, "DryRun"))

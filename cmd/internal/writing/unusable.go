@@ -42,7 +42,7 @@ func (w *Wait) WarnUnmirrored(ctx context.Context, e *cli.Env, c cli.Cluster, sl
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	list, err := c.Mirrors(ctx)
+	list, err := c.ListMirrors(ctx, cluster.MirrorsRequest{})
 	if err != nil || len(list.Unknown) > 0 {
 		return
 	}

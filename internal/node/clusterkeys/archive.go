@@ -36,10 +36,10 @@ func (k *Keys) CheckArchive(archive *store.Image) error {
 	})
 }
 
-// Authenticate checks the origin of an archive with the cluster keys that are in use. A retired
+// AuthenticateArchive checks the origin of an archive with the cluster keys that are in use. A retired
 // key proves nothing, even if it is still in cluster.key: it may have been retired because it
 // leaked.
-func (k *Keys) Authenticate(proof snapshot.Proof) snapshot.Authenticity {
+func (k *Keys) AuthenticateArchive(proof snapshot.Proof) snapshot.Authenticity {
 	var current []pki.ClusterKey
 	for _, name := range clusterinfo.ClusterKeys(k.node.Image()) {
 		if key, ok := k.Ring().Key(name.ID, name.Check); ok {

@@ -35,11 +35,11 @@ const (
 //
 // Each step is a command, and the state determines the next one. The cluster works normally between
 // any two steps, so a crash is harmless.
-func (k *Keys) Rekey(ctx context.Context, roll string, by access.Actor) (*cluster.Rekeyed, error) {
+func (k *Keys) Rekey(ctx context.Context, req cluster.RekeyRequest, by access.Actor) (*cluster.Rekeyed, error) {
 	if err := core.MayDo(ctx, k.node, by, access.Rotate, ""); err != nil {
 		return nil, err
 	}
-	if err := store.CheckRequestID(roll); err != nil {
+	if err := store.CheckRequestID(req.Roll); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
@@ -51,7 +51,7 @@ func (k *Keys) Rekey(ctx context.Context, roll string, by access.Actor) (*cluste
 	}
 
 	c := &Call{Keys: k, Actor: by.String(), Began: time.Now()}
-	return c.run(ctx, roll)
+	return c.run(ctx, req.Roll)
 }
 
 // Call is one call of Rekey. Its steps are exported for tests, which stop nodes between

@@ -10,7 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// PrivateJWK decrypts a private signing key. The caller must zero the result after use.
+// PrivateJWK decrypts a private signing key. The caller must record the export before it passes the
+// key on, and zero the result after use.
 func (k *Keys) PrivateJWK(img *store.Image, tenant, kid string) ([]byte, error) {
 	doc := img.Get(store.KeysetPath(tenant))
 	if doc == nil {

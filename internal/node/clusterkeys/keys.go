@@ -94,8 +94,9 @@ func (k *Keys) saveLocked(ring pki.Keyring) error {
 	return nil
 }
 
-// Key returns the encoded cluster key with the given ID, for transfer to another node.
-func (k *Keys) Key(id string) ([]byte, error) {
+// ClusterKey returns the encoded cluster key with the given ID. The caller must have verified that the
+// recipient is a node of this cluster.
+func (k *Keys) ClusterKey(id string) ([]byte, error) {
 	for _, want := range clusterinfo.ClusterKeys(k.node.Image()) {
 		key, ok := k.Ring().Key(want.ID, want.Check)
 		if ok && id == want.ID {

@@ -51,7 +51,7 @@ func newKeys(t *testing.T, l *coretest.Leader) *Keys {
 func rekey(t *testing.T, k *Keys, roll string) *cluster.Rekeyed {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		r, err := k.Rekey(t.Context(), roll, access.Local("0"))
+		r, err := k.Rekey(t.Context(), cluster.RekeyRequest{Roll: roll}, access.Local("0"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +141,7 @@ func TestRekeyRetryDoesNotStartASecondRollover(t *testing.T) {
 	}
 	begun := clusterinfo.Rollover(l.Image()).Next
 
-	if _, err := k.Rekey(t.Context(), "second", access.Local("0")); err != nil {
+	if _, err := k.Rekey(t.Context(), cluster.RekeyRequest{Roll: "second"}, access.Local("0")); err != nil {
 		t.Fatal(err)
 	}
 	if r := rekey(t, k, "second"); r.Roll != "first" || r.KeyID != begun.ID {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/audit"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/core"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -33,9 +32,8 @@ func (m *Members) Autoremove() *mutation.Autoremove {
 // SetAutoremove changes the autoremove setting to the value a, and returns the log index of the
 // change. A zero delay turns automatic removal off. The parameter seen is the setting that the
 // caller last read, or nil. If it is not nil, the call fails unless the current setting equals
-// *seen or already has the new value. If ctx has a [fullnode.RequestIDKey], a retry with that ID
-// changes nothing.
-func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
+// *seen or already has the new value. A retry with the same request ID changes nothing.
+func (m *Members) SetAutoremove(ctx context.Context, id string, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return 0, err
 	}
@@ -55,7 +53,6 @@ func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen
 	if set := m.Autoremove(); set != nil {
 		current = *set
 	}
-	id, _ := ctx.Value(fullnode.RequestIDKey{}).(string)
 	isRetry := m.Node.Image().Request(id) != nil
 	conflicts := seen != nil && current != *seen && current != a
 	if conflicts && !isRetry {

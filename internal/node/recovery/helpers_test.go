@@ -46,7 +46,7 @@ func copyOf(t *testing.T, dir string) string {
 // survey reads a data directory.
 func survey(t *testing.T, dir string) *Survivor {
 	t.Helper()
-	s, err := Survey(dir)
+	s, err := Survey(dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -59,19 +59,9 @@ type Survivor struct {
 // Survey locks and reads a node's data directory. It fails if the node is running or if dir is not
 // a data directory. Damage is reported in the result's Faults.
 //
-// The state of an encrypted directory is readable, but a recovery requires [SurveyUnlocked].
-func Survey(dir string) (*Survivor, error) {
-	locked, err := nodedir.OpenExisting(dir)
-	if err != nil {
-		return nil, err
-	}
-	return surveyLocked(dir, locked)
-}
-
-// SurveyUnlocked is like [Survey], but decrypts the directory's keys, and fails if that requires an
-// unlock key that is not among keys. Treating such a directory as damaged would make a recovery
-// choose an older one.
-func SurveyUnlocked(dir string, keys *unlock.Keys) (*Survivor, error) {
+// It also fails if the directory needs an unlock key that is not among keys, which may be nil. Treating
+// such a directory as damaged would make a recovery choose an older one.
+func Survey(dir string, keys *unlock.Keys) (*Survivor, error) {
 	locked, err := nodedir.OpenExisting(dir)
 	if err != nil {
 		return nil, err
@@ -80,11 +70,7 @@ func SurveyUnlocked(dir string, keys *unlock.Keys) (*Survivor, error) {
 		locked.Close()
 		return nil, err
 	}
-	return surveyLocked(dir, locked)
-}
 
-// surveyLocked reads a locked directory, and unlocks it on failure.
-func surveyLocked(dir string, locked *nodedir.Dir) (*Survivor, error) {
 	s := &Survivor{Dir: dir, UnlockFile: locked.Unlock.File(), dir: locked}
 	if err := s.read(); err != nil {
 		return nil, errors.Join(err, s.Close())

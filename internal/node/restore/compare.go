@@ -83,7 +83,7 @@ func (g *goal) report(effects *cluster.SideEffects, bindings clusterinfo.Binding
 }
 
 // compare computes the changes that a restore would make to live, and the disk space they need.
-func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req Request, actor string) (d *difference, err error) {
+func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req cluster.RestoreRequest, actor string) (d *difference, err error) {
 	// 1. Compute the target state.
 	archived, err := relabelLookalikes(contents.Image, live)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -43,7 +44,7 @@ func TestRestoreRejectsOnlyUndecodableDocuments(t *testing.T) {
 				t.Errorf("a node could not start with this state: %v", err)
 			}
 
-			_, err := w.restorer.Restore(t.Context(), &archive, Request{ID: "r"}, admin)
+			_, err := w.restorer.Restore(t.Context(), &archive, cluster.RestoreRequest{RequestID: "r"}, admin)
 			if !errors.Is(err, tt.want) {
 				t.Fatalf("Restore = %v, want %v", err, tt.want)
 			}

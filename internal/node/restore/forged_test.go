@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -32,7 +33,7 @@ func TestRestoreRejectsAForgedArchive(t *testing.T) {
 	before := w.Image().StateDigest()
 
 	for _, withoutKeys := range []bool{false, true} {
-		_, err := w.restorer.Restore(t.Context(), bytes.NewReader(forged.Bytes()), Request{ID: "r", WithoutKeys: withoutKeys}, admin)
+		_, err := w.restorer.Restore(t.Context(), bytes.NewReader(forged.Bytes()), cluster.RestoreRequest{RequestID: "r", WithoutKeys: withoutKeys}, admin)
 		if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "forged") {
 			t.Errorf("without keys %t: %v", withoutKeys, err)
 		}

@@ -36,7 +36,7 @@ func TestGuardLiftsOnlyTheConfirmedLockouts(t *testing.T) {
 			}
 			archive := w.archive(t)
 			w.Write(mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "batch", Patch: json.RawMessage(`{"enabled": false}`)})
-			preview, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", GuardAccess: true, DryRun: true}, admin)
+			preview, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r", GuardAccess: true, DryRun: true}, admin)
 			require.NoError(t, err)
 			require.NotNil(t, preview.Refused)
 
@@ -45,7 +45,7 @@ func TestGuardLiftsOnlyTheConfirmedLockouts(t *testing.T) {
 				update(c.duringUpload)
 				return nil, nil
 			}
-			_, err = w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", GuardAccess: true, Confirmed: preview.Lockouts}, admin)
+			_, err = w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r", GuardAccess: true, Confirmed: preview.Lockouts}, admin)
 			assert.ErrorIs(t, err, c.want)
 			client, err := store.Stored[store.Client](w.Image().Get(store.ClientPath("acme", "batch")))
 			require.NoError(t, err)

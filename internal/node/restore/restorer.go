@@ -29,8 +29,8 @@ type Keys interface {
 	// CheckArchive returns an error unless the cluster keys can decrypt the archive's signing keys.
 	CheckArchive(archive *store.Image) error
 
-	// Authenticate checks the origin of an archive with the current cluster keys.
-	Authenticate(snapshot.Proof) snapshot.Authenticity
+	// AuthenticateArchive checks the origin of an archive with the current cluster keys.
+	AuthenticateArchive(snapshot.Proof) snapshot.Authenticity
 }
 
 // Options configures a [Restorer].
@@ -66,16 +66,16 @@ func New(o Options) *Restorer { return &Restorer{Options: o} }
 // replaced tenants are revoked.
 //
 // Only one restore at a time reads its archive, because each may need as much memory as the state.
-func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, by access.Actor) (*cluster.RestoreResult, error) {
+func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req cluster.RestoreRequest, by access.Actor) (*cluster.RestoreResult, error) {
 	// 1. Authorize the caller and wait for any other restore.
 	if err := core.MayDo(ctx, r.Node, by, access.Restore, ""); err != nil {
 		return nil, err
 	}
-	if err := store.CheckRequestID(req.ID); err != nil {
+	if err := store.CheckRequestID(req.RequestID); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
-	release, err := r.StagingLock.Acquire(ctx, staging.Caller{What: "restore", Request: req.ID, Actor: by.String(), Since: store.TimeOf(r.Clock())}, lockTimeout)
+	release, err := r.StagingLock.Acquire(ctx, staging.Caller{What: "restore", Request: req.RequestID, Actor: by.String(), Since: store.TimeOf(r.Clock())}, lockTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 	if err != nil {
 		return nil, err
 	}
-	if r.Keys.Authenticate(contents.Proof) == snapshot.Forged { // a Go caller need not have checked it
+	if r.Keys.AuthenticateArchive(contents.Proof) == snapshot.Forged { // a Go caller need not have checked it
 		return nil, contents.Proof.ForgedError()
 	}
 	if !req.WithoutKeys {
@@ -104,7 +104,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 
 // restore replaces the state with the contents of an archive. The caller must hold the
 // [staging.Lock].
-func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (_ *cluster.RestoreResult, err error) {
+func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req cluster.RestoreRequest, actor string) (_ *cluster.RestoreResult, err error) {
 	// 1. Find out what would change.
 	live := r.Node.Image()
 	diff, err := r.compare(live, contents, req, actor)
@@ -197,7 +197,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		goal:     diff.goal,
 		command:  *command,
 		archive:  contents.Manifest.Revision,
-		expect:   req.Expect,
+		expect:   req.ExpectRevision,
 		whole:    diff.need.staged,
 
 		guard:     diff.guard,
@@ -223,7 +223,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 
 // command builds the command that commits the restore, without its mutation. archive is the
 // archive's checksum.
-func (r *Restorer) command(live *store.Image, req Request, archive, actor string) (*mutation.Command, error) {
+func (r *Restorer) command(live *store.Image, req cluster.RestoreRequest, archive, actor string) (*mutation.Command, error) {
 	key, err := r.Keys.RequestKey(live)
 	if err != nil {
 		return nil, err
@@ -231,8 +231,8 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 
 	now := r.Node.Now()
 	command := &mutation.Command{
-		ID:     req.ID,
-		Digest: key.Restore(req.change(archive)),
+		ID:     req.RequestID,
+		Digest: key.Restore(digestText(req, archive)),
 		Op:     Operation,
 		Actor:  actor,
 		Time:   now,
@@ -251,11 +251,11 @@ func (r *Restorer) now() store.Time {
 
 // checkExpected returns an error if the caller expects a revision other than the state's current
 // one.
-func checkExpected(live *store.Image, req Request) error {
-	if req.Expect == nil {
+func checkExpected(live *store.Image, req cluster.RestoreRequest) error {
+	if req.ExpectRevision == nil {
 		return nil
 	}
-	err := applier.Expected(live.Revision(), *req.Expect)
+	err := applier.Expected(live.Revision(), *req.ExpectRevision)
 	if err != nil && req.DryRun {
 		return err.(*store.Error).WithHint("omit --expect-revision to compare the archive with the current revision")
 	}
@@ -265,30 +265,12 @@ func checkExpected(live *store.Image, req Request) error {
 // Operation is the operation name under which a restore is recorded in the request table.
 const Operation = "restore"
 
-// Request holds the options of a restore. It mirrors cluster.RestoreRequest, but is a separate type
-// for API compatibility: ID and Expect are named RequestID and ExpectRevision there.
-type Request struct {
-	ID     string
-	AgeUS  int64 // microseconds since the caller's first attempt
-	NoTime bool  // the age of the request is unknown
-	DryRun bool
-	Expect *uint64 // revision that the state must have, or nil for any
-
-	WithoutKeys bool // keep the cluster's keysets and ignore those in the archive
-
-	// ReinstateRevoked restores the archive exactly, including credentials that were revoked since.
-	ReinstateRevoked bool
-
-	GuardAccess bool // refuse to lift lockouts, except those that Confirmed identifies
-	Confirmed   string
-}
-
-// change returns the text from which the request digest is computed. The digest distinguishes a
+// digestText returns the text from which the request digest is computed. The digest distinguishes a
 // retry from a different restore with the same request ID. archive is the archive's checksum. The
 // text must not be reworded.
-func (r Request) change(archive string) []byte {
-	if r.Expect != nil {
-		archive += fmt.Sprintf(" over revision %d", *r.Expect)
+func digestText(r cluster.RestoreRequest, archive string) []byte {
+	if r.ExpectRevision != nil {
+		archive += fmt.Sprintf(" over revision %d", *r.ExpectRevision)
 	}
 	if r.WithoutKeys {
 		archive += " without keys"

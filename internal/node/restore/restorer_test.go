@@ -76,14 +76,14 @@ func TestRestoreReplacesTheState(t *testing.T) {
 
 	// 1. A rejected restore or a dry run changes nothing.
 	old := before.Revision() - 1
-	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "old", Expect: &old}, admin); !errors.Is(err, store.ErrConflict) {
+	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "old", ExpectRevision: &old}, admin); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("over an older revision: %v, want a conflict", err)
 	}
 	reader := access.Actor{Role: access.Reader, Name: "ci"}
-	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "reader"}, reader); !errors.Is(err, store.ErrDenied) {
+	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "reader"}, reader); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("by a reader: %v, want denied", err)
 	}
-	dry, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "dry", DryRun: true}, admin)
+	dry, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "dry", DryRun: true}, admin)
 	require.NoError(t, err, "a dry run")
 	assert.NotEmpty(t, dry.Changes, "Changes")
 	assert.Equal(t, want, dry.Digest)
@@ -92,7 +92,7 @@ func TestRestoreReplacesTheState(t *testing.T) {
 	}
 
 	// 2. The restore is a single change, and a retry does not repeat it.
-	done, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r"}, admin)
+	done, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r"}, admin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestRestoreReplacesTheState(t *testing.T) {
 	if restored.DataDigest() != want || restored.OpenStage() != nil {
 		t.Errorf("the digest is %s, want %s; stage %+v", restored.DataDigest(), want, restored.OpenStage())
 	}
-	again, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r"}, admin)
+	again, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r"}, admin)
 	require.NoError(t, err, "the same request again")
 	assert.True(t, again.Replayed, "Replayed")
 	assert.Equal(t, done.Revision, again.Revision, "Revision")
@@ -114,11 +114,11 @@ func TestRestoreFromAnotherClusterMustOmitKeys(t *testing.T) {
 	t.Parallel()
 	archive := newWorld(t, "globex").archive(t)
 	w := newWorld(t, "acme")
-	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r"}, admin); !errors.Is(err, store.ErrIntegrity) {
+	if _, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r"}, admin); !errors.Is(err, store.ErrIntegrity) {
 		t.Errorf("with its keys: %v, want integrity", err)
 	}
 
-	done, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true}, admin)
+	done, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r", WithoutKeys: true}, admin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestRestoreWithoutKeysWarnsIfNewKeysHaveAnotherAlgorithm(t *testing.T) {
 	w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex"})
 	archive := w.archive(t)
 	warnings := func() []string {
-		result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true, DryRun: true}, admin)
+		result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r", WithoutKeys: true, DryRun: true}, admin)
 		require.NoError(t, err)
 		return result.Warnings
 	}
@@ -201,7 +201,7 @@ func TestRestoreAfterARekeyRelabelsLookalikes(t *testing.T) {
 
 		w.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
 		w.PutSystem(applier.RekeyPath, mutation.Rollover{})
-		if _, err := w.restorer.Restore(t.Context(), &archive, Request{ID: "r", WithoutKeys: withoutKeys}, admin); err != nil {
+		if _, err := w.restorer.Restore(t.Context(), &archive, cluster.RestoreRequest{RequestID: "r", WithoutKeys: withoutKeys}, admin); err != nil {
 			t.Fatalf("Restore(WithoutKeys: %t) = %v", withoutKeys, err)
 		}
 		want := bytes.Replace(archived, []byte(`"other"`), []byte(`"`+w.Keys.First().ID()+`"`), 1)

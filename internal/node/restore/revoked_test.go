@@ -75,7 +75,7 @@ func (w *world) publishes(kid string) bool {
 
 func (w *world) mustRestore(t *testing.T, archive []byte, id string) *cluster.RestoreResult {
 	t.Helper()
-	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: id}, admin)
+	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: id}, admin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +250,7 @@ func TestRestoreWithoutKeysReportsInheritedKeys(t *testing.T) {
 	t.Parallel()
 	archive := newWorld(t, "acme").archive(t)
 	w := newWorld(t, "acme")
-	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true, DryRun: true}, admin)
+	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), cluster.RestoreRequest{RequestID: "r", WithoutKeys: true, DryRun: true}, admin)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"acme"}, result.Inherited)
 }

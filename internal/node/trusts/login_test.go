@@ -253,7 +253,7 @@ func TestLoginCertIsInvalidOnceItsTrustIsDeleted(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(w *world, trust *mutation.Trust){
 		"trust deleted": func(w *world, trust *mutation.Trust) {
-			_, err := w.service.Delete(w.t.Context(), cluster.TrustRef{ID: trust.ID, Name: trust.Name}, root)
+			_, err := w.service.DeleteTrust(w.t.Context(), cluster.TrustRef{ID: trust.ID, Name: trust.Name}, root)
 			check(w.t, err)
 		},
 		"tenant replaced": func(w *world, _ *mutation.Trust) {
@@ -272,7 +272,7 @@ func TestLoginCertIsInvalidOnceItsTrustIsDeleted(t *testing.T) {
 				if _, err := w.login("ci", w.jwt(nil), w.csr()); !errors.Is(err, store.ErrNotFound) {
 					t.Errorf("a login: %v", err)
 				}
-				if _, err := w.service.Create(t.Context(), *trust, root); !errors.Is(err, store.ErrExists) {
+				if _, err := w.service.CreateTrust(t.Context(), *trust, root); !errors.Is(err, store.ErrExists) {
 					t.Errorf("a late retry of the creation: %v", err)
 				}
 				w.create(w.trust("ci"))
@@ -354,7 +354,7 @@ func TestDryRunLoginExplainsAJWTWithoutConsumingIt(t *testing.T) {
 		w := newWorld(t)
 		w.create(w.trust("ci"))
 		failures := func(jwt string) (failed []string) {
-			result, err := w.service.Test(t.Context(), cluster.TrustTestRequest{Name: "ci", JWT: jwt}, root)
+			result, err := w.service.TestTrust(t.Context(), cluster.TrustTestRequest{Name: "ci", JWT: jwt}, root)
 			check(t, err)
 			for _, c := range result.Checks {
 				if !c.OK {

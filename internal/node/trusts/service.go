@@ -43,8 +43,8 @@ func New(issuer *certs.Issuer) *Service {
 	return s
 }
 
-// Create records a trust.
-func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor) (*cluster.ChangedTrust, error) {
+// CreateTrust records a trust.
+func (s *Service) CreateTrust(ctx context.Context, t mutation.Trust, by access.Actor) (*cluster.ChangedTrust, error) {
 	if err := core.MayDo(ctx, s.node, by, access.Grant, ""); err != nil {
 		return nil, err
 	}
@@ -105,8 +105,8 @@ func checkCase(img *store.Image, name string) error {
 	return nil
 }
 
-// Delete deletes a trust, which revokes its certificates.
-func (s *Service) Delete(ctx context.Context, ref cluster.TrustRef, by access.Actor) (*cluster.ChangedTrust, error) {
+// DeleteTrust deletes a trust, which revokes its certificates.
+func (s *Service) DeleteTrust(ctx context.Context, ref cluster.TrustRef, by access.Actor) (*cluster.ChangedTrust, error) {
 	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
 		return nil, err
 	}
@@ -122,8 +122,8 @@ func (s *Service) Delete(ctx context.Context, ref cluster.TrustRef, by access.Ac
 	return &cluster.ChangedTrust{Index: index}, nil
 }
 
-// Test reports the result of each check that a login with a JWT would make. It changes nothing.
-func (s *Service) Test(ctx context.Context, req cluster.TrustTestRequest, by access.Actor) (*cluster.TrustTest, error) {
+// TestTrust reports the result of each check that a login with a JWT would make. It changes nothing.
+func (s *Service) TestTrust(ctx context.Context, req cluster.TrustTestRequest, by access.Actor) (*cluster.TrustTest, error) {
 	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
 		return nil, err
 	}

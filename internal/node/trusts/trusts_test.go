@@ -63,7 +63,7 @@ func (w *world) trust(name string) mutation.Trust {
 
 func (w *world) create(t mutation.Trust) *mutation.Trust {
 	w.t.Helper()
-	created, err := w.service.Create(w.t.Context(), t, root)
+	created, err := w.service.CreateTrust(w.t.Context(), t, root)
 	check(w.t, err)
 	return &created.Trust.Trust
 }
@@ -117,10 +117,10 @@ func TestTrustNamesMayNotDifferOnlyInCase(t *testing.T) {
 	w := newWorld(t)
 	first := w.trust("ci")
 	w.create(first)
-	if _, err := w.service.Create(t.Context(), w.trust("CI"), root); !errors.Is(err, store.ErrRefused) {
+	if _, err := w.service.CreateTrust(t.Context(), w.trust("CI"), root); !errors.Is(err, store.ErrRefused) {
 		t.Errorf("Create(CI) = %v, want ErrRefused", err)
 	}
-	if _, err := w.service.Create(t.Context(), w.trust("ci"), root); !errors.Is(err, store.ErrExists) {
+	if _, err := w.service.CreateTrust(t.Context(), w.trust("ci"), root); !errors.Is(err, store.ErrExists) {
 		t.Errorf("Create(ci) = %v, want ErrExists", err)
 	}
 	twin := *w.create(w.trust("CI-2"))
@@ -154,7 +154,7 @@ func TestTrustNamesAreComparedUnderConcurrentRequests(t *testing.T) {
 		leader := slowLeader{w.Leader, make(chan struct{})}
 		w.service.node = leader
 		for _, trust := range requests {
-			go w.service.Create(t.Context(), trust, root)
+			go w.service.CreateTrust(t.Context(), trust, root)
 		}
 		synctest.Wait()
 		close(leader.release)

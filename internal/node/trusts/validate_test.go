@@ -57,14 +57,14 @@ func TestCreateRejectsUnsafeTrusts(t *testing.T) {
 	} {
 		trust := w.trust("ci")
 		c.change(&trust)
-		if _, err := w.service.Create(t.Context(), trust, root); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := w.service.CreateTrust(t.Context(), trust, root); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want an error with %q", err, c.want)
 		}
 	}
 
 	remote := w.trust("ci")
 	remote.IssuerTokenFile = "/run/token"
-	if _, err := w.service.Create(t.Context(), remote, access.Actor{Role: access.Admin, Name: "ada", Source: "10.0.0.9:1"}); !errors.Is(err, store.ErrDenied) {
+	if _, err := w.service.CreateTrust(t.Context(), remote, access.Actor{Role: access.Admin, Name: "ada", Source: "10.0.0.9:1"}); !errors.Is(err, store.ErrDenied) {
 		t.Errorf("a token file from a remote admin: %v", err)
 	}
 
@@ -83,7 +83,7 @@ func TestCreateFillsInDefaultsAndCanBeRetried(t *testing.T) {
 	if info := w.service.describe(w.create(job)); info.Issuer != "" || info.IssuerCA != "" {
 		t.Errorf("anonymous callers learn %+v", info)
 	}
-	if _, err := w.service.Create(t.Context(), w.trust("job"), root); !errors.Is(err, store.ErrExists) {
+	if _, err := w.service.CreateTrust(t.Context(), w.trust("job"), root); !errors.Is(err, store.ErrExists) {
 		t.Errorf("another trust with the name: %v", err)
 	}
 

@@ -73,6 +73,9 @@ func New(o Options) *Writer {
 // Errors are of type [*store.Error]: a rejection, "unavailable" if nothing was proposed, or
 // "unknown_outcome", after which the caller must resend the same request.
 func (w *Writer) Write(ctx context.Context, req *mutation.Request, by access.Actor) (*mutation.Answer, error) {
+	if req.ID == "" { // the caller could not retry it safely
+		return nil, store.Errorf(store.CodeInvalid, "the request has no ID")
+	}
 	if _, err := w.Node.Lead(ctx); err != nil {
 		return nil, err
 	}

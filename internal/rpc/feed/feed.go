@@ -48,7 +48,7 @@ type Node interface {
 	Age() (age time.Duration, known bool)
 	WaitApplied(ctx context.Context, index uint64) error
 	WatchImages(observe func(img *store.Image, changed []string, replaced bool))
-	PrivateJWKAt(img *store.Image, tenant, kid string) ([]byte, error)
+	PrivateJWK(img *store.Image, tenant, kid string) ([]byte, error)
 	SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, error)
 }
 

@@ -160,7 +160,7 @@ func (n fakeNode) WatchImages(observe func(*store.Image, []string, bool)) {
 	observe(n.w.img, nil, true)
 }
 
-func (n fakeNode) PrivateJWKAt(_ *store.Image, _, kid string) ([]byte, error) {
+func (n fakeNode) PrivateJWK(_ *store.Image, _, kid string) ([]byte, error) {
 	n.w.pause(&n.w.keyDelay)
 	n.w.locked(func() { n.w.decrypted++ })
 	return []byte("private " + kid), nil

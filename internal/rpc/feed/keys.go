@@ -93,7 +93,7 @@ func (c *keyCache) get(node Node, img *store.Image, slug string) (*encodedKeys, 
 	encoded := &encodedKeys{keyset: keyset}
 	keys := mirrorwire.Keys{Tenant: slug}
 	for _, key := range activeKeys(img, slug) {
-		jwk, err := node.PrivateJWKAt(img, slug, key.KID)
+		jwk, err := node.PrivateJWK(img, slug, key.KID)
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Host is the node that serves a call. Every service embeds it.
@@ -53,14 +52,10 @@ func NewMethod[S Service, A, R any](name string, handle Handler[S, A, R]) *Metho
 	return &Method[S, A, R]{Name: name, Handle: handle}
 }
 
-// NodeMethod declares a call that a method of [Node], or of an interface in package fullnode, handles.
-func NodeMethod[N, A, R any](name string, do func(N, context.Context, A, access.Actor) (R, error)) *Method[*Host, A, R] {
-	return NewMethod(name, func(h *Host, ctx context.Context, by Caller, args A) (r R, err error) {
-		node, ok := h.Node.(N)
-		if !ok {
-			return r, store.Errorf(store.CodeRefused, "node %q does not support this command", h.Node.Name())
-		}
-		return do(node, ctx, args, by.Actor)
+// NodeMethod declares a call that a method of [Node] handles.
+func NodeMethod[A, R any](name string, do func(Node, context.Context, A, access.Actor) (R, error)) *Method[*Host, A, R] {
+	return NewMethod(name, func(h *Host, ctx context.Context, by Caller, args A) (R, error) {
+		return do(h.Node, ctx, args, by.Actor)
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-type named struct{ Node }
+type named struct{ State }
 
 func (named) Name() string { return "n1" }
 
@@ -26,7 +26,7 @@ func (broken) MarshalJSON() ([]byte, error) { panic("cannot be written") }
 
 // A panic while decoding the arguments or encoding the response fails only that call.
 func TestCodecPanicFailsOnlyItsCall(t *testing.T) {
-	h := &Host{Node: named{}, Log: slog.New(slog.DiscardHandler)}
+	h := &Host{Node: Node{State: named{}}, Log: slog.New(slog.DiscardHandler)}
 	conn, client := net.Pipe()
 	defer client.Close()
 	gone, leave := context.WithCancel(t.Context())

@@ -18,7 +18,8 @@ import (
 
 // hangingDialer is a node whose dials end only with their context.
 type hangingDialer struct {
-	Node
+	State
+	Port
 	pending atomic.Int32
 }
 
@@ -34,7 +35,7 @@ func (d *hangingDialer) Dial(ctx context.Context, _ cluster.Member, _ string) (n
 func TestPeersShareOneDialUntilTheServerStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := new(hangingDialer)
-		h := New(t.Context(), node, nil)
+		h := New(t.Context(), Node{State: node, Port: node}, nil)
 		for range 3 {
 			ctx, cancel := context.WithTimeout(t.Context(), ProbeTimeout)
 			_, err := Call(ctx, h, cluster.Member{ID: "id-2"}, PeerProgress, nil, struct{}{})

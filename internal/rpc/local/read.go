@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/activity/history"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -26,12 +25,8 @@ func (h *Host) ReadIndex(ctx context.Context) (uint64, error) {
 // CheckedIndex calls a method that returns the leader's read index. It fails if this node is ahead of
 // that index, so that no read, mirror or health check takes such a node for current.
 func CheckedIndex[S Service](ctx context.Context, s S, by Caller, method *Method[S, struct{}, uint64]) (uint64, error) {
-	h := s.host()
 	request := func() (uint64, error) { return OnLeader(ctx, s, by, method, struct{}{}) }
-	if node, ok := h.Node.(fullnode.AheadChecker); ok {
-		return node.CheckReadIndex(request)
-	}
-	return request()
+	return s.host().Node.CheckReadIndex(request)
 }
 
 func (h *Host) readIndexHere(ctx context.Context, _ Caller, _ struct{}) (uint64, error) {

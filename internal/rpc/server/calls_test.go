@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/rpc/local"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // A call between members that is missing from [Calls] still works on the leader, which runs the handler
@@ -48,11 +49,13 @@ func TestEveryDeclaredCallIsServed(t *testing.T) {
 
 func (c *Method[A, R]) findService(s *Server) local.Service { return c.service(s) }
 
+// unchangingState has the only method that [New] calls.
+type unchangingState struct{ local.State }
+
+func (unchangingState) WatchImages(func(*store.Image, []string, bool)) {}
+
 func TestEveryCallHasItsService(t *testing.T) {
-	s, err := New(struct{ local.Node }{}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(local.Node{State: unchangingState{}}, slog.New(slog.DiscardHandler))
 	for name, call := range Calls {
 		switch call := call.(type) {
 		case signal[struct{}], signal[uint64]:

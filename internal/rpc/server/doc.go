@@ -1,14 +1,14 @@
 // Package server handles the calls to a node: from local operators on the Unix socket, from
 // operators and other nodes over TLS, and from newcomers, which are callers that have a join or
-// login token but no certificate yet. It uses the node only through [local.Node] and the
-// interfaces of package fullnode, and does not depend on Raft.
+// login token but no certificate yet. It uses the node only through [local.Node], and does
+// not depend on Raft.
 //
 // Start with calls.go, which declares each call and stream with its permission and audit event. A
 // call passes through these files, which is also a good order to read them in:
 //
 //  1. server.go accepts the connection and authenticates the caller.
 //  2. serve.go looks up the call, checks the caller's role, and runs it with the caller's timeout.
-//  3. Package record writes to the audit log before and after the call.
+//  3. Package auditrecord writes to the audit log before and after the call.
 //  4. The handler calls the node, or forwards the call to the leader with [local.OnLeader].
 //
 // The handlers of calls are in ../service, in one package for each subject. Streams are handled here.

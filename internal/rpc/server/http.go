@@ -31,7 +31,11 @@ import (
 
 // HTTPCalls is the subset of [Calls] that the HTTP API makes on behalf of a connection's caller. As
 // with the command line, the calls are retried while there is no leader.
-type HTTPCalls = interface {
+type HTTPCalls interface {
+	// Admit checks the caller's role, and waits for its turn. It must be called before a request's body is parsed.
+	Admit(ctx context.Context, call, request string) (done func(), err error)
+
+	Write(context.Context, mutation.Request) (*mutation.Answer, error)
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
 	State(context.Context, cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error)
@@ -175,7 +179,7 @@ func (w countingWriter) FlushError() error {
 // Unwrap supports [http.ResponseController].
 func (w countingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// httpCalls implements HTTPCalls for a caller, and adds [httpCalls.Admit] and [httpCalls.Write].
+// httpCalls implements HTTPCalls for a caller.
 type httpCalls struct {
 	s  *Server
 	by local.Caller

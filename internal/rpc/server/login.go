@@ -35,7 +35,7 @@ func (s *Server) login(ctx context.Context, req cluster.LoginRequest, source str
 		case <-ctx.Done():
 			return nil, store.Errorf(store.CodeUnavailable, "too many concurrent login requests")
 		}
-		answer, err := local.OnLeader(ctx, s.host, local.Caller{Actor: by}, credentials.PeerLogin, req)
+		answer, err := local.OnLeader(ctx, s.credentials, local.Caller{Actor: by}, credentials.PeerLogin, req)
 		issued := err == nil && answer.Enrolment != nil
 		// A mirror's certificate is useful only for opening a stream, and that is recorded.
 		if issued && !req.Mirror {

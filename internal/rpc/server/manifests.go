@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/quota"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
@@ -111,14 +110,10 @@ func (s *Server) applyManifests(ctx context.Context, wanted []plan.Wanted, req w
 		return forwardManifests(ctx, s.dialStream(leader), wanted, req, by)
 	}
 
-	node, ok := s.node.(fullnode.Manifests)
-	if !ok {
-		return nil, store.Errorf(store.CodeInternal, "this node cannot apply manifests")
-	}
 	if err := s.documents.CheckReplay(ctx, by, req.Apply.RequestID); err != nil {
 		return nil, err
 	}
-	return node.Apply(ctx, req.Apply, wanted, by)
+	return s.node.Apply(ctx, req.Apply, wanted, by)
 }
 
 // applyTurn holds an apply's places in the server's queues; see [maxApplies]. A follower that forwards

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/errtext"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/auditrecord"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/quota"
@@ -82,9 +81,9 @@ func (c *Method[A, R]) Serve(s *Server, arrived, answer any) {
 	defer cancel()
 
 	v, err := c.Do(ctx, s, local.Caller{Actor: call.By(), Forwarded: call.PassedOn(), Conn: call.Caller()}, call.Args)
-	if n, ok := s.node.(fullnode.CommitNotifier); ok && call.Caller().NodeID != "" {
+	if call.Caller().NodeID != "" {
 		// After a forwarded write or a read index, the calling node waits until it has applied the index.
-		n.NotifyCommit(call.Caller().NodeID)
+		s.node.NotifyCommit(call.Caller().NodeID)
 	}
 	if err != nil {
 		reply.Stamp = s.stamp(nil)

@@ -67,7 +67,7 @@ type Server struct {
 }
 
 // New returns a server for the node. Serve starts it.
-func New(node local.Node, log *slog.Logger) (*Server, error) {
+func New(node local.Node, log *slog.Logger) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	host := local.New(ctx, node, log)
 	s := &Server{
@@ -92,7 +92,7 @@ func New(node local.Node, log *slog.Logger) (*Server, error) {
 	auditLogs := auditlogs.New(host, s.record)
 	s.membership = membership.New(host, s.record, auditLogs)
 	s.services = []local.Service{host, s.documents, s.credentials, s.clients, s.mirrors, s.status, auditLogs, s.membership}
-	return s, nil
+	return s
 }
 
 // ObserveWith registers a function that is called after each call with the method name, the error
@@ -329,9 +329,6 @@ const maxMirrorConnections = feed.MaxMirrors + 256
 
 // serveMirrors starts accepting the streams of mirrors.
 func (s *Server) serveMirrors() {
-	if s.mirrors.Feed == nil {
-		return
-	}
 	s.host.Running.Go(func() { s.mirrors.Feed.Run(s.host.Ctx) })
 	s.host.Running.Go(s.mirrors.Prune)
 	s.host.Running.Go(s.mirrors.AnnounceChanges)

@@ -11,7 +11,6 @@ import (
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/internal/rpc/auditrecord"
-	"github.com/cpctl/cpctl/internal/rpc/feed"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/restorereport"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
@@ -150,10 +149,8 @@ func (s *Server) sendStaleSnapshot(ctx context.Context, c *streamCall) error {
 		}
 
 		// The last contact with a leader is no limit: a node may lag, or wrongly believe that it leads.
-		if node, ok := s.node.(feed.Node); ok {
-			if age, known := node.Age(); known {
-				read.AgeMS = age.Milliseconds()
-			}
+		if age, known := s.node.Age(); known {
+			read.AgeMS = age.Milliseconds()
 		}
 		img, _, err := s.host.ReadState(ctx, c.by.Actor, cluster.ReadOptions{Stale: true})
 		return img, err
@@ -170,7 +167,7 @@ func (s *Server) sendArchive(ctx context.Context, c *streamCall, read *cluster.R
 	}
 
 	w := wire.NewChunkWriter(conn)
-	m, err := s.documents.WriteArchive(w, img)
+	m, err := s.node.WriteArchive(w, img)
 	if err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (c *cpctl) logIn(ctx context.Context, name string, admin *pki.Credentials) 
 	if err := errors.Join(tokenErr, csrErr); err != nil {
 		return err
 	}
-	issued, err := rpc.Enrol(ctx, []string{c.Nodes[0].Address}, token, cluster.EnrolRequest{CSR: csr})
+	issued, err := rpc.Enrol(ctx, nil, []string{c.Nodes[0].Address}, token, cluster.EnrolRequest{CSR: csr})
 	if err != nil {
 		return err
 	}

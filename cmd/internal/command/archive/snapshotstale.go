@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -22,9 +20,9 @@ type savedArchive struct {
 }
 
 // download writes an archive to w. If stale is set, it also returns how old the archive may be.
-func download(ctx context.Context, e *cli.Env, c cli.Cluster, stale bool, w io.Writer) (*snapshot.Manifest, *cluster.StaleArchive, error) {
+func download(ctx context.Context, c cli.Cluster, stale bool, w io.Writer) (*snapshot.Manifest, *cluster.StaleArchive, error) {
 	if stale {
-		old, err := writing.Call(ctx, e, c, (*rpc.Client).StaleSnapshot, w)
+		old, err := c.StaleSnapshot(ctx, w)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -43,15 +42,12 @@ func newClusterMirrors(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped bool) (err error) {
-	var list *cluster.MirrorList
+func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster, stopped bool) error {
 	plural := "mirrors"
 	if stopped {
 		plural = "stopped mirrors that --wait-all warns about"
-		list, err = writing.Call(ctx, e, c, (*rpc.Client).ListMirrors, cluster.MirrorsRequest{Stopped: true})
-	} else {
-		list, err = c.Mirrors(ctx)
 	}
+	list, err := c.ListMirrors(ctx, cluster.MirrorsRequest{Stopped: stopped})
 	if err != nil {
 		return err
 	}

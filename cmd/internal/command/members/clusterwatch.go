@@ -97,7 +97,7 @@ func (v statusView) poll(ctx context.Context, e *cli.Env, c cli.Cluster, withMir
 	}
 	mirrorsCtx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
-	list, err := c.Mirrors(mirrorsCtx)
+	list, err := c.ListMirrors(mirrorsCtx, cluster.MirrorsRequest{})
 	if err != nil {
 		v.mirrorsErr = err
 		return v

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -183,7 +184,7 @@ func clusterAt(ctx context.Context, server, address string) (string, error) {
 
 	// The enrollment protocol needs no client certificate. Nothing is sent after the handshake.
 	host, _, _ := net.SplitHostPort(server) // for proxies that route by SNI
-	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, NextProtos: []string{node.ProtocolEnrol}, InsecureSkipVerify: true}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, NextProtos: []string{port.ProtocolEnrol}, InsecureSkipVerify: true}
 	conn, err := network.Dialer{Timeout: otherClusterTimeout}.DialTLS(ctx, address, config)
 	if err != nil {
 		return "", err

@@ -23,6 +23,8 @@ import (
 	"github.com/cpctl/cpctl/internal/files/unlock"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/certs"
+	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -112,8 +114,8 @@ func (f *Options) nodeConfig(ctx context.Context, env *cli.Env) (node.Config, er
 	c.SnapshotThreshold = f.SnapshotThreshold
 	c.TrailingLogs = f.TrailingLogs
 	c.CertTTL = time.Duration(f.CertTTL)
-	if c.CertTTL != 0 && c.CertTTL < node.MinCertTTL {
-		return c, cli.Usagef("--cert-ttl %s is too short to renew certificates in time", c.CertTTL).WithHint("use at least %s", node.MinCertTTL)
+	if c.CertTTL != 0 && c.CertTTL < certs.MinTTL {
+		return c, cli.Usagef("--cert-ttl %s is too short to renew certificates in time", c.CertTTL).WithHint("use at least %s", certs.MinTTL)
 	}
 	if c.MaxLevel == 0 || c.MaxLevel > mutation.Level {
 		return c, cli.Usagef("--max-level %d is not supported by this version", c.MaxLevel).WithHint("use a level from 1 to %d", mutation.Level)
@@ -305,7 +307,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *daemon.Stre
 
 	err = m.Close()
 	switch {
-	case errors.Is(cause, node.ErrLeft): // exit with 0 so that a service manager does not restart the node
+	case errors.Is(cause, members.ErrLeft): // exit with 0 so that a service manager does not restart the node
 		return daemon.ErrStopped
 	case cause != nil:
 		return startError(cause)
@@ -335,7 +337,7 @@ func reopenOnHangup(ctx context.Context, hangups <-chan os.Signal, log *slog.Log
 // the error's class.
 func startError(err error) error {
 	code := node.ExitCode(err)
-	if code == 1 && !errors.Is(err, node.ErrRemoved) { // a removed node always exits with 1
+	if code == 1 && !errors.Is(err, members.ErrRemoved) { // a removed node always exits with 1
 		code = cli.ExitCode(err)
 	}
 	return cli.Exit(code, err)

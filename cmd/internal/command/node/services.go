@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/internal/state/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -140,7 +141,7 @@ func (t *sideTasks) run(ctx context.Context, m *member.Member, socket string) {
 const maxPublicConns = 512
 
 // servePublic starts the public HTTP server if --public is set.
-func (f *Options) servePublic(t *sideTasks, s *rpc.Server, config node.Config) {
+func (f *Options) servePublic(t *sideTasks, s *server.Server, config node.Config) {
 	if f.Public != "" {
 		t.public = web.Serve(web.Options{
 			Address: f.Public, What: "public HTTP", Handler: s.Public(f.proxies), Conns: maxPublicConns, Log: config.Log,

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -15,11 +15,11 @@ import (
 const forkedText = "some members lack acknowledged changes, probably because their disks were reverted"
 
 // restartSuffices reports whether starting the nodes would continue the cluster with every acknowledged change.
-func restartSuffices(o *node.Outlook) bool { return o.Majority && !o.Forked }
+func restartSuffices(o *recovery.Outlook) bool { return o.Majority && !o.Forked }
 
 // choose returns the directory to recover from: that of the named node, or the best one if name is
 // empty. It returns an error if recovering from that directory is impossible, unnecessary or unsafe.
-func choose(o *node.Outlook, name string) (*node.Survivor, error) {
+func choose(o *recovery.Outlook, name string) (*recovery.Survivor, error) {
 	best := o.Best
 	if name != "" {
 		best = nil
@@ -81,6 +81,6 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 
 // allRemoved reports whether all directories belong to nodes that are no longer
 // members.
-func allRemoved(all []*node.Survivor) bool {
-	return !slices.ContainsFunc(all, func(s *node.Survivor) bool { return s.Gone == "" })
+func allRemoved(all []*recovery.Survivor) bool {
+	return !slices.ContainsFunc(all, func(s *recovery.Survivor) bool { return s.Gone == "" })
 }

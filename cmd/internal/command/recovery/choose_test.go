@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 )
 
 func TestRecoveryChoosesADataDirectory(t *testing.T) {
@@ -19,36 +19,36 @@ func TestRecoveryChoosesADataDirectory(t *testing.T) {
 	begun := survivor("n3", 0, 0, 0, 0, 0)
 	begun.Image, begun.Begun = nil, 2
 	gone, other := removed("n1"), survivor("n2", 4, 1042, 1040, 1004, 0)
-	differ := [][2]*node.Survivor{{n3, other}}
+	differ := [][2]*recovery.Survivor{{n3, other}}
 	sealed := survivor("n1", 4, 1044, 1044, 1005, 0)
 	sealed.Sealed = "there is no cluster.key"
-	costs := []node.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}
+	costs := []recovery.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}
 	for _, tt := range []struct {
 		fact    string
-		outlook node.Outlook
+		outlook recovery.Outlook
 		name    string
-		want    *node.Survivor
+		want    *recovery.Survivor
 		exit    int
 		says    string
 	}{
-		{"the best", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "", n3, 0, ""},
-		{"the one that is named", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "n2", n2, 0, ""},
-		{"none while a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "", nil, 8, "a majority of the 3 voters are available"},
-		{"none while the only voter's directory is available", node.Outlook{All: []*node.Survivor{n3}, Best: n3, Voters: 1, Majority: true}, "", nil, 8, "the only voter's directory is available"},
-		{"the one that is named, with a majority", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "n3", n3, 0, ""},
-		{"none if it costs what was acknowledged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "", nil, 8, "would be lost"},
-		{"the one that is named, whatever it costs", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "n3", n3, 0, ""},
-		{"none that is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5}, "n1", nil, 11, "it is damaged"},
-		{"none if all are", node.Outlook{All: []*node.Survivor{broken}}, "", nil, 11, "all of these directories are damaged"},
-		{"none that lacks its key", node.Outlook{All: []*node.Survivor{sealed}}, "", nil, 11, "cannot decrypt the data of node \"n1\": there is no cluster.key"},
-		{"none that is not there", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3}, "n9", nil, 2, `none of the directories belongs to node "n9"`},
-		{"neither of two copies", node.Outlook{All: []*node.Survivor{n3, twin}, Best: n3}, "n3", nil, 2, "two directories belong to node"},
-		{"none that was removed", node.Outlook{All: []*node.Survivor{gone, n3}, Best: n3, Voters: 5}, "n1", nil, 8, "it was removed from the cluster: by ana"},
-		{"none if all were", node.Outlook{All: []*node.Survivor{gone}}, "", nil, 8, "it was removed from the cluster: by ana"},
-		{"none of two that differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "", nil, 8, "but have different state digests"},
-		{"the one that is named of two that differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "n2", other, 0, ""},
-		{"what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "", begun, 0, ""},
-		{"no other than what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "n2", nil, 8, "finish it first"},
+		{"the best", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Voters: 5}, "", n3, 0, ""},
+		{"the one that is named", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Voters: 5}, "n2", n2, 0, ""},
+		{"none while a majority is here", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "", nil, 8, "a majority of the 3 voters are available"},
+		{"none while the only voter's directory is available", recovery.Outlook{All: []*recovery.Survivor{n3}, Best: n3, Voters: 1, Majority: true}, "", nil, 8, "the only voter's directory is available"},
+		{"the one that is named, with a majority", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "n3", n3, 0, ""},
+		{"none if it costs what was acknowledged", recovery.Outlook{All: []*recovery.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "", nil, 8, "would be lost"},
+		{"the one that is named, whatever it costs", recovery.Outlook{All: []*recovery.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "n3", n3, 0, ""},
+		{"none that is damaged", recovery.Outlook{All: []*recovery.Survivor{broken, n3}, Best: n3, Voters: 5}, "n1", nil, 11, "it is damaged"},
+		{"none if all are", recovery.Outlook{All: []*recovery.Survivor{broken}}, "", nil, 11, "all of these directories are damaged"},
+		{"none that lacks its key", recovery.Outlook{All: []*recovery.Survivor{sealed}}, "", nil, 11, "cannot decrypt the data of node \"n1\": there is no cluster.key"},
+		{"none that is not there", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3}, "n9", nil, 2, `none of the directories belongs to node "n9"`},
+		{"neither of two copies", recovery.Outlook{All: []*recovery.Survivor{n3, twin}, Best: n3}, "n3", nil, 2, "two directories belong to node"},
+		{"none that was removed", recovery.Outlook{All: []*recovery.Survivor{gone, n3}, Best: n3, Voters: 5}, "n1", nil, 8, "it was removed from the cluster: by ana"},
+		{"none if all were", recovery.Outlook{All: []*recovery.Survivor{gone}}, "", nil, 8, "it was removed from the cluster: by ana"},
+		{"none of two that differ", recovery.Outlook{All: []*recovery.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "", nil, 8, "but have different state digests"},
+		{"the one that is named of two that differ", recovery.Outlook{All: []*recovery.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "n2", other, 0, ""},
+		{"what was begun", recovery.Outlook{All: []*recovery.Survivor{n2, begun}, Best: begun}, "", begun, 0, ""},
+		{"no other than what was begun", recovery.Outlook{All: []*recovery.Survivor{n2, begun}, Best: begun}, "n2", nil, 8, "finish it first"},
 	} {
 		got, err := choose(&tt.outlook, tt.name)
 		assert.Same(t, tt.want, got, tt.fact)
@@ -63,7 +63,7 @@ func TestRecoveryChoosesADataDirectory(t *testing.T) {
 // confirming.
 func TestRecoveryListsLossesBeforeConfirmation(t *testing.T) {
 	n2, n3 := survivor("n2", 4, 1040, 1038, 1001, 0), survivor("n3", 4, 1042, 1040, 1003, 0)
-	o := &node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Chosen: n2, Lost: []node.Loss{{Of: n3, From: 1041, To: 1042}}}
+	o := &recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Chosen: n2, Lost: []recovery.Loss{{Of: n3, From: 1041, To: 1042}}}
 	var asked bytes.Buffer
 	e := &cli.Env{In: strings.NewReader("no\n"), Out: &asked, Err: &asked, InTerminal: true, ErrTerminal: true}
 	if err := recoverFrom(t.Context(), e, o, n2, false); cli.ExitCode(err) != 2 {

@@ -3,7 +3,7 @@ package recovery
 import (
 	"cmp"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -62,7 +62,7 @@ type planLoss struct {
 	Acknowledged string `json:"acknowledged"` // yes, no, unknown
 }
 
-func planOf(o *node.Outlook) *planDocument {
+func planOf(o *recovery.Outlook) *planDocument {
 	p := &planDocument{FormatVersion: store.FormatVersion, Kind: "recovery_plan", Why: o.Why, Voters: o.Voters, Majority: o.Majority, Forked: o.Forked, Unsure: o.Unsure,
 		Directories: []planDirectory{}, Missing: []string{}, Answering: []planPeer{}, Differ: [][2]string{}, Next: []string{}}
 	for _, s := range o.All {
@@ -101,7 +101,7 @@ func planOf(o *node.Outlook) *planDocument {
 	return p
 }
 
-func lossesOf(o *node.Outlook) []planLoss {
+func lossesOf(o *recovery.Outlook) []planLoss {
 	all := []planLoss{}
 	for _, l := range o.Lost {
 		acknowledged := map[bool]string{true: "no", false: "unknown"}[l.Never]
@@ -114,7 +114,7 @@ func lossesOf(o *node.Outlook) []planLoss {
 	return all
 }
 
-func faultsOf(s *node.Survivor) []string {
+func faultsOf(s *recovery.Survivor) []string {
 	faults := append([]string{}, s.Faults...)
 	if s.Sealed != "" {
 		faults = append(faults, s.Sealed)

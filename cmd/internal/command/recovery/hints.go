@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -12,7 +12,7 @@ import (
 )
 
 // missingKey returns a directory that is undamaged except for its cluster key, or nil.
-func missingKey(all []*node.Survivor) *node.Survivor {
+func missingKey(all []*recovery.Survivor) *recovery.Survivor {
 	for _, s := range all {
 		if s.Image != nil && s.Sealed != "" && s.Drift == nil && s.Gone == "" && s.Begun == 0 {
 			return s
@@ -22,12 +22,12 @@ func missingKey(all []*node.Survivor) *node.Survivor {
 }
 
 // keyHint returns the hint about restoring the cluster key.
-func keyHint(s *node.Survivor) string {
+func keyHint(s *recovery.Survivor) string {
 	return fmt.Sprintf("%s is intact except for its cluster key: restore cluster.key from your copy or from another\nmember (all members have the same key), then run this command again", s.Dir)
 }
 
 // checkCA returns an error if the CA in s has expired, because a recovery needs it to issue a certificate.
-func checkCA(s *node.Survivor, now time.Time) error {
+func checkCA(s *recovery.Survivor, now time.Time) error {
 	var found mutation.Found
 	if s == nil || s.Begun != 0 || s.Image == nil || !s.Image.System(applier.ClusterPath, &found) {
 		return nil
@@ -42,7 +42,7 @@ func checkCA(s *node.Survivor, now time.Time) error {
 
 // startCommand returns the command that starts a node on the data directory s, with the addresses
 // that the node had before.
-func startCommand(s *node.Survivor) string {
+func startCommand(s *recovery.Survivor) string {
 	command := "cpctl node --data-dir " + store.ShellWord(s.Dir) + unlockFlag(s)
 	if s.Listen != "" {
 		command += " --listen " + store.ShellWord(s.Listen)
@@ -54,7 +54,7 @@ func startCommand(s *node.Survivor) string {
 }
 
 // nextCommands returns the commands to run after the plan.
-func nextCommands(o *node.Outlook) (commands []string) {
+func nextCommands(o *recovery.Outlook) (commands []string) {
 	commands = []string{}
 	switch {
 	case o.Best.Begun != 0:

@@ -7,12 +7,12 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
 // lossDescriptions describes the entries that a recovery would lose.
-func lossDescriptions(o *node.Outlook) (all []string) {
+func lossDescriptions(o *recovery.Outlook) (all []string) {
 	for _, l := range o.Lost {
 		entries := fmt.Sprintf("log entries %d to %d", l.From, l.To)
 		subject := "they were"
@@ -39,7 +39,7 @@ func lossDescriptions(o *node.Outlook) (all []string) {
 }
 
 // lossText describes what a recovery would lose, as far as that can be known.
-func lossText(o *node.Outlook) (lines []output.Pair) {
+func lossText(o *recovery.Outlook) (lines []output.Pair) {
 	all := lossDescriptions(o)
 	if !restartSuffices(o) && len(all) == 0 {
 		all = append(all, "nothing from these directories")
@@ -79,7 +79,7 @@ func unsureText(n int) string {
 
 // warnIfNeverJoined warns about a directory whose log does not list its own node. Such a log may end
 // anywhere in the cluster's past.
-func warnIfNeverJoined(e *cli.Env, s *node.Survivor) {
+func warnIfNeverJoined(e *cli.Env, s *recovery.Survivor) {
 	listed := slices.ContainsFunc(s.Members, func(m cluster.Member) bool { return m.ID == s.NodeID })
 	if s.Intact() && !listed {
 		cli.Warn(e, cli.EvenIfQuiet, "node %q (%s) never finished joining, or was removed: its state may be very old and lack revocations; "+

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -75,7 +75,7 @@ written by a newer version.`,
 	return cmd
 }
 
-func showPlan(e *cli.Env, o *node.Outlook) error {
+func showPlan(e *cli.Env, o *recovery.Outlook) error {
 	p := planOf(o)
 	var expired error
 	if restartsAlone := o.Majority && o.Voters == 1; !restartsAlone { // a single node replaces its CA when it starts

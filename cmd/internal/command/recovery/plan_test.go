@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -19,17 +19,17 @@ import (
 var clock = time.Date(2026, time.February, 11, 0, 0, 0, 0, time.UTC)
 
 // survivor returns the description of a node's surviving data directory.
-func survivor(name string, term, index, shown, revision uint64, age time.Duration) *node.Survivor {
+func survivor(name string, term, index, shown, revision uint64, age time.Duration) *recovery.Survivor {
 	tx := store.NewImage().Begin()
 	tx.SetCounters(store.Counters{Revision: revision, Time: store.TimeOf(clock.Add(-age))})
 	img, _ := tx.Freeze(index, term)
-	return &node.Survivor{Dir: "/srv/" + name, Name: name, NodeID: "id-" + name, ClusterID: "c1", Generation: 1,
+	return &recovery.Survivor{Dir: "/srv/" + name, Name: name, NodeID: "id-" + name, ClusterID: "c1", Generation: 1,
 		Listen: "10.0.0." + name[1:] + ":7700", Address: "10.0.0." + name[1:] + ":7700", LastTerm: term, LastIndex: index, Shown: shown, Image: img,
 		Members: []cluster.Member{{ID: "id-" + name, Name: name}}}
 }
 
 // removed returns the data directory of a node that was removed from the cluster.
-func removed(name string) *node.Survivor {
+func removed(name string) *recovery.Survivor {
 	s := survivor(name, 4, 1042, 1040, 1003, 2*time.Hour)
 	s.Gone = "it was removed from the cluster: by ana"
 	s.Faults = []string{s.Gone}
@@ -52,12 +52,12 @@ func TestRecoveryPlanOutput(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		fact    string
-		outlook node.Outlook
+		outlook recovery.Outlook
 		exit    int
 		out     string
 	}{
-		{"of five, two are left", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"), Unsure: 2,
-			Lost: []node.Loss{{Of: n2, From: 1041, To: 1041, Never: true}}}, 0, `
+		{"of five, two are left", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"), Unsure: 2,
+			Lost: []recovery.Loss{{Of: n2, From: 1041, To: 1041, Never: true}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
 n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
 n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
@@ -70,8 +70,8 @@ lost      log entry 1041 on n2: it was never committed or acknowledged
 kept      the entire log; the last 2 changes may not have been acknowledged
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3
 `},
-		{"the one that has shown more is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Why: "it is the only intact directory; n1 cannot be used", Voters: 3, Missing: members("n2"),
-			Lost: []node.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}}, 0, `
+		{"the one that has shown more is damaged", recovery.Outlook{All: []*recovery.Survivor{broken, n3}, Best: n3, Why: "it is the only intact directory; n1 cannot be used", Voters: 3, Missing: members("n2"),
+			Lost: []recovery.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE       DIR
 n1        -       -          -    1060          -   -              -     ✗ damaged   /srv/n1
 n3        4    1042        512    1040       1003   000000000000   2h    ● intact    /srv/n3
@@ -84,7 +84,7 @@ lost      log entries 1043 to 1060, which n1 had served to readers: they were ac
           any changes that only the missing voter had (cannot be determined)
 next      cpctl recover run --dir /srv/n1 --dir /srv/n3 --node n3
 `},
-		{"a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 3, Missing: members("n1"), Majority: true}, 0, `
+		{"a majority is here", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 3, Missing: members("n1"), Majority: true}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
 n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
 n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
@@ -95,8 +95,8 @@ voters    2 of 3 available, missing n1: this is a majority, so start these nodes
 next      cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
           cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
 `},
-		{"another than the best is named", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Chosen: n2, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"),
-			Lost: []node.Loss{{Of: n3, From: 1041, To: 1041, Acknowledged: true}, {Of: n3, From: 1042, To: 1042}}}, 0, `
+		{"another than the best is named", recovery.Outlook{All: []*recovery.Survivor{n2, n3}, Best: n3, Chosen: n2, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"),
+			Lost: []recovery.Loss{{Of: n3, From: 1041, To: 1041, Acknowledged: true}, {Of: n3, From: 1042, To: 1042}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
 n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
 n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
@@ -111,8 +111,8 @@ lost      log entry 1041, which n3 had served to readers: it was acknowledged
           any changes that only the 3 missing voters had (cannot be determined)
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3 --node n2
 `},
-		{"others answer, and two differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Why: "because", Voters: 5, Missing: members("n1", "n4", "n5"),
-			Answers: []node.Answer{{Name: "n1", NodeID: "id-n1", Address: "10.0.0.1:7700", Generation: 1}}, Differ: [][2]*node.Survivor{{n3, other}}}, 0, `
+		{"others answer, and two differ", recovery.Outlook{All: []*recovery.Survivor{n3, other}, Best: n3, Why: "because", Voters: 5, Missing: members("n1", "n4", "n5"),
+			Answers: []recovery.Answer{{Name: "n1", NodeID: "id-n1", Address: "10.0.0.1:7700", Generation: 1}}, Differ: [][2]*recovery.Survivor{{n3, other}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
 n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
 n2        4    1042          -    1040       1004   000000000000   1h    ● intact   /srv/n2
@@ -121,25 +121,25 @@ best       n3 (/srv/n3): because
 cluster    c1, generation 1
 voters     2 of 5 available, missing n1, n4, n5
 running    n1 at 10.0.0.1:7700 is running: the cluster is still available
-mismatch   ` + differText([2]*node.Survivor{n3, other}) + `
+mismatch   ` + differText([2]*recovery.Survivor{n3, other}) + `
 lost       nothing from these directories
            any changes that only the 3 missing voters had (cannot be determined)
 next       cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
            cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
 `},
-		{"a member that was removed", node.Outlook{All: []*node.Survivor{gone}}, 11, `
+		{"a member that was removed", recovery.Outlook{All: []*recovery.Survivor{gone}}, 11, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE       DIR
 n1        4    1042          -    1040       1003   000000000000   2h    ✗ removed   /srv/n1
 n1: it was removed from the cluster: by ana
 `},
-		{"a recovery was cut short", node.Outlook{All: []*node.Survivor{begun}, Best: begun, Why: "its recovery as generation 2 was begun and has to be finished"}, 0, `
+		{"a recovery was cut short", recovery.Outlook{All: []*recovery.Survivor{begun}, Best: begun, Why: "its recovery as generation 2 was begun and has to be finished"}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST   AGE   STATE          DIR
 n3        -       -          -       -          -   -        -     ! unfinished   /srv/n3
 
 best   n3 (/srv/n3): its recovery as generation 2 was begun and has to be finished
 next   cpctl recover run --dir /srv/n3
 `},
-		{"none is whole", node.Outlook{All: []*node.Survivor{broken}}, 11, `
+		{"none is whole", recovery.Outlook{All: []*recovery.Survivor{broken}}, 11, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST   AGE   STATE       DIR
 n1        -       -          -    1060          -   -        -     ✗ damaged   /srv/n1
 n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
@@ -188,7 +188,7 @@ n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 func TestRecoveryPlanAdvisesRestoringTheClusterKey(t *testing.T) {
 	sealed, old := survivor("n1", 4, 1044, 1044, 1005, 0), survivor("n3", 4, 1042, 1040, 1003, 0)
 	sealed.Sealed = "there is no cluster.key"
-	for _, o := range []node.Outlook{{All: []*node.Survivor{sealed}}, {All: []*node.Survivor{sealed, old}, Best: old, Voters: 3}} {
+	for _, o := range []recovery.Outlook{{All: []*recovery.Survivor{sealed}}, {All: []*recovery.Survivor{sealed, old}, Best: old, Voters: 3}} {
 		var out, notes bytes.Buffer
 		e := &cli.Env{Out: &out, Err: &notes, Flags: cli.GlobalFlags{Output: cli.FormatTable}}
 		advice := ""
@@ -204,11 +204,11 @@ func TestRecoveryPlanAdvisesRestoringTheClusterKey(t *testing.T) {
 func TestRecoveryPlanWarnsAboutAnUnfinishedJoin(t *testing.T) {
 	member, newcomer := survivor("n1", 4, 900, 900, 800, time.Hour), survivor("n2", 2, 128, 0, 100, time.Hour)
 	newcomer.Members = member.Members
-	for _, s := range []*node.Survivor{member, newcomer} {
+	for _, s := range []*recovery.Survivor{member, newcomer} {
 		var out, stderr bytes.Buffer
 		env := &cli.Env{Out: &out, Err: &stderr}
 		env.Flags.Output = cli.FormatJSON
-		err := showPlan(env, &node.Outlook{All: []*node.Survivor{s}, Best: s, Voters: 3})
+		err := showPlan(env, &recovery.Outlook{All: []*recovery.Survivor{s}, Best: s, Voters: 3})
 		if warns := strings.Contains(stderr.String(), "never finished joining"); err != nil || warns != (s == newcomer) {
 			t.Errorf("showPlan(%s) = %v, with stderr %q", s.Name, err, &stderr)
 		}
@@ -223,7 +223,7 @@ func TestRecoveryPlanFits80Columns(t *testing.T) {
 		e := &cli.Env{Out: &out, OutTerminal: true, Columns: func() int { return 80 }, Now: func() time.Time { return clock }}
 		e.Getenv = func(name string) string { return map[string]string{"NO_COLOR": "1"}[name] }
 		e.Flags.Output = format
-		assert.NoError(t, showPlan(e, &node.Outlook{All: []*node.Survivor{n1}, Best: n1, Voters: 3}))
+		assert.NoError(t, showPlan(e, &recovery.Outlook{All: []*recovery.Survivor{n1}, Best: n1, Voters: 3}))
 		return out.String()
 	}
 	assert.Regexp(t, `^NODE +TERM +INDEX .* STATE +DIR\ncpctl-1 .* intact +/var/lib/cpctl\n\n`, show(cli.FormatTable))

@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/audit"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -118,7 +118,7 @@ type runDocument struct {
 	Next          string     `json:"next"`
 }
 
-func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survivor, yes bool) error {
+func recoverFrom(ctx context.Context, e *cli.Env, o *recovery.Outlook, s *recovery.Survivor, yes bool) error {
 	if err := checkCA(s, e.CurrentTime()); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -18,12 +18,12 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 
 // isRunning reports whether the node that the data directory s belongs to is still running. In that
 // case s cannot be the node's live directory and must be a copy.
-func isRunning(o *node.Outlook, s *node.Survivor) bool {
-	return slices.ContainsFunc(o.Answers, func(a node.Answer) bool { return a.NodeID == s.NodeID })
+func isRunning(o *recovery.Outlook, s *recovery.Survivor) bool {
+	return slices.ContainsFunc(o.Answers, func(a recovery.Answer) bool { return a.NodeID == s.NodeID })
 }
 
 // answersText lists the nodes that are still running and explains what that means for a recovery.
-func answersText(o *node.Outlook) string {
+func answersText(o *recovery.Outlook) string {
 	var who []string
 	for _, a := range o.Answers {
 		who = append(who, a.Name+" at "+a.Address)
@@ -42,7 +42,7 @@ func answersText(o *node.Outlook) string {
 
 // checkNoneRunning rejects a recovery while any node of the cluster is running. Such a node would
 // stop permanently on contact with the recovered cluster, even if it belongs to a healthy majority.
-func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
+func checkNoneRunning(o *recovery.Outlook, s *recovery.Survivor) error {
 	if len(o.Answers) == 0 {
 		return nil
 	}
@@ -63,7 +63,7 @@ func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 }
 
 // differText describes two directories that end at the same log entry but have different states.
-func differText(d [2]*node.Survivor) string {
+func differText(d [2]*recovery.Survivor) string {
 	a, b := d[0], d[1]
 	return fmt.Sprintf("%s (%s) and %s (%s) end at the same log entry (term %d, index %d), but have different state digests: %.12s and %.12s",
 		a.Name, a.Dir, b.Name, b.Dir, a.LastTerm, a.LastIndex, a.Image.StateDigest(), b.Image.StateDigest())

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // surveyDirs reads and compares the surviving data directories. They stay locked until release is
 // called.
-func surveyDirs(env *cli.Env, dirs []string) (o *node.Outlook, release func(), err error) {
+func surveyDirs(env *cli.Env, dirs []string) (o *recovery.Outlook, release func(), err error) {
 	if len(dirs) == 0 {
 		return nil, nil, cli.Usagef("--dir is required").WithHint("pass each remaining data directory with --dir DIR")
 	}
@@ -38,14 +38,14 @@ func surveyDirs(env *cli.Env, dirs []string) (o *node.Outlook, release func(), e
 		return nil, nil, err
 	}
 
-	var all []*node.Survivor
+	var all []*recovery.Survivor
 	release = func() {
 		for _, s := range all {
 			s.Close()
 		}
 	}
 	for _, dir := range dirs {
-		s, err := node.SurveyUnlocked(dir, unlockKeys)
+		s, err := recovery.Survey(dir, unlockKeys)
 		if err != nil {
 			release()
 			return nil, nil, err
@@ -53,7 +53,7 @@ func surveyDirs(env *cli.Env, dirs []string) (o *node.Outlook, release func(), e
 		all = append(all, s)
 	}
 
-	o, err = node.ChooseSurvivor(all)
+	o, err = recovery.ChooseSurvivor(all)
 	if err != nil {
 		release()
 		return nil, nil, err
@@ -72,7 +72,7 @@ func resolveSymlinks(path string) (string, error) {
 
 // dirFlags returns the directories as --dir flags and their unlock files as --unlock-file flags, for
 // use in a suggested command.
-func dirFlags(all []*node.Survivor) string {
+func dirFlags(all []*recovery.Survivor) string {
 	var b strings.Builder
 	for _, s := range all {
 		b.WriteString(" --dir " + store.ShellWord(s.Dir))
@@ -86,7 +86,7 @@ func dirFlags(all []*node.Survivor) string {
 }
 
 // unlockFlag returns the --unlock-file flag that the directory needs, or "".
-func unlockFlag(s *node.Survivor) string {
+func unlockFlag(s *recovery.Survivor) string {
 	if s.UnlockFile == "" {
 		return ""
 	}

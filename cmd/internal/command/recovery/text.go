@@ -8,10 +8,10 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/node"
+	"github.com/cpctl/cpctl/internal/node/recovery"
 )
 
-func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
+func showPlanText(e *cli.Env, o *recovery.Outlook, p *planDocument) error {
 	if err := e.Table(planTable(e, o, p)); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 	return e.Pairs(append(lines, repeatKey("next", p.Next)...))
 }
 
-func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
+func planTable(e *cli.Env, o *recovery.Outlook, p *planDocument) output.Table {
 	u := e.Painter()
 	t := output.Table{Titles: []string{"NODE", "TERM>", "INDEX>", "SNAPSHOT>", "SHOWN>", "REVISION>", "DIGEST", "AGE", "STATE", "DIR"},
 		Paint: map[int]func(string) string{8: func(s string) string { return paintState(u, s) }}}
@@ -115,7 +115,7 @@ func paintState(u output.Painter, s string) string {
 	return u.Color(output.Yellow, "! "+s)
 }
 
-func votersText(o *node.Outlook) string {
+func votersText(o *recovery.Outlook) string {
 	available := o.Voters - len(o.Missing)
 	text := fmt.Sprintf("%d of %d available", available, o.Voters)
 	if len(o.Missing) > 0 {

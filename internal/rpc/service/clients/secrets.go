@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/secretcheck"
 	"github.com/cpctl/cpctl/internal/state/query"
@@ -76,10 +75,8 @@ func (s *Service) IdentifySecret(ctx context.Context, by local.Caller, a cluster
 	if a.Tenant != "" && search.Image.TenantUID(a.Tenant) == "" {
 		return nil, store.NotFound(store.Ref{Kind: kinds.Tenant, Tenant: a.Tenant})
 	}
-	if node, ok := s.Node.(fullnode.RequestKeys); ok {
-		if search.Key, err = node.RequestKey(search.Image); err != nil {
-			return nil, err
-		}
+	if search.Key, err = s.Node.RequestKey(search.Image); err != nil {
+		return nil, err
 	}
 
 	answer, err := s.Secrets.Identify(ctx, search)

@@ -130,3 +130,8 @@ func (s *Service) AskRenewal(ctx context.Context, leader cluster.Member, csr []b
 	}
 	return e, err
 }
+
+// loginHere exchanges a JWT for a certificate on the leader. The caller is anonymous until then.
+func (s *Service) loginHere(ctx context.Context, _ local.Caller, args cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+	return s.Node.Login(ctx, args)
+}

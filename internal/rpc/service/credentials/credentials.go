@@ -4,7 +4,6 @@ package credentials
 import (
 	"time"
 
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 )
 
@@ -31,9 +30,9 @@ var (
 	PeerRenew       = local.NewMethod("Peer.Renew", (*Service).renewHere)
 	PeerRevoke      = local.NewMethod("Peer.Revoke", (*Service).revokeHere)
 	PeerRotate      = local.NodeMethod("Peer.Rotate", local.Node.Rotate)
-	PeerCreateTrust = local.NodeMethod("Peer.CreateTrust", fullnode.Trusts.CreateTrust)
-	PeerDeleteTrust = local.NodeMethod("Peer.DeleteTrust", fullnode.Trusts.DeleteTrust)
-	PeerTestTrust   = local.NodeMethod("Peer.TestTrust", fullnode.Trusts.TestTrust)
-	PeerLogin       = local.NodeMethod("Peer.Login", fullnode.Trusts.Login)
-	PeerPolicy      = local.NodeMethod("Peer.Policy", fullnode.Policy.Policy)
+	PeerCreateTrust = local.NodeMethod("Peer.CreateTrust", local.Node.CreateTrust)
+	PeerDeleteTrust = local.NodeMethod("Peer.DeleteTrust", local.Node.DeleteTrust)
+	PeerTestTrust   = local.NodeMethod("Peer.TestTrust", local.Node.TestTrust)
+	PeerLogin       = local.NewMethod("Peer.Login", (*Service).loginHere)
+	PeerPolicy      = local.NodeMethod("Peer.Policy", local.Node.Policy)
 )

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -33,7 +32,7 @@ func (s *Service) Export(ctx context.Context, by local.Caller, a cluster.ExportR
 		return nil, err
 	}
 
-	key, err := s.Node.PrivateJWK(a.Tenant, r.KID)
+	key, err := s.Node.PrivateJWK(s.Node.Image(), a.Tenant, r.KID)
 	if err != nil {
 		return nil, err
 	}
@@ -57,13 +56,9 @@ func (s *Service) ExportClusterKey(_ context.Context, by local.Caller, _ struct{
 	if err := CheckAtSocket(by.Actor); err != nil {
 		return nil, err
 	}
-	node, ok := s.Node.(fullnode.ClusterKeyExporter)
-	if !ok {
-		return nil, store.Errorf(store.CodeRefused, "this node cannot export its cluster key")
-	}
 
 	s.Log.Warn("exported the cluster key", "actor", by.String())
-	return &cluster.ClusterKeyAnswer{Key: node.ExportClusterKey()}, nil
+	return &cluster.ClusterKeyAnswer{Key: s.Node.Keys.Ring().Encode()}, nil
 }
 
 // leaderlessExportDelay is how long a node must have been without a leader before it exports a key
@@ -128,10 +123,6 @@ func (s *Service) CheckKeys(ctx context.Context, by local.Caller, args cluster.K
 	if err := access.Check(by.Actor, access.Read, tenant); err != nil {
 		return nil, err
 	}
-	node, ok := s.Node.(fullnode.KeyPublisher)
-	if !ok {
-		return nil, store.Errorf(store.CodeRefused, "this node cannot check keys")
-	}
 	for {
 		before, info, err := s.ReadState(ctx, by.Actor, cluster.ReadOptions{})
 		if err != nil {
@@ -143,7 +134,7 @@ func (s *Service) CheckKeys(ctx context.Context, by local.Caller, args cluster.K
 			Tenant:        tenant,
 			Index:         info.Index,
 		}
-		out.Keys, err = node.SampleTokens(tenant)
+		out.Keys, err = s.Node.SampleTokens(s.Node.Image(), tenant)
 		if err != nil {
 			return nil, err
 		}
@@ -162,11 +153,7 @@ func (s *Service) CheckKeys(ctx context.Context, by local.Caller, args cluster.K
 
 // keySet returns a tenant's JWKS as this node publishes it.
 func (s *Service) keySet(ctx context.Context, _ local.Caller, args cluster.KeyCheckRequest) (*cluster.KeySet, error) {
-	node, ok := s.Node.(fullnode.KeyPublisher)
-	if !ok {
-		return nil, store.Errorf(store.CodeRefused, "this node cannot check keys")
-	}
-	set, err := node.PublishedKeySet(args.Tenant)
+	set, err := s.Node.PublishedKeySet(args.Tenant)
 	if err == nil {
 		return set, nil
 	}
@@ -175,7 +162,7 @@ func (s *Service) keySet(ctx context.Context, _ local.Caller, args cluster.KeyCh
 	ctx, cancel := context.WithTimeout(ctx, keyCheckTimeout)
 	defer cancel()
 	_ = s.Node.WaitPublished(ctx, 0) // the second attempt explains a failure
-	return node.PublishedKeySet(args.Tenant)
+	return s.Node.PublishedKeySet(args.Tenant)
 }
 
 // checkKeysAt verifies the tokens against one member's JWKS. It retries for up to keyCheckTimeout,

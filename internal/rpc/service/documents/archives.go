@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -21,14 +19,6 @@ import (
 // on a network disk that hangs.
 const archiveListTimeout = 3 * time.Second
 
-// WriteArchive writes an archive for an operator, with an HMAC if the node supports that.
-func (s *Service) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
-	if node, ok := s.Node.(fullnode.Archives); ok {
-		return node.WriteArchive(w, img)
-	}
-	return snapshot.ManifestOf(img, s.Node.ClusterID()), snapshot.Write(w, img, s.Node.ClusterID())
-}
-
 // AuthenticateArchive verifies the origin of an archive that the caller has read. The response never
 // contains the correct HMAC, so it cannot be used to forge one.
 func (s *Service) AuthenticateArchive(ctx context.Context, by local.Caller, proof snapshot.Proof) (*cluster.Origin, error) {
@@ -38,10 +28,7 @@ func (s *Service) AuthenticateArchive(ctx context.Context, by local.Caller, proo
 		return nil, err
 	}
 
-	origin := &cluster.Origin{Authenticity: snapshot.Unauthenticated}
-	if node, ok := s.Node.(fullnode.Archives); ok {
-		origin.Authenticity = node.AuthenticateArchive(proof)
-	}
+	origin := &cluster.Origin{Authenticity: s.Node.AuthenticateArchive(proof)}
 	if origin.Authenticity == snapshot.Unauthenticated {
 		origin.Reason = fmt.Sprintf("this cluster does not have the cluster key %.16s", proof.KeyID)
 	}
@@ -85,12 +72,8 @@ func (s *Service) Archives(ctx context.Context, _ local.Caller, req cluster.Arch
 // archivesHere lists this node's archives. If some directories are unreadable, it returns the
 // archives from the rest.
 func (s *Service) archivesHere(ctx context.Context, _ local.Caller, req cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
-	node, ok := s.Node.(fullnode.Archives)
-	if !ok {
-		return &cluster.ArchiveList{}, nil
-	}
 
-	read := local.WithRecovery(s.Host, func(context.Context) ([]cluster.Archive, error) { return node.Archives(req) })
+	read := local.WithRecovery(s.Host, func(context.Context) ([]cluster.Archive, error) { return s.Node.Archives(req) })
 	done := make(chan *cluster.ArchiveList, 1)
 	go func() { // reading a directory cannot be canceled
 		items, err := read(ctx)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/service/auditlogs"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
@@ -33,8 +32,8 @@ func (s *Service) Enrol(ctx context.Context, by local.Caller, args cluster.Enrol
 
 // admitHere makes an enrolled node a member, or changes the address of a member.
 //
-// Node.Admit takes no actor, so a user's certificate is checked here. Only the leader may do that, because a
-// follower that lags knows neither new certificates nor revocations. Node.Admit itself checks a node's record,
+// Admit takes no actor, so a user's certificate is checked here. Only the leader may do that, because a
+// follower that lags knows neither new certificates nor revocations. Admit itself checks a node's record,
 // and must work without a majority, so that members can find each other at new addresses.
 func (s *Service) admitHere(ctx context.Context, by local.Caller, args cluster.AdmitRequest) (struct{}, error) {
 	if isUser := by.Serial != "" && by.Role != access.Node; isUser {
@@ -196,8 +195,7 @@ func (s *Service) setAutoremoveHere(ctx context.Context, by local.Caller, args c
 	if args.Set == nil {
 		return nil, store.Errorf(store.CodeInvalid, "invalid request: the autoremove setting is missing")
 	}
-	ctx = context.WithValue(ctx, fullnode.RequestIDKey{}, args.RequestID)
-	index, err := s.Node.SetAutoremove(ctx, mutation.Autoremove(*args.Set), (*mutation.Autoremove)(args.Seen), by.Actor)
+	index, err := s.Node.SetAutoremove(ctx, args.RequestID, mutation.Autoremove(*args.Set), (*mutation.Autoremove)(args.Seen), by.Actor)
 	if err != nil {
 		return nil, err
 	}
@@ -219,7 +217,7 @@ func (s *Service) Leave(ctx context.Context, by local.Caller, args cluster.Leave
 			WithHint("remove it by name: cpctl cluster remove %s", store.ShellWord(args.Node))
 	}
 
-	done := s.Node.Departing()
+	done := s.Node.HoldDeparture()
 	r, err := s.leaveCluster(ctx, by, args)
 	if err != nil {
 		done()

@@ -93,7 +93,7 @@ func (s *Service) adoptMirrors() {
 	isMember := func(id string) bool {
 		return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
 	}
-	if s.Feed != nil && isMember(s.Node.ID()) {
+	if isMember(s.Node.ID()) {
 		s.Feed.AdoptCopies(isMember)
 	}
 }

@@ -27,9 +27,6 @@ const (
 // KeepMirrors makes the server remember its mirrors in a file, until stop is called. It must be
 // called before Serve. write must replace the file atomically and durably.
 func (s *Service) KeepMirrors(path string, write func(path string, content []byte) error) (stop func()) {
-	if s.Feed == nil {
-		return func() {}
-	}
 	return s.Feed.Keep(path, write)
 }
 
@@ -181,9 +178,6 @@ func (s *Service) Dismiss(ctx context.Context, _ local.Caller, req cluster.Dismi
 }
 
 func (s *Service) dismissHere(_ context.Context, _ local.Caller, req cluster.DismissRequest) (*struct{}, error) {
-	if s.Feed == nil {
-		return &struct{}{}, nil
-	}
 	names := slices.Sorted(slices.Values(req.Names))
 	return &struct{}{}, s.Feed.Dismiss(func(tokenName, host string) bool {
 		_, found := slices.BinarySearch(names, mirrorName(tokenName, host))

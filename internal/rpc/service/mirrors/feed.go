@@ -38,9 +38,6 @@ func deniesToken(g *mirrorwire.Goodbye) bool {
 // Admit handles a mirror's enrollment request on this node. A successful enrollment is not
 // written to the audit log. The certificate is useful only for opening a stream, and that is logged.
 func (s *Service) Admit(ctx context.Context, args cluster.EnrolRequest, source string) mirrorwire.Admission {
-	if s.Feed == nil {
-		return mirrorwire.Admission{Err: store.Errorf(store.CodeRefused, "this node cannot serve mirrors")}
-	}
 	if !pki.TokenID(args.Token) { // do not log arbitrary text
 		args.Token = "-"
 	}

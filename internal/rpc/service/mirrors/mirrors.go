@@ -14,7 +14,7 @@ type Service struct {
 	*local.Host
 	record *auditrecord.Writer
 
-	Feed *feed.Feed // nil if the node cannot serve mirrors
+	Feed *feed.Feed
 
 	changed chan struct{} // another member's list of mirrors has changed
 }
@@ -22,15 +22,13 @@ type Service struct {
 // New returns the service for a node.
 func New(host *local.Host, record *auditrecord.Writer, reportUses func([]cluster.Use) int) *Service {
 	s := &Service{Host: host, record: record, changed: make(chan struct{}, 1)}
-	if node, ok := host.Node.(feed.Node); ok {
-		s.Feed = feed.New(feed.Options{
-			Node:       node,
-			Log:        host.Log,
-			CatchUp:    s.catchUpForMirror,
-			Audit:      s.auditMirror,
-			ReportUses: reportUses,
-		})
-	}
+	s.Feed = feed.New(feed.Options{
+		Node:       host.Node,
+		Log:        host.Log,
+		CatchUp:    s.catchUpForMirror,
+		Audit:      s.auditMirror,
+		ReportUses: reportUses,
+	})
 	return s
 }
 

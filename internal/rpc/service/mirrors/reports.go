@@ -80,14 +80,14 @@ func (s *Service) reportHere(ctx context.Context, _ local.Caller, req reportRequ
 	if req.Wait != nil {
 		began = began.Add(-time.Duration(req.Wait.ElapsedMS) * time.Millisecond)
 		mirrors, report.Unpublished = s.waitHere(ctx, req.Wait)
-	} else if s.Feed != nil {
+	} else {
 		s.adoptMirrors()
 		mirrors = s.Feed.Mirrors()
 	}
 
 	merged := mergeMirrors(s.reportsOf(mirrors, began))
 	report.Mirrors, report.Continue = pageOfMirrors(merged, req.Continue)
-	report.Durable, report.Now = s.Feed == nil || s.Feed.Durable(), store.TimeOf(time.Now())
+	report.Durable, report.Now = s.Feed.Durable(), store.TimeOf(time.Now())
 	return report, nil
 }
 

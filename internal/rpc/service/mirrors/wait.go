@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/feed"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/mirrorwire"
@@ -92,11 +91,7 @@ func (s *Service) Wait(ctx context.Context, by local.Caller, req cluster.WaitReq
 // the change, if they do.
 func (s *Service) waitHere(ctx context.Context, req *cluster.WaitRequest) (mirrors []feed.Mirror, unpublished string) {
 	mirrors, unpublished = s.waitForIndex(ctx, req)
-	node, ok := s.Node.(fullnode.AheadChecker)
-	if !ok {
-		return mirrors, unpublished
-	}
-	if err := node.CheckNotAhead(ctx); err != nil { // the index may then be that of another change
+	if err := s.Node.CheckNotAhead(ctx); err != nil { // the index may then be that of another change
 		for i := range mirrors {
 			mirrors[i].Confirmed = false
 		}
@@ -118,8 +113,6 @@ func (s *Service) waitForIndex(ctx context.Context, req *cluster.WaitRequest) (m
 
 	s.adoptMirrors() // only now does this node know of a removal that preceded the change
 	switch {
-	case s.Feed == nil:
-		return nil, unpublished
 	case req.AllTenants:
 		return s.Feed.Wait(ctx, req.Index, nil), unpublished
 	case len(req.Tenants) > 0:

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/member/fullnode"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -29,9 +28,7 @@ func (s *Service) Health(ctx context.Context, by local.Caller, _ struct{}) (*clu
 	if m, known := s.Node.Leader(); known {
 		h.Leader = s.Node.NameOf(m.ID)
 	}
-	if node, ok := s.Node.(fullnode.OtherCluster); ok {
-		h.Warning = node.OtherCluster()
-	}
+	h.Warning = s.Node.OtherCluster()
 	if h.Warning != "" && s.Node.Image().Counts().Tenants == 0 {
 		h.Reason = h.Warning
 		return h, nil
@@ -69,12 +66,8 @@ func (s *Service) Health(ctx context.Context, by local.Caller, _ struct{}) (*clu
 // lostMembers returns the sorted names of the members that have missed this node's latest poll. It sends no
 // request, because readiness probes use the same check, and a distant or hung member must not delay them.
 func (s *Service) lostMembers() (names []string) {
-	polls, ok := s.Node.(fullnode.Polls)
-	if !ok {
-		return nil
-	}
 	for _, m := range s.Node.Members() {
-		if polls.MissedPoll(m.ID) {
+		if s.Node.MissedPoll(m.ID) {
 			names = append(names, cmp.Or(m.Name, m.ID))
 		}
 	}

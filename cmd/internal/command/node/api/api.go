@@ -2,10 +2,8 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,26 +13,9 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/base/errtext"
-	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// Calls is the set of cluster operations that handlers perform on behalf of the caller.
-type Calls = interface {
-	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
-	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
-	State(context.Context, cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error)
-	History(context.Context, cluster.HistoryRequest) (*cluster.HistoryAnswer, error)
-	Apply(context.Context, []plan.Wanted, cluster.ApplyRequest) (*cluster.Applied, error)
-	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
-}
-
-// gate checks the caller's role, and waits for its turn, before a request's body is parsed. Like
-// [writer], it is separate from [Calls].
-type gate interface {
-	Admit(ctx context.Context, call, request string) (done func(), err error)
-}
 
 // bodyCalls maps the schema of a request body to the call that the request makes. Any other body is
 // that of a write.
@@ -45,7 +26,7 @@ type route struct {
 	pattern        string // in the syntax of [http.ServeMux]
 	id             string // OpenAPI operationId
 	summary        string
-	serve          func(Calls, *request) (any, error) // returns the response body, or a stream
+	serve          func(server.HTTPCalls, *request) (any, error) // returns the response body, or a stream
 	query          []parameter
 	requestSchema  string // name of the request body's schema; empty if there is no body
 	responseSchema string // name of the response body's schema
@@ -57,7 +38,7 @@ type stream func(http.ResponseWriter)
 
 // New returns the handler for one caller's requests. If refusal is not nil, the handler responds to
 // every request with that error.
-func New(calls Calls, refusal error) http.Handler {
+func New(calls server.HTTPCalls, refusal error) http.Handler {
 	if refusal != nil {
 		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { writeError(w, req, refusal) })
 	}
@@ -88,10 +69,10 @@ func New(calls Calls, refusal error) http.Handler {
 const routesHint = "for all routes, see GET " + openAPIPath
 
 // handle serves a request. If it returns an error, it has not started the response.
-func (r route) handle(calls Calls, w http.ResponseWriter, req *http.Request) error {
+func (r route) handle(calls server.HTTPCalls, w http.ResponseWriter, req *http.Request) error {
 	parsed := func() {}
 	if r.requestSchema != "" {
-		done, err := calls.(gate).Admit(req.Context(), cmp.Or(bodyCalls[r.requestSchema], "Cluster.Write"), req.Method+" "+req.URL.Path)
+		done, err := calls.Admit(req.Context(), cmp.Or(bodyCalls[r.requestSchema], "Cluster.Write"), req.Method+" "+req.URL.Path)
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/changes"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/activity/history"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -29,7 +30,7 @@ const (
 // follower streams a cluster's changes to one HTTP client, in the format of "cpctl watch -o json".
 // It is unrelated to Raft followers.
 type follower struct {
-	calls    Calls
+	calls    server.HTTPCalls
 	query    history.Query // query for the next batch of changes
 	writer   http.ResponseWriter
 	events   bool      // send server-sent events instead of JSON lines
@@ -52,7 +53,7 @@ func askToReconnect(w http.ResponseWriter, reason error) {
 }
 
 // follow streams changes until the caller disconnects.
-func follow(c Calls, r *request) (any, error) {
+func follow(c server.HTTPCalls, r *request) (any, error) {
 	f := &follower{calls: c, events: wantsEvents(r.Request)}
 	var err error
 	f.query.Filter, err = r.filter()

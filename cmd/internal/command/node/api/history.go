@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/changes"
 	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -41,7 +42,7 @@ type historyPage struct {
 }
 
 // listHistory returns one page of changes, newest first, in the format of "cpctl history -o json".
-func listHistory(c Calls, r *request) (any, error) {
+func listHistory(c server.HTTPCalls, r *request) (any, error) {
 	filter, err := r.filter()
 	if err != nil {
 		return nil, err
@@ -109,7 +110,7 @@ func listHistory(c Calls, r *request) (any, error) {
 
 // readHistory reads the changes that args selects, and keeps the newest ones before end that fit on a
 // page.
-func readHistory(ctx context.Context, c Calls, args cluster.HistoryRequest, end position, limit int) (*historyPage, error) {
+func readHistory(ctx context.Context, c server.HTTPCalls, args cluster.HistoryRequest, end position, limit int) (*historyPage, error) {
 	page := new(historyPage)
 	var last position
 	size := 0

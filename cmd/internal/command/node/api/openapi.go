@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -47,7 +48,7 @@ const openAPIPath = "/v1/openapi.json"
 
 var cachedOpenAPI = sync.OnceValues(OpenAPI)
 
-func serveOpenAPI(Calls, *request) (any, error) {
+func serveOpenAPI(server.HTTPCalls, *request) (any, error) {
 	b, err := cachedOpenAPI()
 	return stream(func(w http.ResponseWriter) { writeBytes(w, http.StatusOK, b) }), err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -111,8 +112,8 @@ var routes = []route{
 }
 
 // getOf returns a handler that gets one document of the given kind.
-func getOf(kind string) func(Calls, *request) (any, error) {
-	return func(c Calls, r *request) (any, error) {
+func getOf(kind string) func(server.HTTPCalls, *request) (any, error) {
+	return func(c server.HTTPCalls, r *request) (any, error) {
 		args := cluster.GetRequest{Kind: kind, Tenant: r.PathValue("tenant"), Name: r.PathValue("name"), Read: r.read()}
 		if kind == kinds.Tenant {
 			args.Name = args.Tenant
@@ -137,8 +138,8 @@ func getOf(kind string) func(Calls, *request) (any, error) {
 }
 
 // listOf returns a handler that lists one page of documents of the given kind.
-func listOf(kind string) func(Calls, *request) (any, error) {
-	return func(c Calls, r *request) (any, error) {
+func listOf(kind string) func(server.HTTPCalls, *request) (any, error) {
+	return func(c server.HTTPCalls, r *request) (any, error) {
 		labels, err := r.labels()
 		if err != nil {
 			return nil, err
@@ -160,7 +161,7 @@ func listing(kind string, index uint64, items []json.RawMessage, next string) cl
 	return cli.Listing{FormatVersion: store.FormatVersion, Kind: kind + "_list", Index: index, Items: items, Continue: next}
 }
 
-func listKeys(c Calls, r *request) (any, error) {
+func listKeys(c server.HTTPCalls, r *request) (any, error) {
 	all, info, err := keys.Read(r.Context(), c, r.PathValue("tenant"), r.read())
 	if err != nil {
 		return nil, err
@@ -180,7 +181,7 @@ type secretCheck struct {
 	Secret string `json:"client_secret"`
 }
 
-func checkSecret(c Calls, r *request) (any, error) {
+func checkSecret(c server.HTTPCalls, r *request) (any, error) {
 	var sent secretCheck
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
@@ -196,12 +197,12 @@ func checkSecret(c Calls, r *request) (any, error) {
 	return writing.Document("secret_check", found), nil
 }
 
-func diff(c Calls, r *request) (any, error) {
+func diff(c server.HTTPCalls, r *request) (any, error) {
 	return send(c, r, cluster.ApplyRequest{DryRun: true, Check: true, RequestID: newID()})
 }
 
 // apply applies manifests at most once for each Idempotency-Key.
-func apply(c Calls, r *request) (any, error) {
+func apply(c server.HTTPCalls, r *request) (any, error) {
 	for _, name := range []string{"If-Match", "If-None-Match"} {
 		if r.Header[name] != nil { // ignoring it would overwrite another writer's change
 			return nil, cli.Usagef("%s cannot be used with apply: use fingerprint", name).
@@ -243,7 +244,7 @@ func addRetryHint(err error, key string) error {
 func newID() string { return uuid.Must(uuid.NewV7()).String() } // fails only if crypto/rand does, which it never does
 
 // send sends the manifests of a request to the leader.
-func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
+func send(c server.HTTPCalls, r *request, args cluster.ApplyRequest) (any, error) {
 	args.Options = plan.Options{
 		Owner:        cmp.Or(r.query.Get("owner"), "default"),
 		TakeOver:     r.isTrue("take_over"),

@@ -3,7 +3,6 @@ package api
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/rpc/server"
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -28,15 +28,9 @@ import (
 // The handlers in this file build the same [mutation.Request] as the commands create, update, delete
 // and "client secret rotate". The leader enforces all rules.
 
-// writer is the call that changes one object. It is separate from [Calls], whose method set is part of
-// the public API of package rpc.
-type writer interface {
-	Write(context.Context, mutation.Request) (*mutation.Answer, error)
-}
-
 // create returns a handler that creates the object in the request body.
-func create(op mutation.Op) func(Calls, *request) (any, error) {
-	return func(c Calls, r *request) (any, error) {
+func create(op mutation.Op) func(server.HTTPCalls, *request) (any, error) {
+	return func(c server.HTTPCalls, r *request) (any, error) {
 		if r.Header["If-Match"] != nil {
 			return nil, cli.Usagef("If-Match cannot be used when creating an object")
 		}
@@ -69,8 +63,8 @@ func create(op mutation.Op) func(Calls, *request) (any, error) {
 }
 
 // update returns a handler that applies the merge patch in the request body.
-func update(op mutation.Op) func(Calls, *request) (any, error) {
-	return func(c Calls, r *request) (any, error) {
+func update(op mutation.Op) func(server.HTTPCalls, *request) (any, error) {
+	return func(c server.HTTPCalls, r *request) (any, error) {
 		req := r.target(op)
 		doc, err := r.readDocument(req)
 		if err != nil {
@@ -88,8 +82,8 @@ func update(op mutation.Op) func(Calls, *request) (any, error) {
 }
 
 // remove returns a handler that deletes an object.
-func remove(op mutation.Op) func(Calls, *request) (any, error) {
-	return func(c Calls, r *request) (any, error) {
+func remove(op mutation.Op) func(server.HTTPCalls, *request) (any, error) {
+	return func(c server.HTTPCalls, r *request) (any, error) {
 		req := r.target(op)
 		req.IgnoreNotFound = r.isTrue("ignore_not_found")
 		mode := cmp.Or(r.query.Get("mode"), "restrict")
@@ -110,7 +104,7 @@ func remove(op mutation.Op) func(Calls, *request) (any, error) {
 }
 
 // rotateSecret gives a client a new secret: the one in the request body, or a generated one.
-func rotateSecret(c Calls, r *request) (any, error) {
+func rotateSecret(c server.HTTPCalls, r *request) (any, error) {
 	req := r.target(mutation.OpClientSecretRotate)
 	if r.query.Has("overlap") {
 		var overlap cli.Duration
@@ -202,7 +196,7 @@ func (r *request) readDocument(req *mutation.Request) (*manifest.Document, error
 
 // write adds the options that all changes share to req, sends it, and sets the response headers. doc
 // is the parsed request body, or nil.
-func (r *request) write(c Calls, req *mutation.Request, doc *manifest.Document) (*mutation.Answer, error) {
+func (r *request) write(c server.HTTPCalls, req *mutation.Request, doc *manifest.Document) (*mutation.Answer, error) {
 	r.parsed()
 	key, given, err := r.idempotencyKey()
 	if err != nil {
@@ -286,14 +280,14 @@ const maxETags = 16
 
 // writeIfMatch sends req with the If-Match header as a condition that the leader checks. An empty header
 // is an error, because it usually comes from an unset variable.
-func (r *request) writeIfMatch(c Calls, req *mutation.Request) (*mutation.Answer, error) {
+func (r *request) writeIfMatch(c server.HTTPCalls, req *mutation.Request) (*mutation.Answer, error) {
 	tags := r.etags("If-Match")
 	switch {
 	case r.Header["If-Match"] == nil:
-		return c.(writer).Write(r.Context(), *req)
+		return c.Write(r.Context(), *req)
 	case slices.Equal(tags, []string{"*"}):
 		req.IgnoreNotFound = false // the object must exist
-		return c.(writer).Write(r.Context(), *req)
+		return c.Write(r.Context(), *req)
 	case len(tags) == 0 || len(tags) > maxETags:
 		return nil, cli.Usagef("If-Match must contain between 1 and %d ETags", maxETags)
 	}
@@ -320,7 +314,7 @@ func (r *request) writeIfMatch(c Calls, req *mutation.Request) (*mutation.Answer
 			continue
 		}
 		req.IfRevision, req.IfUID = &revision, uid
-		answer, err = c.(writer).Write(r.Context(), *req)
+		answer, err = c.Write(r.Context(), *req)
 		if err == nil || cli.CodeOf(err) != store.CodeRequestReused {
 			break
 		}

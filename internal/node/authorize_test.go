@@ -43,12 +43,14 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		unknown := access.Actor{Role: access.Admin, Name: "mallory", Serial: "none", Source: "10.0.0.9:1"}
+		req := tenantNamed("acme")
+		req.ID = "create-acme"
 		for _, who := range []struct {
 			by   access.Actor
 			says string
 		}{{eve, "was revoked by admin/ada"}, {old, "was retired"}, {unknown, "is unknown to this cluster"}} {
 			for what, do := range map[string]func() error{
-				"write":  func() error { _, err := n.Writer.Write(ctx, tenantNamed("acme"), who.by); return err },
+				"write":  func() error { _, err := n.Writer.Write(ctx, req, who.by); return err },
 				"token":  func() error { _, err := n.Issuer.RevokeToken(ctx, "0123456789abcdef", who.by); return err },
 				"remove": func() error { _, err := n.MemberSet.Remove(ctx, cluster.RemoveRequest{Name: "n1"}, who.by); return err },
 				"enrol":  func() error { _, err := n.Issuer.Enrol(ctx, cluster.EnrolRequest{Name: "n9"}, who.by); return err },
@@ -66,8 +68,6 @@ func TestLeaderChecksTheCallersCertificate(t *testing.T) {
 				}
 			}
 		}
-		req := tenantNamed("acme")
-		req.ID = "made-by-ada"
 		if _, err := n.Writer.Write(ctx, req, ada); err != nil {
 			t.Errorf("a valid certificate: %v", err)
 		}

@@ -63,7 +63,7 @@ func TestReadinessPredictsWhetherAWriteIsAccepted(t *testing.T) {
 
 		ana := access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:4711"}
 		// This request uses up the quota although it is rejected.
-		large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)}
+		large := &mutation.Request{ID: "large", Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)}
 		if _, err := leader.Writer.Write(context.Background(), large, ana); err == nil {
 			t.Error("8 MiB of zeros were accepted as a client")
 		}

@@ -106,7 +106,8 @@ func (c *trio) exploitCopy(dir string, peer *Node, secret []byte) (decrypts, aut
 	}
 	contains = files.ContainsAny(all, files.Encodings(secret))
 
-	s := survey(c.t, dir)
+	s, err := recovery.Inspect(dir)
+	require.NoError(c.t, err)
 	defer s.Close()
 	if s.Image == nil || s.Image.Counts().Keys == 0 {
 		c.t.Fatalf("the copy has no signing keys: %v", s.Faults)
@@ -175,7 +176,10 @@ func TestCopiedDataDirIsUselessWithoutUnlockFile(t *testing.T) {
 				t.Errorf("survey: %v", err)
 			}
 		}
-		if _, err := survey(t, dir).Recover(time.Now()); err == nil {
+		inspected, err := recovery.Inspect(dir)
+		require.NoError(t, err)
+		defer inspected.Close()
+		if _, err := inspected.Recover(time.Now()); err == nil {
 			t.Error("the copy was recovered")
 		}
 		if dirContents(t, dir) != before {

@@ -38,7 +38,7 @@ func TestInterruptedSnapshotRestarts(t *testing.T) {
 		}
 		img := stateWith(t, docs)
 		var want bytes.Buffer
-		if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
+		if _, err := snapshot.WriteAuthenticated(&want, img, "cluster-1", fakeClusterKey); err != nil {
 			t.Fatal(err)
 		}
 		_, to := serveFake(t, &fake{leads: true, img: img})

@@ -25,7 +25,7 @@ func TestSnapshotAndRestoreTransferArchives(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		img := stateWith(t, nil)
 		var want bytes.Buffer
-		if err := snapshot.Write(&want, img, "cluster-1"); err != nil {
+		if _, err := snapshot.WriteAuthenticated(&want, img, "cluster-1", fakeClusterKey); err != nil {
 			t.Fatal(err)
 		}
 		f := &fake{leads: true, img: img}

@@ -13,7 +13,7 @@ import (
 // WithStoppedNode calls work with the state of a stopped node. The node cannot start until work
 // returns.
 func WithStoppedNode(dir string, work func(*store.Image) error) (err error) {
-	s, err := recovery.Survey(dir, nil)
+	s, err := recovery.Inspect(dir)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,21 @@ func Survey(dir string, keys *unlock.Keys) (*Survivor, error) {
 		locked.Close()
 		return nil, err
 	}
+	return readLocked(dir, locked)
+}
 
+// Inspect is like [Survey] for a caller that only reads the state, which needs no unlock key. No cluster
+// can be recovered from its result if the directory is encrypted.
+func Inspect(dir string) (*Survivor, error) {
+	locked, err := nodedir.OpenExisting(dir)
+	if err != nil {
+		return nil, err
+	}
+	return readLocked(dir, locked)
+}
+
+// readLocked reads a locked directory, and releases the lock on failure.
+func readLocked(dir string, locked *nodedir.Dir) (*Survivor, error) {
 	s := &Survivor{Dir: dir, UnlockFile: locked.Unlock.File(), dir: locked}
 	if err := s.read(); err != nil {
 		return nil, errors.Join(err, s.Close())

@@ -65,14 +65,19 @@ type Node interface {
 	Fail(err error)
 }
 
+// Committer is the part of a [Node] that [CommitRequest] uses.
+type Committer interface {
+	ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error)
+}
+
 // CommitSystemMutation commits a single system mutation and returns its log index.
-func CommitSystemMutation(ctx context.Context, node Node, actor string, kind mutation.Kind, value any) (index uint64, err error) {
+func CommitSystemMutation(ctx context.Context, node Committer, actor string, kind mutation.Kind, value any) (index uint64, err error) {
 	return CommitRequest(ctx, node, "", actor, kind, value)
 }
 
 // CommitRequest is like [CommitSystemMutation], but applies the mutation at most once for a request ID. A retry
 // changes nothing, and returns the index of the first attempt. If id is empty, every call applies the mutation.
-func CommitRequest(ctx context.Context, node Node, id, actor string, kind mutation.Kind, value any) (index uint64, err error) {
+func CommitRequest(ctx context.Context, node Committer, id, actor string, kind mutation.Kind, value any) (index uint64, err error) {
 	if err := store.CheckRequestID(id); id != "" && err != nil {
 		return 0, store.Errorf(store.CodeInvalid, "%v", err)
 	}

@@ -31,11 +31,11 @@ var errNothingLeft = store.Errorf(store.CodeInternal, "the request no longer cha
 // Node is the part of a node that a [Writer] uses. [core.Node] describes the methods.
 type Node interface {
 	core.Authorizer
+	core.Committer
 	Image() *store.Image
 	Now() store.Time
 	ConfirmLeadership(ctx context.Context) error
 	Propose(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
-	ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error)
 }
 
 // Options configure a [Writer].

@@ -1,4 +1,4 @@
-// Package layers_test enforces the rules of docs/architecture.md: the import layers,
+// Package layers_test enforces the rules of docs/architecture.md: the import rules,
 // where each library may be used, and what deterministic code must avoid.
 package layers_test
 

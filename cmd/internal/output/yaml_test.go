@@ -2,14 +2,14 @@ package output
 
 import (
 	"encoding/json"
-	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
 // requireSameAsLibrary checks that YAML returns what the library writes for the whole document.
@@ -22,7 +22,7 @@ func requireSameAsLibrary(t *testing.T, doc []byte) {
 		return
 	}
 	require.NoError(t, err, "YAML(%s)", doc)
-	want, err := encode(root, false)
+	want, err := encode(root)
 	require.NoError(t, err)
 	require.Equal(t, string(want), string(got), "YAML(%s)", doc)
 }
@@ -77,16 +77,43 @@ func randomValue(r *rand.Rand, depth int) any {
 	return randomString(r)
 }
 
-func TestYAMLAgreesWithTheLibrary(t *testing.T) {
+// A long list is encoded in parts, which must add up to the same text.
+func TestYAMLOfALongListAgreesWithTheLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range 3000 {
-		doc, err := json.Marshal(map[string]any{
-			"items":    randomValue(r, 4),
-			"settings": randomValue(r, 2), // may have texts that end in a newline
-		})
-		require.NoError(t, err)
-		requireSameAsLibrary(t, doc)
+	for range 40 {
+		list := make([]any, maxShortList+1)
+		for i := range list {
+			list[i] = randomValue(r, 2)
+		}
+		object := map[string]any{
+			"items":         list,
+			"settings":      list, // may have texts that end in a newline
+			"other":         randomValue(r, 2),
+			randomString(r): list,
+		}
+		for _, value := range []any{list, object} {
+			doc, err := json.Marshal(value)
+			require.NoError(t, err)
+			requireSameAsLibrary(t, doc)
+		}
 	}
+}
+
+func TestYAMLKeepsValues(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	var texts []any
+	for range 3000 {
+		texts = append(texts, randomString(r), map[string]any{randomString(r): randomString(r)})
+	}
+	want := map[string]any{"items": texts, "settings": texts, "continue": "no"}
+	doc, err := json.Marshal(want)
+	require.NoError(t, err)
+	encoded, err := YAML(doc)
+	require.NoError(t, err)
+
+	var got map[string]any
+	require.NoError(t, yaml.Unmarshal(encoded, &got))
+	require.Equal(t, want, got)
 }
 
 // Ruby reads such a text as a symbol unless it is quoted.
@@ -109,40 +136,17 @@ func FuzzYAML(f *testing.F) {
 	f.Fuzz(requireSameAsLibrary)
 }
 
-// allocatedBy returns the number of bytes that f allocates. No other test may run at the same time.
-func allocatedBy(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
-// A command encodes its result as JSON, and converts that for -o yaml. An entry that needs the library
-// must not send the whole list there.
-func TestYAMLOfALongListAllocatesLittleMoreThanJSON(t *testing.T) {
-	const client = `{
-		"kind": "client", "tenant": "acme", "client_id": "c%[1]d", "uid": "01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b",
-		"client_name": "Application %[1]d of the customer portal", "description": %[2]q, "enabled": true, "logo_uri": "",
-		"redirect_uris": ["https://app-%[1]d.customers.example.com/oauth/callback"], "contacts": [], "jwks": null,
-		"grant_types": ["authorization_code", "refresh_token"], "token_endpoint_auth_method": "client_secret_basic",
-		"labels": {}, "revision": %[1]d, "created_at": "2026-01-05T10:00:00Z", "updated_by": "unix/0"
-	}`
-	var items []json.RawMessage
-	for i := range 2000 {
-		description := "Shows orders and invoices."
-		if i%100 == 0 {
-			description = "Note: this text\nhas two lines."
+// The library needs over 100 KB for each client in a document.
+func TestYAMLEncodesALongListOneItemAtATime(t *testing.T) {
+	const items = 2000
+	list := "[" + strings.Repeat(`{"kind": "client"},`, items-1) + `{"kind": "client"}]`
+	for _, doc := range []string{list, `{"kind": "list", "items": ` + list + `, "continue": ""}`} {
+		tree, faults := jsontree.Parse([]byte(doc))
+		require.Empty(t, faults)
+		parts := splitLongLists(tree)
+		require.GreaterOrEqual(t, len(parts), items)
+		for _, part := range parts {
+			require.Less(t, len(part.doc.Append(nil, 0)), 100, "bytes in a part")
 		}
-		items = append(items, fmt.Appendf(nil, client, i, description))
 	}
-
-	var doc []byte
-	var err error
-	forJSON := allocatedBy(func() { doc, err = JSON(map[string]any{"items": items}) })
-	require.NoError(t, err)
-	forYAML := allocatedBy(func() { _, err = YAML(doc) })
-	require.NoError(t, err)
-	t.Logf("JSON allocates %d KiB, and YAML %d KiB", forJSON>>10, forYAML>>10)
-	assert.LessOrEqual(t, forYAML, 3*forJSON, "bytes allocated for YAML")
 }

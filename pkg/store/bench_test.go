@@ -115,25 +115,6 @@ func BenchmarkReadClient(b *testing.B) {
 	})
 }
 
-// BenchmarkURI compares the fast path for plain https URIs with full parsing.
-func BenchmarkURI(b *testing.B) {
-	const uri = "https://app-00001234.customers.example.com/oauth/silent-renew"
-	b.Run("usual", func(b *testing.B) {
-		for b.Loop() {
-			if _, usual := plainHTTPS(uri); !usual {
-				b.Fatal("the fast path was not used")
-			}
-		}
-	})
-	b.Run("apart", func(b *testing.B) {
-		for b.Loop() {
-			if u, err := parseURI(uri); err != nil || checkHTTP(u) != nil {
-				b.Fatal(err)
-			}
-		}
-	})
-}
-
 func BenchmarkDecodeDoc(b *testing.B) {
 	doc := Encode(benchClient(b))
 	b.ReportAllocs()

@@ -21,16 +21,6 @@ func FuzzURIs(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if path, usual := plainHTTPS(s); usual {
-			u, err := parseURI(s)
-			plain := fmt.Sprintf("plainHTTPS accepts %q", s)
-			require.NoError(t, err, plain)
-			require.NoError(t, checkHTTP(u), plain)
-			require.Equal(t, u.Path, path, plain)
-			require.Equal(t, "https://"+u.Host+path, s, plain)
-			require.Equal(t, strings.ToLower(u.Host), u.Host, plain)
-			require.Empty(t, u.Port(), plain)
-		}
 		for _, c := range []struct {
 			rule string
 			err  error

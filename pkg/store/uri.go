@@ -35,44 +35,6 @@ var (
 	numberPattern = lazy.Regexp(`^(?:[0-9]+|0[xX][0-9A-Fa-f]*)$`)
 )
 
-// plainHTTPS is a fast path that recognizes the most common kind of URI and returns its path. Such
-// a URI consists of "https://", a host name of lowercase letters, digits, dots and hyphens, and an
-// optional path of unreserved characters. Every URI check accepts it (checkOrigin only without a
-// path), so callers can skip [url.Parse], which is ten times slower.
-func plainHTTPS(s string) (path string, ok bool) {
-	rest, ok := strings.CutPrefix(s, "https://")
-	if !ok || len(s) > maxURI {
-		return "", false
-	}
-
-	host := rest
-	if i := strings.IndexByte(rest, '/'); i >= 0 {
-		host, path = rest[:i], rest[i:]
-	}
-	for i := range len(path) {
-		if c := path[i]; c != '/' && !clientIDChars[c] { // clientIDChars are the unreserved characters
-			return "", false
-		}
-	}
-
-	if len(host) > 253 {
-		return "", false
-	}
-
-	for more := true; more; {
-		var label string
-		label, host, more = strings.Cut(host, ".")
-		if !slugChars.matches(label, 63) || hasOuterDash(label) {
-			return "", false
-		}
-		if !more && label[0] <= '9' { // a numeric last label could make the host an IP address
-			return "", false
-		}
-	}
-
-	return path, true
-}
-
 // parseURI parses an absolute URI. It rejects anything that two parsers could interpret
 // differently: characters outside RFC 3986, user information, a scheme that is not lowercase, and
 // an invalid host or port.
@@ -215,9 +177,6 @@ func applicationType(redirectURIs []string) string {
 // "native"). The URI must be absolute, contain no fragment (RFC 6749 section 3.1.2) or wildcard,
 // and use a scheme that RFC 8252 section 7 allows.
 func CheckRedirectURI(applicationType, s string) error {
-	if _, usual := plainHTTPS(s); usual {
-		return nil
-	}
 	if strings.Contains(s, "*") {
 		return errWildcard
 	}
@@ -264,7 +223,7 @@ func hasRootlessPath(uri string) bool {
 // checkPageURI validates the optional URL of a page, image or key set. It must use https, or http
 // on a loopback host, and contain no fragment.
 func checkPageURI(s string) error {
-	if _, usual := plainHTTPS(s); usual || s == "" {
+	if s == "" {
 		return nil
 	}
 
@@ -322,9 +281,6 @@ func checkIssuer(s string) error {
 // scheme, host and port in lower case, without the default port. Any other form would
 // never match.
 func checkOrigin(s string) error {
-	if path, usual := plainHTTPS(s); usual && path == "" {
-		return nil
-	}
 	if s == "+" || strings.Contains(s, "*") { // in Keycloak, "+" means the origins of all redirect URIs
 		return errWildcard
 	}

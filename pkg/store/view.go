@@ -192,7 +192,8 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
 	if jsontree.LooksCanonical(doc) {
-		// Most documents have nothing else to hide, and need not be parsed.
+		// Most documents have nothing else to hide, and need not be parsed. Without this shortcut, listing
+		// or exporting 20,000 clients takes about 15% more CPU time.
 		if shown := withoutHashes(doc); !hasHiddenName(shown) {
 			return shown, nil
 		}

@@ -12,9 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/tempdir"
 )
 
 // supervisor receives the sd_notify messages of a process.
@@ -84,6 +89,30 @@ func TestNodeNotifiesTheServiceManager(t *testing.T) {
 	if node.received[0] != "READY=1" {
 		t.Errorf("received %q", node.received)
 	}
+}
+
+// A hook that calls systemd-notify, or a program that notifies by itself, must not speak for the node.
+func TestHooksDoNotInheritTheNotifySocket(t *testing.T) {
+	t.Parallel()
+	dir, data := t.TempDir(), filepath.Join(tempdir.Short(t), "n1")
+	saved := filepath.Join(dir, "environment")
+	node := supervise(t, "cpctl", "node", "--data-dir", data, "--listen", "127.0.0.1:0",
+		"--backup-dir", t.TempDir(), "--backup-on-change", "--backup-exec", `: "$1"; cd '`+dir+`'; env >partial; mv partial environment`)
+	node.await("READY=1")
+	create := exec.Command(live.Self(), "tenant", "create", "acme", "--data-dir", data) // an empty cluster is not backed up
+	create.Env = live.Environ(dir)
+	out, err := create.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	var environment []byte
+	require.NoError(t, poll.Retry(live.Patience, func() (err error) {
+		environment, err = os.ReadFile(saved)
+		return err
+	}))
+	assert.Contains(t, string(environment), "HOME=")
+	assert.NotContains(t, string(environment), "NOTIFY_SOCKET")
+	assert.NotContains(t, string(environment), "WATCHDOG_USEC")
+	node.stop() // the node itself still has the socket
 }
 
 const waitingForFiles = "STATUS=waiting for the mirror's files"

@@ -5,59 +5,76 @@ package sdnotify
 import (
 	"context"
 	"log/slog"
-	"net"
 	"os"
-	"strconv"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// Manager is a connection to the service manager. The zero value does nothing.
+// Manager sends messages to the service manager, if there is one.
 type Manager struct {
-	conn     net.Conn
+	log      *slog.Logger
 	watchdog time.Duration // watchdog timeout; 0 if the watchdog is disabled
+	warned   sync.Once
 }
 
-// Find connects to the service manager that started this process, if any. It unsets
-// the environment variables so that child processes do not inherit them.
-func Find(log *slog.Logger) *Manager {
-	address, interval, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
-	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"} {
-		os.Unsetenv(name)
-	}
-	if address == "" {
-		return new(Manager)
-	}
+// claimed is true once [Find] has been called.
+var claimed atomic.Bool
 
-	conn, err := net.Dial("unixgram", address) // package net treats a leading @ as an abstract socket
+// Find returns the service manager that started this process. From then on, child processes must be
+// started with [ChildEnviron].
+func Find(log *slog.Logger) *Manager {
+	claimed.Store(true)
+	watchdog, err := daemon.SdWatchdogEnabled(true)
 	if err != nil {
-		log.Warn("cannot connect to the service manager to report readiness", "error", err)
-		return new(Manager)
+		log.Warn("cannot read the watchdog timeout of the service manager", "error", err)
 	}
-	m := &Manager{conn: conn}
-	if us, err := strconv.ParseInt(interval, 10, 64); err == nil && us > 0 && (pid == "" || pid == strconv.Itoa(os.Getpid())) {
-		m.watchdog = time.Duration(us) * time.Microsecond
-	}
-	return m
+	return &Manager{log: log, watchdog: watchdog}
+}
+
+// ChildEnviron returns the environment for a child process. A child of a service must not report in the service's
+// name, but the library reads NOTIFY_SOCKET for each message, so the variable cannot be unset. A process
+// that sends no messages itself passes the variable on.
+func ChildEnviron() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return claimed.Load() && strings.HasPrefix(variable, "NOTIFY_SOCKET=")
+	})
 }
 
 // Status sets the text that "systemctl status" shows. An empty text removes it.
 func (m *Manager) Status(text string) { m.notify("STATUS=" + text) }
 
 // Stopping reports that the service has begun to shut down.
-func (m *Manager) Stopping() { m.notify("STOPPING=1") }
+func (m *Manager) Stopping() { m.notify(daemon.SdNotifyStopping) }
 
-// notify sends a message, with a short deadline in case the service manager is not reading. Errors
-// are ignored: a lost message shows up as a timeout in the service manager.
+// notify sends a message, but waits only briefly in case the service manager is not reading.
 func (m *Manager) notify(state string) {
-	if m.conn != nil && m.conn.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = m.conn.Write([]byte(state))
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		m.send(state)
+	}()
+	select {
+	case <-sent:
+	case <-time.After(time.Second):
+	}
+}
+
+// send sends a message, and blocks while the service manager's queue is full. It logs only the first error.
+func (m *Manager) send(state string) {
+	if _, err := daemon.SdNotify(false, state); err != nil {
+		m.warned.Do(func() { m.log.Warn("cannot notify the service manager", "error", err) })
 	}
 }
 
 // Ready reports that the service has started, and then sends watchdog pings until ctx is done. The pings
 // do not depend on the cluster's health, because a restart would not help a node without a leader.
 func (m *Manager) Ready(ctx context.Context) {
-	m.notify("READY=1")
+	m.notify(daemon.SdNotifyReady)
 	if m.watchdog == 0 {
 		return
 	}
@@ -65,7 +82,7 @@ func (m *Manager) Ready(ctx context.Context) {
 		tick := time.NewTicker(m.watchdog / 3)
 		defer tick.Stop()
 		for {
-			m.notify("WATCHDOG=1")
+			m.send(daemon.SdNotifyWatchdog)
 			select {
 			case <-tick.C:
 			case <-ctx.Done():

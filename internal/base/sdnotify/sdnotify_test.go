@@ -2,6 +2,7 @@ package sdnotify
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -32,10 +33,10 @@ func TestSystemdNotifyDoesNotBlockOnAFullSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	conn.SetWriteDeadline(time.Time{})
+	t.Setenv("NOTIFY_SOCKET", address.Name)
 	returned := make(chan bool)
 	go func() {
-		(&Manager{conn: conn}).notify("READY=1")
+		Find(slog.New(slog.DiscardHandler)).Ready(t.Context())
 		close(returned)
 	}()
 	select {

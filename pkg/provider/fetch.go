@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/text"
 )
 
 // Limits of a [fetcher].
@@ -239,7 +240,10 @@ func (f *fetcher[T]) download(address string) (value T, lifetime time.Duration, 
 	if int64(len(body)) > f.maxSize {
 		return value, 0, fmt.Errorf("the document is larger than %d KiB", f.maxSize>>10)
 	}
-	value, err = f.parse(address, bytes.TrimPrefix(body, []byte("\ufeff")))
+	if body, err = text.Decode(body); err != nil {
+		return value, 0, fmt.Errorf("the document %w", err)
+	}
+	value, err = f.parse(address, body)
 	return value, cacheTime(res.Header.Get("Cache-Control")), err
 }
 

@@ -80,16 +80,18 @@ func TestFetcherLimitsSizeTimeAndRedirects(t *testing.T) {
 		f, n := textFetcher(t, func(w http.ResponseWriter, r *http.Request) {
 			switch r.URL.Path {
 			case "/full":
-				w.Write(make([]byte, 1<<10))
+				w.Write(slices.Repeat([]byte("x"), 1<<10))
 			case "/large":
-				w.Write(make([]byte, 1<<10+1))
+				w.Write(slices.Repeat([]byte("x"), 1<<10+1))
+			case "/latin1":
+				w.Write([]byte("caf\xE9"))
 			case "/moved":
 				http.Redirect(w, r, "https://other.test/full", http.StatusFound)
 			case "/slow":
 				time.Sleep(time.Minute)
 			}
 		})
-		for _, path := range []string{"/large", "/moved", "/full", "/slow"} {
+		for _, path := range []string{"/large", "/latin1", "/moved", "/full", "/slow"} {
 			start := time.Now()
 			_, err := f.get(t.Context(), "acme", "https://app.test"+path, nil)
 			if (err == nil) != (path == "/full") || time.Since(start) > fetchTimeout {
@@ -97,7 +99,7 @@ func TestFetcherLimitsSizeTimeAndRedirects(t *testing.T) {
 			}
 		}
 		// The host timed out, so other URLs on it are not tried for a while.
-		if _, err := f.get(t.Context(), "acme", "https://app.test/another", nil); !errors.Is(err, errTemporary) || len(n.Dialed()) != 4 {
+		if _, err := f.get(t.Context(), "acme", "https://app.test/another", nil); !errors.Is(err, errTemporary) || len(n.Dialed()) != 5 {
 			t.Errorf("got %v after dialing %v", err, n.Dialed())
 		}
 		time.Sleep(time.Minute)

@@ -22,6 +22,7 @@ func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer clear(b) // it may be a key, and the caller can clear only the decoded copy
 
 	if mayBeArchive(b) {
 		return nil, Usagef("%s is an archive or a compressed file, not text", InputName(path)).

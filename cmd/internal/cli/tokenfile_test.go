@@ -43,7 +43,7 @@ func TestReadTokenRejectsUnsafeOrInvalidFiles(t *testing.T) {
 		{write("others", 0o604, token.Encode()), store.CodeRefused, "has mode 0604", "cpctl token revoke"},
 		{write("altered", 0o600, altered), store.CodeDenied, "altered: the token is incomplete or damaged", "copy the whole token again"},
 		{write("empty", 0o600, nil), store.CodeInvalid, "empty: invalid token", "cpctl token create"},
-		{write("large", 0o600, make([]byte, 300)), CodeUsage, "is larger than 256", ""},
+		{write("large", 0o600, []byte(strings.Repeat("x", 300))), CodeUsage, "is larger than 256", ""},
 		{filepath.Join(dir, "none"), CodeUsage, "no such file", ""},
 		{"-", store.CodeInvalid, "stdin: invalid token", ""}, // stdin was consumed above
 	} {

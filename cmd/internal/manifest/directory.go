@@ -1,7 +1,7 @@
 package manifest
 
 import (
-	"bytes"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/base/text"
 )
 
 func isDirectory(path string) bool {
@@ -134,7 +135,7 @@ func filesOf(path string, do func(file string, err error) bool) {
 var manifestKind = lazy.Regexp(`(?m)(?:^[ \t-]*|[{,][ \t]*)["']?kind["']?[ \t]*:[ \t]*["']?(?:tenant|client|scope)\b`)
 
 // mayBeManifest reports whether a skipped file looks like a manifest: its name contains a manifest
-// extension, as in web.yaml.txt, and the file has a kind field or cannot be opened.
+// extension, as in web.yaml.txt, and the file has a kind field or cannot be read.
 func mayBeManifest(path string) bool {
 	name := strings.ToLower(filepath.Base(path))
 	if !slices.ContainsFunc(cli.ManifestEndings, func(ending string) bool { return strings.Contains(name, ending) }) {
@@ -148,5 +149,12 @@ func mayBeManifest(path string) bool {
 	defer file.Close()
 	start := make([]byte, 64<<10)
 	n, _ := file.Read(start)
-	return manifestKind().Match(bytes.ReplaceAll(start[:n], []byte{0}, nil)) // removing NUL bytes handles UTF-16
+	decoded, err := text.Decode(start[:n])
+	if errors.Is(err, text.ErrCut) {
+		return true
+	}
+	if err != nil {
+		decoded = start[:n] // the field is ASCII, so it also matches in a Windows code page
+	}
+	return manifestKind().Match(decoded)
 }

@@ -161,7 +161,8 @@ func TestReadReportsSkippedManifests(t *testing.T) {
 	const client = "kind: client\nname: a\n"
 	dir := files(t, map[string]string{
 		"read.YML": client, "read.YML.~1~": client, ".read.YML.swp": client, // editor backup and swap files are not reported as skipped
-		"a.yaml.txt": client, "b.yaml.bak": client, "c.json5": "{kind: 'client'}", ".d.yaml": client, ".off/acme/e.yaml": client, "f.yaml~": "- name: a\n  kind: \"scope\"\n",
+		"a.yaml.txt": "\xFF\xFE" + strings.Join(strings.Split(client, ""), "\x00") + "\x00", "b.yaml.bak": "# caf\xE9\n" + client,
+		"c.json5": "{kind: 'client'}", ".d.yaml": "\xFF\xFEk\x00i", ".off/acme/e.yaml": client, "f.yaml~": "- name: a\n  kind: \"scope\"\n",
 		"README.md": client, "batch.secret": "kind: client", "values.json.tmpl": "{}", ".git/x.yaml": client, "..2026/x.yaml": client, ".github/x.yaml": "kind: other",
 	})
 	if err := os.Symlink("nothing", filepath.Join(dir, ".#read.YML")); err != nil {

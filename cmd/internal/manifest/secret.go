@@ -165,7 +165,7 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 	}
 	b, err := e.ReadText(path, MaxSecretFile)
 	if err != nil && isLocked(path) {
-		return decodedGitCryptHeader, nil // a preview goes on with a warning, and a change is refused
+		return gitCryptHeader, nil // a preview goes on with a warning, and a change is refused
 	}
 	if err != nil {
 		return "", err

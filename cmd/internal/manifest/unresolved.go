@@ -80,7 +80,7 @@ var (
 func Suspect(secret, file string) *Suspicion {
 	trimmed := strings.TrimSpace(secret)
 	switch {
-	case strings.HasPrefix(secret, gitCryptHeader), strings.HasPrefix(secret, decodedGitCryptHeader):
+	case strings.HasPrefix(secret, gitCryptHeader):
 		return suspectLocked
 	case referenceForm().MatchString(trimmed):
 		return suspectReference
@@ -147,7 +147,7 @@ func WarnOfSecret(e *cli.Env, source string, s *Suspicion, isNew bool) error {
 }
 
 // ExplainUnreadable returns err, the error from reading the secret at path, or a clearer one if git-crypt has not
-// decrypted the file. Such a file cannot be decoded if its length is odd.
+// decrypted the file.
 func ExplainUnreadable(path string, err error) error {
 	if path != "-" && isLocked(path) {
 		return suspectLocked.Refusal(path)

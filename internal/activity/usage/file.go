@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -56,13 +57,14 @@ func readLines(r io.Reader, handle func([]cluster.Use)) (lines int, err error) {
 	scanner := bufio.NewScanner(r)
 	scanner.Buffer(nil, maxLine)
 	for scanner.Scan() {
-		line := bytes.TrimSpace(bytes.TrimPrefix(scanner.Bytes(), []byte("\uFEFF")))
-		if len(line) == 0 {
+		line, err := text.Decode(scanner.Bytes())
+		line = bytes.TrimSpace(line)
+		if err == nil && len(line) == 0 {
 			continue
 		}
 		lines++
 		var u cluster.Use
-		if json.Unmarshal(line, &u) == nil {
+		if err == nil && json.Unmarshal(line, &u) == nil {
 			batch = append(batch, u)
 		}
 		if len(batch) == batchSize {

@@ -26,8 +26,6 @@ func TestDecodeAcceptsUTF8AndUTF16(t *testing.T) {
 		{"UTF-8 with a mark", append([]byte("\xEF\xBB\xBF"), want...)},
 		{"UTF-16, little endian", append([]byte("\xFF\xFE"), encode(want, binary.LittleEndian)...)},
 		{"UTF-16, big endian", append([]byte("\xFE\xFF"), encode(want, binary.BigEndian)...)},
-		{"UTF-16 without a mark, little endian", encode(want, binary.LittleEndian)},
-		{"UTF-16 without a mark, big endian", encode(want, binary.BigEndian)},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
 			got, err := Decode(tt.file)
@@ -45,7 +43,15 @@ func TestDecodeRejectsOtherEncodings(t *testing.T) {
 		want error
 	}{
 		{"a code page", "name: Zo\xEB\n", ErrNotUTF8},
-		{"UTF-32", "\xFF\xFE\x00\x00a\x00\x00\x00", ErrUTF32},
+		{"UTF-32", "\xFF\xFE\x00\x00a\x00\x00\x00", ErrNUL},
+		{"UTF-32, big endian", "\x00\x00\xFE\xFF\x00\x00\x00a", ErrNUL},
+		{"UTF-16 without a mark, little endian", "Z\x00o\x00\xEB\x00", ErrNUL},
+		{"UTF-16 without a mark, big endian", "\x00a\x00b", ErrNUL},
+		{"a NUL in UTF-8", "name: a\x00b\n", ErrNUL},
+		{"a code page after a mark", "\xEF\xBB\xBFname: Zo\xEB\n", ErrNotUTF8},
+		{"DER", "\x30\x03\x02\x01\x00", ErrDER},
+		{"half a surrogate pair", "\xFF\xFEa\x00\x3D\xD8", ErrCut},
+		{"three bytes of a surrogate pair", "\xFE\xFF\x00a\xD8\x3D\xDE", ErrCut},
 		{"half a character", "\xFF\xFEa\x00\n", ErrCut},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
@@ -54,6 +60,13 @@ func TestDecodeRejectsOtherEncodings(t *testing.T) {
 				t.Errorf("got %q, %v; want %v", got, err, tt.want)
 			}
 		})
+	}
+}
+
+func TestDecodeKeepsAReplacementCharacterInUTF8(t *testing.T) {
+	const want = "name: Zo\uFFFD"
+	if got, err := Decode([]byte(want)); err != nil || string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
 
@@ -78,6 +91,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%q is read as %q, which is not UTF-8", b, got)
 		}
 
+		got = append(got, '\n') // in UTF-16, a final U+FFFD counts as a truncated character
 		wide := append([]byte("\xFE\xFF"), encode(string(got), binary.BigEndian)...)
 		again, err := Decode(wide)
 		if err != nil || !bytes.Equal(again, got) {

@@ -88,7 +88,7 @@ func justModified(path string) bool {
 	return err == nil && time.Since(info.ModTime()).Abs() < interval
 }
 
-// ReadText returns the content of a text file as UTF-8, whatever editor saved it. It rejects a file that exceeds [MaxSize].
+// ReadText returns the content of a text file as UTF-8; see [text.Decode]. It rejects a file that exceeds [MaxSize].
 func ReadText(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

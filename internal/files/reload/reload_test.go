@@ -70,7 +70,7 @@ func TestCertificateErrorNamesDER(t *testing.T) {
 	for content, want := range map[string]string{
 		sequence:            "DER format instead of PEM",
 		sequence + sequence: "DER format instead of PEM",
-		sequence[:100]:      "not valid UTF-8",
+		sequence[:100]:      "may be binary",
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -1,10 +1,12 @@
 package apply
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -12,6 +14,7 @@ import (
 
 // An apply reuses the secrets that it finds in the directory of --secrets-out, so that it can be repeated after
 // an interruption. Two clusters would then accept the same secrets, so the directory records its cluster.
+// A rebuilt cluster takes over its predecessor's directory. If that was only a rehearsal, production then stops.
 
 // ownerFile has the ID of the cluster for which the directory's secrets were generated.
 const ownerFile = ".cpctl-cluster"
@@ -28,6 +31,17 @@ func hasSecrets(dir string) bool {
 	return len(found) > 0
 }
 
+// inheritsSecrets reports whether dir belongs to a cluster from which this one was rebuilt. It reports false to a
+// caller who is bound to a tenant, and so may not see the cluster's status.
+func inheritsSecrets(ctx context.Context, c cli.Cluster, dir, clusterID string) bool {
+	owner := secretsOwner(dir)
+	if owner == "" || owner == clusterID {
+		return false
+	}
+	status, err := c.Status(ctx)
+	return err == nil && slices.Contains(status.RebuiltFrom, owner)
+}
+
 // warnOfOtherSecrets stops if dir has secrets of another cluster, or if the apply would reuse files whose cluster
 // is unknown.
 func warnOfOtherSecrets(e *cli.Env, dir, clusterID string, reused []secretFile) error {
@@ -37,14 +51,15 @@ func warnOfOtherSecrets(e *cli.Env, dir, clusterID string, reused []secretFile) 
 			"pass an empty directory to --secrets-out, or refer to the file in the manifest (client_secret: {file: PATH})", reused[0].path)
 	case owner != "" && owner != clusterID && hasSecrets(dir):
 		return cli.WarnOrStop(e, cli.StopAfterPreview, cli.EvenIfQuiet, "%s has the secrets of another cluster (%s)\n"+
-			"pass a separate --secrets-out directory for each cluster", dir, owner)
+			"pass a separate --secrets-out directory for each cluster\n"+
+			"if this cluster has replaced that one, delete %s", dir, owner, filepath.Join(dir, ownerFile))
 	}
 	return nil
 }
 
 // claimSecretDir records the cluster in dir, before its first new secret is written to the file first. A directory
-// that still has another cluster's secrets keeps its record.
-func claimSecretDir(e *cli.Env, dir, first, clusterID string) error {
+// that still has another cluster's secrets keeps its record, unless they are inherited.
+func claimSecretDir(e *cli.Env, dir, first, clusterID string, inherited bool) error {
 	if err := makeSecretDir(first); err != nil {
 		return err
 	}
@@ -54,7 +69,7 @@ func claimSecretDir(e *cli.Env, dir, first, clusterID string) error {
 	switch owner := secretsOwner(dir); {
 	case owner == "":
 		err = cli.SaveNewOutput(e, path, id)
-	case owner != clusterID && !hasSecrets(dir):
+	case inherited, owner != clusterID && !hasSecrets(dir):
 		err = cli.SaveFile(path, id)
 	}
 	if errors.Is(err, fs.ErrExist) { // a simultaneous apply was first

@@ -74,6 +74,9 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 			if err := in.DryRunAll(ctx, c, all); err != nil {
 				return err
 			}
+			if err := secret.checkDestinationFirst(ctx, env, c, all); err != nil {
+				return err
+			}
 			if err := checkSecretsFirst(ctx, env, c, all); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,7 +60,13 @@ func doubtDuration(v Value) Doubt {
 	switch v.Flag.Name {
 	case "heartbeat-timeout", "election-timeout":
 		return doubtRaftTimeout(v.Flag.Name, d)
-	case "history-keep", "cert-ttl":
+	case "history-keep":
+		doubt := doubtRetention(d)
+		if doubt.Problem != "" {
+			doubt.Problem += ", so the node ignores it" // see [IgnoresHistoryKeep]
+		}
+		return doubt
+	case "cert-ttl":
 		return doubtRetention(d)
 	case "backup-every": // less than a minute is refused
 		if isSmallNumber {
@@ -71,6 +78,17 @@ func doubtDuration(v Value) Doubt {
 		}
 	}
 	return Doubt{}
+}
+
+// IgnoresHistoryKeep reports whether the value of --history-keep that counts is doubtful. A node must not use
+// it, because its first start would delete history for good, before anybody reads the warning.
+func IgnoresHistoryKeep(values []Value) bool {
+	for _, v := range slices.Backward(values) {
+		if v.Flag.Name == "history-keep" {
+			return doubtDuration(v).Problem != ""
+		}
+	}
+	return false
 }
 
 // doubtRetention checks a duration that is usually days or months.

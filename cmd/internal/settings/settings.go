@@ -3,7 +3,8 @@
 // [Doubts].
 //
 // A doubt stops a command, but a server only logs it, so that it still restarts. No value is expanded or trimmed,
-// so that none changes its meaning. A doubt says what to write instead. It never repeats a path, URL or command, which can hold a secret.
+// so that none changes its meaning, and only a doubtful --history-keep is ignored. A doubt says what to write instead.
+// It never repeats a path, URL or command, which can hold a secret.
 //
 // The package does not import cli, so that cpctl-provider can use it.
 package settings

@@ -6,6 +6,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
+	"github.com/cpctl/cpctl/cmd/internal/settings"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
@@ -59,6 +60,9 @@ reopens the audit log.`,
 
 			given := func(flag string) bool { return cmd.Flags().Changed(flag) || cli.IsFromVariable(env, flag) }
 			f.historyKeepGiven, f.historySizeGiven = given("history-keep"), given("history-size")
+			if settings.IgnoresHistoryKeep(cli.GivenValues(env, envvars.NodeFlags)) {
+				f.HistoryKeep, f.historyKeepGiven = defaultHistoryKeep, false
+			}
 			f.Config.Version = version()
 			return f.Run(cmd.Context(), env)
 		},

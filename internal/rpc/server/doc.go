@@ -11,7 +11,17 @@
 //  3. Package auditrecord writes to the audit log before and after the call.
 //  4. The handler calls the node, or forwards the call to the leader with [local.OnLeader].
 //
-// The handlers of calls are in ../service, in one package for each subject. Streams are handled here.
+// Streams are handled here. The other parts of the server are the packages next to this one:
+//
+//	service/*      handles the calls, in one package for each subject
+//	local          gives handlers this node, consistent reads, and calls to other members
+//	wire           defines the wire format
+//	auditrecord    writes the audit records of calls
+//	quota          limits the resources of each caller
+//	public         serves discovery, JWKS and client registration over HTTP
+//	secretcheck    verifies client secrets against their hashes
+//	restorereport  builds the response to a restore
+//	feed           serves mirrors, with the protocol of package mirrorwire
 //
 // # Limits
 //

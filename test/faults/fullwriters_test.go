@@ -65,14 +65,19 @@ func write(t *testing.T, c *live.Cluster, callers int, pace, wait time.Duration)
 	return w
 }
 
+// randomText returns about size bytes of padding. It is random, because the log is compressed.
+func randomText(size int) string {
+	b := make([]byte, base64.StdEncoding.DecodedLen(size))
+	rand.Read(b)
+	return base64.StdEncoding.EncodeToString(b)
+}
+
 // client returns a request that creates a client with about size bytes of
-// padding. The padding is random, because the log is compressed.
+// padding.
 func client(id string, size int) *mutation.Request {
 	note := ""
 	if size > 0 {
-		padding := make([]byte, base64.StdEncoding.DecodedLen(size))
-		rand.Read(padding)
-		note = fmt.Sprintf(`,"settings":{"note":"%s"}`, base64.StdEncoding.EncodeToString(padding))
+		note = fmt.Sprintf(`,"settings":{"note":"%s"}`, randomText(size))
 	}
 	return &mutation.Request{Op: mutation.OpClientCreate, Tenant: tenant, Name: id,
 		Patch: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/callback"]` + note + `}`)}

@@ -158,7 +158,7 @@ func grow(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node) {
 	defer conn.Close()
 	padding := load.Writer{Name: "padding", Client: conn}
 	deadline := time.Now().Add(live.Patience)
-	note := strings.Repeat("x", 50<<10)
+	note := randomText(50 << 10)
 	for i := 0; n.Running() && time.Now().Before(deadline); i++ {
 		req := &mutation.Request{Op: mutation.OpTenantUpdate, Name: "padding", Patch: fmt.Appendf(nil, `{"settings":{"note":"%d %s"}}`, i, note)}
 		if _, err := b.Do(padding, req); err != nil {

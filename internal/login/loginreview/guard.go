@@ -62,6 +62,9 @@ func Refusal(change Change, refused []Finding) error {
 			WithHint("%s\nrestore only the objects that you need, or use a newer archive\n"+
 				"to restore these too, pass --guard-access=false, and then repeat the changes that must stay", list)
 	}
+	if slices.ContainsFunc(refused, func(f Finding) bool { return len(f.lifts) > 0 }) {
+		list += "\na manifest can lift a lockout only if the history shows that an apply set it; a rebuild empties the history"
+	}
 	return store.Errorf(store.CodeRefused, errtext.AccessWidened+"; nothing was changed").
 		WithHint("%s\nto keep a lockout, a restriction or a field, correct the manifests\n"+
 			"if the change is intended, make it by hand, or pass --guard-access=false", list)

@@ -180,7 +180,7 @@ func (c *callbacks) refused(by access.Actor, protocol string, err error) {
 	}
 }
 
-// convertGoodbye handles the error with which another node rejects this one, an [wire.Goodbye]. It
+// convertGoodbye handles the error with which another node rejects this one, a [wire.Goodbye]. It
 // converts that error to [members.ErrRemoved] or [members.ErrRevoked], and returns other errors unchanged.
 func convertGoodbye(err error) error {
 	var why *wire.Goodbye

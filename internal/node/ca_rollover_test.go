@@ -65,7 +65,7 @@ func (c *trio) calls(who pki.Credentials, n *Node) (net.Conn, error) {
 	return conn, nil
 }
 
-// takes accepts connections to a node on behalf of package rpc, and leaves the
+// takes accepts connections to a node on behalf of the RPC server, and leaves the
 // valid ones open.
 func (c *trio) takes(n *Node) {
 	listener := n.Listener(port.ProtocolStream) // registers the protocol before takes returns

@@ -52,7 +52,7 @@ const (
 const patience = 60 * time.Second
 
 // trio is a cluster of real nodes in one process, with real raft, TLS and files. Direct
-// calls between the nodes take the place of package rpc.
+// calls between the nodes take the place of the RPC server.
 //
 // Most tests create it inside [simnet.Run], where it uses simulated time and an in-memory
 // network. Tests of processes and disks create it outside, where it uses real time and TCP.

@@ -27,6 +27,7 @@ var (
 	public    = patterns{"pkg/..."}
 	wholeNode = patterns{"internal/node/...", "internal/member"}
 	entrances = patterns{"pkg/embedded/...", "pkg/node/leader"}
+	runsNode  = patterns{"cmd/internal/command/node", "pkg/embedded"}
 	optional  = patterns{"internal/tokens/...", "pkg/provider/...", "pkg/gate"}
 
 	// tokenCommands are the only commands that run the optional packages.
@@ -69,20 +70,19 @@ func TestImportsFollowTheRules(t *testing.T) {
 	}
 
 	// A pattern that a move has left behind would turn its rule off.
-	for _, pattern := range slices.Concat(base, rpc, wholeNode, entrances, optional, tokenCommands, commandLine, programs) {
+	for _, pattern := range slices.Concat(base, rpc, wholeNode, entrances, runsNode, optional, tokenCommands, commandLine, programs) {
 		assert.True(t, slices.ContainsFunc(all, patterns{pattern}.match), "%s matches a package", pattern)
 	}
 }
 
-// The rules are about direct imports. This also rules out a detour through a command.
-func TestANodeLinksNoTokenCode(t *testing.T) {
-	runsNode := patterns{"cmd/internal/command/node", "pkg/embedded"}
-	found := own(t, func(p *goPackage) bool { return runsNode.match(p.local()) })
-	assert.Len(t, found, len(runsNode))
-	for _, p := range found {
-		assert.NotEmpty(t, p.Deps, p.local())
+// The rules are about direct imports. This also rules out a detour through a third package.
+func TestRulesHoldForIndirectImports(t *testing.T) {
+	for _, p := range product(t) {
+		needsNoNode := public.match(p.local()) && !entrances.match(p.local()) && !programs.match(p.local())
 		for _, path := range p.Deps {
-			assert.False(t, optional.match(strings.TrimPrefix(path, module+"/")), "%s links %s", p.local(), path)
+			to := strings.TrimPrefix(path, module+"/")
+			assert.False(t, runsNode.match(p.local()) && optional.match(to), "%s links the token code in %s", p.local(), to)
+			assert.False(t, needsNoNode && wholeNode.match(to), "%s links the node in %s", p.local(), to)
 		}
 	}
 }

@@ -2,7 +2,7 @@
 //
 // The log is a series of append-only JSON Lines files with one line per event. Each line includes
 // the hash of the previous line, so a modified or deleted line can be detected; [Verify] describes
-// the limits. Lines contain names and results, never the content of documents. Package rpc decides
+// the limits. Lines contain names and results, never the content of documents. The RPC server decides
 // which events are logged, and "cpctl audit" displays them.
 package audit
 

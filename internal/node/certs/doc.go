@@ -4,6 +4,6 @@
 // [Holder.KeepValid]. An [Issuer] acts only on the leader. It signs and revokes certificates,
 // manages tokens and rotates the CA. Start reading at [Issuer.Enrol].
 //
-// Package records reads the certificate records, and package pki implements the cryptography.
+// Package clusterinfo reads the certificate records, and package pki implements the cryptography.
 // Package members manages membership: a node gets its certificate before it becomes a member.
 package certs

@@ -81,7 +81,8 @@ func mirrorTokenAnswer(img *store.Image, id string, index uint64) *cluster.Token
 }
 
 // SignMirror issues a certificate that names a mirror token. The certificate has no record, because
-// every use of it is checked against the token's record.
+// every use of it is checked against the token's record. It works on any member. The caller must have
+// verified the token's secret.
 func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, error) {
 	if _, err := pki.CSRKey(csr); err != nil {
 		return nil, err

@@ -7,5 +7,5 @@
 // [Keys.Watch] keeps a node's keys in sync with the state. [Keys.Rekey] rotates the key in steps,
 // each of which is a command. Start reading there.
 //
-// Other packages decide what to encrypt. Package records defines the labels.
+// Other packages decide what to encrypt. Package clusterinfo defines the labels.
 package clusterkeys

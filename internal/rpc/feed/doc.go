@@ -1,5 +1,5 @@
 // Package feed is a node's side of the mirror protocol. It admits mirrors, streams the node's state
-// to them, and tracks what they have confirmed. Package protocol defines the messages.
+// to them, and tracks what they have confirmed. Package mirrorwire defines the messages.
 //
 // The source of a stream is the node's sequence of immutable images. The state machine hands each
 // image to an inbox and never waits for the feed. One goroutine takes the latest image from there

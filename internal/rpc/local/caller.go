@@ -3,7 +3,6 @@ package local
 import (
 	"context"
 
-	"github.com/cpctl/cpctl/internal/activity/history"
 	"github.com/cpctl/cpctl/internal/rpc/wire"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -50,11 +49,6 @@ func (h *Host) ConfirmCaller(ctx context.Context, by access.Actor) error {
 	}
 	return h.Node.CheckCertificate(by)
 }
-
-// Baseline returns the data that the node uses to attribute records without a tenant UID to
-// tenants, or nil if it has none. A record's slug is not enough, because after a deletion or a
-// restore, a different tenant may have the same slug.
-func (h *Host) Baseline() *history.Baseline { return h.Node.TenantBaseline() }
 
 // BoundTenant returns the caller's tenant in img, or nil if the caller is not bound to a tenant. If
 // img lacks the tenant, the result has an empty UID and matches no record that has a UID.

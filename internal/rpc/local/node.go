@@ -55,7 +55,8 @@ type State interface {
 	WatchImages(observe func(img *store.Image, changed []string, replaced bool))
 	// PublishedKeySet returns a tenant's JWKS as the node publishes it.
 	PublishedKeySet(tenant string) (*cluster.KeySet, error)
-	// TenantBaseline attributes records without a tenant UID to tenants. It may return nil.
+	// TenantBaseline attributes records without a tenant UID to tenants, or is nil. A record's slug is not
+	// enough, because after a deletion or a restore, a different tenant may have the same slug.
 	TenantBaseline() *history.Baseline
 
 	// ReadIndex returns the leader's read index. It fails on a follower.

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Services implement these methods. Server has them too, because they are part of the API of package rpc.
+// A member uses these methods to configure its server, and to call other members for its node.
 
 // RecordWith sets the audit log. It must be called before Serve. Without it nothing is recorded.
 func (s *Server) RecordWith(r auditrecord.Recorder) { s.record.Recorder = r }

@@ -37,7 +37,7 @@ func (f *Options) joiner(env *cli.Env, log *slog.Logger) (*joiner, error) {
 	j.Joiner = member.Joiner{
 		Servers: cli.SplitServers(f.Join),
 		Token:   j.readToken,
-		Request: env.RequestCertificate,
+		Request: env.Enrol,
 		Lookup:  env.Lookup,
 		Log:     log,
 	}

@@ -1,5 +1,5 @@
 // Package auditlogs reads and verifies the members' audit logs, and copies the log of a member that is
-// about to be removed. Package record writes them.
+// about to be removed. Package auditrecord writes them.
 package auditlogs
 
 import (

@@ -195,7 +195,7 @@ func (s *Service) filterLine(line string, wanted *auditlines.Filter, tenant *sto
 	if tenant == nil {
 		return line, true
 	}
-	if !auditlines.BelongsTo(&l, tenant, s.Baseline()) || !auditlines.Restrict(&l, tenant.Slug) {
+	if !auditlines.BelongsTo(&l, tenant, s.Node.TenantBaseline()) || !auditlines.Restrict(&l, tenant.Slug) {
 		return "", false
 	}
 	b, err := json.Marshal(l)

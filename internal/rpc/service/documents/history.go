@@ -54,7 +54,7 @@ func (s *Service) History(ctx context.Context, by local.Caller, a cluster.Histor
 		if err != nil {
 			return nil, err
 		}
-		s.Baseline().Attribute(img, answer.Changes)
+		s.Node.TenantBaseline().Attribute(img, answer.Changes)
 		watching := a.WaitMS > 0
 		withheld := tenant != nil && answer.Restrict(tenant.UID)
 		if withheld && watching {
@@ -145,7 +145,7 @@ func (s *Service) historyHere(ctx context.Context, _ local.Caller, q history.Que
 	}
 	page, err := s.Changes.Page(ctx, q)
 	if err == nil {
-		s.Baseline().Attribute(s.Node.Image(), page.Changes)
+		s.Node.TenantBaseline().Attribute(s.Node.Image(), page.Changes)
 	}
 	return page, err
 }

@@ -1,4 +1,4 @@
-package write
+package leader
 
 import (
 	"crypto/rand"
@@ -9,9 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// Identify prepares a request that does not come from an RPC client, which would do the same. A new
+// identify prepares a request that does not come from an RPC client, which would do the same. A new
 // request gets an ID and a seed. Any other is marked as a retry, with the age that its ID shows.
-func Identify(req *mutation.Request) {
+func identify(req *mutation.Request) {
 	if len(req.Seed) == 0 {
 		req.Seed = make([]byte, 32)
 		rand.Read(req.Seed) // crypto/rand never fails

@@ -60,7 +60,7 @@ func (t *memberLogs) fetchNewest(ctx context.Context, limit int) []page {
 func (t *memberLogs) fetchEnd(ctx context.Context, one *memberLog, count int) logEnd {
 	last := one.copyEnd
 	if one.holder == "" {
-		r, err := t.c.Audit(ctx, cluster.AuditRequest{Node: one.node.ID, End: true})
+		r, err := t.request(ctx, cluster.AuditRequest{Node: one.node.ID, End: true})
 		if err != nil || r.Silent != "" {
 			return logEnd{page: page{one, r, err}}
 		}

@@ -35,7 +35,7 @@ type fleet struct {
 // simulatedMirror is the state that a mirror keeps between connections.
 type simulatedMirror struct {
 	credentials pki.Credentials // empty until the mirror is admitted
-	hello       protocol.Hello
+	hello       mirrorwire.Hello
 }
 
 // newFleet creates a token for a tenant, and returns count mirrors that are not connected.
@@ -57,7 +57,7 @@ func newFleet(ctx context.Context, c *cpctl, tenant string, count int) (*fleet, 
 		return nil, err
 	}
 	for i := range f.mirrors {
-		f.mirrors[i].hello = protocol.Hello{Instance: fmt.Sprintf("%s-%d", tenant, i), Host: "compare", Version: "compare"}
+		f.mirrors[i].hello = mirrorwire.Hello{Instance: fmt.Sprintf("%s-%d", tenant, i), Host: "compare", Version: "compare"}
 	}
 	return f, nil
 }
@@ -92,11 +92,11 @@ func (f *fleet) connect(ctx context.Context, addresses []string, concurrency int
 // open connects one mirror and adds it to r.
 func (f *fleet) open(ctx context.Context, m *simulatedMirror, address string, r *receivers) (err error) {
 	if len(m.credentials.CertPEM) == 0 {
-		if m.credentials, err = protocol.Admit(ctx, network.Dialer{}, address, f.token, nil); err != nil {
+		if m.credentials, err = mirrorwire.Admit(ctx, network.Dialer{}, address, f.token, nil); err != nil {
 			return err
 		}
 	}
-	stream, err := protocol.Dial(ctx, network.Dialer{}, address, m.credentials, m.hello)
+	stream, err := mirrorwire.Dial(ctx, network.Dialer{}, address, m.credentials, m.hello)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (f *fleet) open(ctx context.Context, m *simulatedMirror, address string, r 
 	// next handles one message, and passes its documents to received before it acknowledges them.
 	next := func(received func(path string)) error {
 		message, err := stream.Next()
-		update, ok := message.(*protocol.Update)
+		update, ok := message.(*mirrorwire.Update)
 		if !ok {
 			return err
 		}
@@ -112,8 +112,8 @@ func (f *fleet) open(ctx context.Context, m *simulatedMirror, address string, r 
 			received(doc.Path)
 		}
 		m.hello.ClusterID, m.hello.Generation = stream.Welcome.ClusterID, stream.Welcome.Generation
-		m.hello.Index, m.hello.Digests = update.Index, protocol.Digests{f.tenant: update.Digest}
-		return stream.Ack(protocol.Ack{Index: update.Index, Revision: update.Revision})
+		m.hello.Index, m.hello.Digests = update.Index, mirrorwire.Digests{f.tenant: update.Digest}
+		return stream.Ack(mirrorwire.Ack{Index: update.Index, Revision: update.Revision})
 	}
 	if err := next(func(string) {}); err != nil {
 		stream.Close()

@@ -15,7 +15,7 @@ import (
 // exampleMember starts a cluster of one member, and writes the requests. It returns the member's
 // data directory, its published files, and the secret that the last request generated.
 func exampleMember(requests ...*mutation.Request) (dir string, files *reader.Cache, secret string, stop func()) {
-	dir, err := os.MkdirTemp("", "cpctl")
+	dir, err := os.MkdirTemp("/tmp", "cpctl") // TMPDIR may be too long for the socket
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -41,6 +41,7 @@ var levels = map[string]uint32{
 	"141201a0": 8,
 	"8964b011": 8,
 	"103ccc4c": 8, atLevel1: 1,
+	"e639f49f": 8,
 }
 
 // A release that is recorded, but not marked as the previous one, would never run beside this version.

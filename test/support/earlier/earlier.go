@@ -13,7 +13,7 @@ import (
 )
 
 // Previous is the commit of the release that this version must run beside.
-const Previous = "103ccc4c"
+const Previous = "e639f49f"
 
 var (
 	// buildMu guards programs, and makes parallel tests wait for one build instead of repeating it.

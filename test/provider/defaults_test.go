@@ -63,7 +63,7 @@ func TestProviderRefusesARedisThatCanLoseRevocations(t *testing.T) {
 	w := newWorld(t, 1)
 	redis := redistest.Start(t, "appendonly no")
 	flags := append(w.newMirror(), w.redisFlags(redis.URL+"?")...)
-	runProvider(t, nil, append(flags, "--listen", "127.0.0.1:0")...).want(exitFailure, "appendonly yes", "noeviction", "--redis-allow-no-aof")
+	runProvider(t, nil, append(flags, "--listen", "127.0.0.1:0")...).want(exitFailure, "CONFIG SET appendonly yes", "--redis-allow-no-aof")
 	runProvider(t, []string{"CPCTL_PROVIDER_REDIS_ALLOW_NO_AOF=true"}, append(flags, "--check")...).want(0)
 	newUser(t, startReplica(t, append(flags, "--redis-allow-no-aof")...)).logIn(w.sso, ssoLogin{})
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/pkg/provider/redisstore"
 )
 
 // checkRedis reports whether Redis can serve as the store.
@@ -30,8 +31,8 @@ func (p *Provider) checkRedis(ctx context.Context, r *report) {
 	}
 
 	if infoErr != nil || info["maxmemory_policy"] == "" || info["aof_enabled"] == "" {
-		r.warnf(`Redis does not report its settings: check that it has "appendonly yes" and "maxmemory-policy noeviction", ` +
-			"or revoked tokens can become active again")
+		r.warnf(`Redis does not report its settings: check that it has "appendonly yes" and "maxmemory-policy noeviction", `+
+			"or revoked tokens can become active again; if it lacks the first, %s", redisstore.AOFSteps)
 	}
 	if differs, _ := p.secretKeyDiffers(ctx); differs {
 		r.problemf("%s", secretKeyProblem)

@@ -4,11 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
 
-var errUnsafe = errors.New(`this Redis can lose revocations, so give it "appendonly yes" and "maxmemory-policy noeviction"`)
+var errUnsafe = errors.New("this Redis can lose revocations")
+
+// AOFSteps tells an operator how to turn on the append-only file. The order matters, because a server that starts
+// with that setting ignores its snapshot, even if it has no complete append-only file yet.
+const AOFSteps = `run "CONFIG SET appendonly yes" on the running server and on every replica, wait until "INFO persistence" shows ` +
+	`aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok, and only then put "appendonly yes" ` +
+	`in their configuration files, or Redis restarts empty`
 
 // CheckSettings returns an error if the server reports that it has no append-only file, or that it evicts keys. All
 // operations then fail with that error, so call CheckSettings at startup to fail early. It returns nil if the server
@@ -35,15 +42,24 @@ func (s *Store) admit(ctx context.Context) error {
 		// The server hides INFO, unless it refuses other commands too, as it does after a wrong password.
 		_, err = valueOrNil(s.client.Get(ctx, keyPrefix+"check"))
 	}
-	switch policy := info["maxmemory_policy"]; {
-	case err != nil:
+	if err != nil {
 		return err
-	case info["loading"] == "1": // it reports no append-only file while it reads that file
+	}
+	if info["loading"] == "1" { // it reports no append-only file while it reads that file
 		return errors.New("this Redis is loading its data")
-	case policy != "" && policy != "noeviction":
-		return fmt.Errorf("%w: it has the policy %s", errUnsafe, policy)
-	case info["aof_enabled"] == "0" && !s.AllowNoAOF:
-		return fmt.Errorf("%w: it has no append-only file; to accept that, give cpctl-provider --redis-allow-no-aof, or set Store.AllowNoAOF", errUnsafe)
+	}
+
+	var problems []string
+	if policy := info["maxmemory_policy"]; policy != "" && policy != "noeviction" {
+		problems = append(problems, "it has the policy "+policy+
+			`, so run "CONFIG SET maxmemory-policy noeviction" on every server, and put that setting in their configuration files`)
+	}
+	if info["aof_enabled"] == "0" && !s.AllowNoAOF {
+		problems = append(problems, "it has no append-only file, so "+AOFSteps+
+			"; to accept the risk instead, give cpctl-provider --redis-allow-no-aof, or set Store.AllowNoAOF")
+	}
+	if len(problems) > 0 {
+		return fmt.Errorf("%w: %s", errUnsafe, strings.Join(problems, "; also, "))
 	}
 	s.accepted.Store(true)
 	return nil

@@ -1,12 +1,17 @@
 package redisstore
 
 import (
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
@@ -36,6 +41,34 @@ func TestStoreRefusesAServerThatCanLoseRevocations(t *testing.T) {
 			assert.ErrorIs(t, s.CheckSettings(ctx), c.want, "CheckSettings")
 		})
 	}
+}
+
+func TestStepsInTheErrorKeepTheData(t *testing.T) {
+	server, ctx := redistest.Start(t, "appendonly no", "maxmemory-policy volatile-lru"), t.Context()
+	admin, s := server.Client(t), open(t, server.URL, "")
+	require.NoError(t, admin.Set(ctx, "revocation", "1", 0).Err())
+	require.NoError(t, admin.Save(ctx).Err())
+	err := s.CheckSettings(ctx)
+	require.ErrorIs(t, err, errUnsafe)
+
+	commands := regexp.MustCompile(`CONFIG SET ([\w-]+) (\w+)`).FindAllStringSubmatch(err.Error(), -1)
+	require.Len(t, commands, 2, "commands in: %v", err)
+	for _, command := range commands {
+		require.NoError(t, admin.ConfigSet(ctx, command[1], command[2]).Err())
+	}
+	fields := regexp.MustCompile(`aof_\w+:\w+`).FindAllString(err.Error(), -1)
+	require.Len(t, fields, 3, "fields in: %v", err)
+	poll.Until(t, time.Minute, "INFO shows the fields", func() bool {
+		info := admin.Info(ctx, "persistence").Val()
+		return !slices.ContainsFunc(fields, func(field string) bool { return !strings.Contains(info, field) })
+	})
+	require.NoError(t, admin.ConfigRewrite(ctx).Err())
+	server.Stop()
+	server.Restart(t)
+
+	restarted := open(t, server.URL, "")
+	poll.Until(t, time.Minute, "the store accepts the server", func() bool { return restarted.Check(ctx) == nil })
+	assert.Equal(t, "1", server.Client(t).Get(ctx, "revocation").Val())
 }
 
 func TestSettingsAreCheckedOnlyAtTheFirstContact(t *testing.T) {

@@ -26,19 +26,20 @@ var isolatingCalls = []string{"isolate.Run", "live.Main", "live.LongMain"}
 // needNoIsolation lists the packages whose tests import one of the processStarters, with the reason why they cannot
 // reach a developer's cluster.
 var needNoIsolation = map[string]string{
-	"cmd":                    "starts only bindfs",
-	"cmd/internal/cli":       "starts itself, but not as cpctl",
-	"internal/files/config":  "starts itself, but not as cpctl",
-	"pkg/fsm":                "starts itself, but not as cpctl",
-	"internal/node/nodedir":  "starts only true",
-	"pkg/reader":             "starts itself, but not as cpctl",
-	"pkg/store":              "starts only shells, to test quoting",
-	"test/cli":               "testscript gives each script a new environment",
-	"test/layers":            "starts only go",
-	"test/live":              "calls its own Main",
-	"test/mistakes":          "starts the tests of other packages",
-	"test/sim":               "starts no process",
-	"test/support/privilege": "starts itself, but not as cpctl",
+	"cmd":                                  "starts only bindfs",
+	"cmd/internal/cli":                     "starts itself, but not as cpctl",
+	"internal/files/config":                "starts itself, but not as cpctl",
+	"pkg/fsm":                              "starts itself, but not as cpctl",
+	"internal/node/nodedir":                "starts only true",
+	"pkg/reader":                           "starts itself, but not as cpctl",
+	"pkg/store":                            "starts only shells, to test quoting",
+	"internal/tokens/ssoprovider/statedir": "starts only bindfs",
+	"test/cli":                             "testscript gives each script a new environment",
+	"test/layers":                          "starts only go",
+	"test/live":                            "calls its own Main",
+	"test/mistakes":                        "starts the tests of other packages",
+	"test/sim":                             "starts no process",
+	"test/support/privilege":               "starts itself, but not as cpctl",
 }
 
 // isolationOf reports whether a test file may start cpctl, and whether it has a TestMain that isolates the tests.

@@ -87,6 +87,9 @@ func Open(dir string) (_ *Store, err error) {
 		}
 		s.created = time.Now()
 	}
+	if err := makePrivate(dir); err != nil { // a shared folder ignores the modes of new files
+		return nil, err
+	}
 	if s.db, s.id, err = open(path, &bbolt.Options{Timeout: time.Minute}); err != nil { // a running Check holds bbolt's lock
 		return nil, err
 	}
@@ -101,7 +104,7 @@ func Open(dir string) (_ *Store, err error) {
 // Check verifies a state directory without changing it. It skips one that is new or in use.
 func Check(dir string) error {
 	if os.Geteuid() != 0 { // root may be checking for the provider's user
-		if _, err := findWritable(dir); err != nil {
+		if _, err := findExposed(dir); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,26 @@ func (c claimEvidence) mentions(name, want string) bool {
 		}
 		return name == "email" && strings.EqualFold(got, want)
 	}
+	return c.anyText(name, equal)
+}
+
+func (c claimEvidence) hasSubgroup(name, want string) bool {
+	return c.anyText(name, func(group string) bool { return slices.Contains(subgroupNames(group), want) })
+}
+
+// anyText reports whether any text that deny rules see in the named claim satisfies equal.
+func (c claimEvidence) anyText(name string, equal func(string) bool) bool {
 	return containsText(c.Claims.Lookup(name), equal) || containsText(c.overridden().Lookup(name), equal)
+}
+
+// subgroupNames returns backend and oncall for /eng/backend/oncall, and nothing for a group that is not a path.
+func subgroupNames(group string) []string {
+	path, isPath := strings.CutPrefix(group, "/")
+	_, rest, isNested := strings.Cut(path, "/")
+	if !isPath || !isNested {
+		return nil
+	}
+	return strings.Split(rest, "/")
 }
 
 // isSubgroup reports whether a group's path, such as /eng/backend, is below that of parent.

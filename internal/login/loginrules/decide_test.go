@@ -45,6 +45,14 @@ func TestDecideAppliesAllowAndDeny(t *testing.T) {
 		{allow + `"deny": [{"groups": "/temps"}]`, `"groups": ["temps"]`, "rule 1 of login.deny"},
 		{allow + `"deny": [{"user_groups": "temps"}]`, `"user_groups": ["/temps"]`, "rule 1 of login.deny"},
 		{allow + `"deny": [{"groups": "/sales/temps"}]`, `"groups": ["/eng/temps", "temps"]`, ""},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": ["/sales/temps"]`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": ["/sales/temps/berlin"]`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": "eng", "_overridden": {"groups": ["/sales/temps"]}`, "rule 1 of login.deny"},
+		{allow + `"deny": [{"groups": "temps"}]`, `"groups": ["/sales/tempsoft", "/sales/ex-temps"]`, ""},
+		{allow + `"deny": [{"groups": "/temps"}]`, `"groups": ["/sales/temps"]`, ""},
+		{allow + `"deny": [{"groups": "sales/temps"}]`, `"groups": ["/berlin/sales/temps"]`, ""},
+		{allow + `"deny": [{"home": "temps"}]`, `"home": "/sales/temps"`, ""},
+		{`"allow": [{"groups": "eng"}]`, `"groups": ["/former/eng"]`, "no rule of login.allow"},
 		{allow + `"deny": [{"sub": "/u1"}]`, `"groups": []`, ""},
 		{`"allow": [{"groups": "eng"}]`, `"groups": ["/eng"]`, "no rule of login.allow"},
 		{`"allow": [{"groups": "/eng"}]`, `"groups": ["eng"]`, "no rule of login.allow"},
@@ -274,8 +282,8 @@ func TestMissingClaim(t *testing.T) {
 	}
 }
 
-func TestRevocationMatchesAGroupWithOrWithoutItsSlash(t *testing.T) {
-	for revoked, sent := range map[string]string{"temps": "/temps", "/temps": "temps"} {
+func TestRevocationMatchesAGroupByItsNameOrItsPath(t *testing.T) {
+	for revoked, sent := range map[string]string{"temps": "/temps", "/temps": "temps", "interns": "/sales/interns"} {
 		login := &reader.Login{Revocations: []reader.SessionRevocation{{ID: "r1", Claims: Rule{"groups": revoked}}}}
 		assert.NotNil(t, RevokedBy(login, parseUser(t, `"groups": ["`+sent+`"]`), nil), "a revocation of %s, for %s", revoked, sent)
 		assert.Nil(t, RevokedBy(login, parseUser(t, `"groups": ["`+sent+`oft"]`), nil), "a revocation of %s, for another group", revoked)

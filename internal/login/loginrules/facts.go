@@ -17,15 +17,18 @@ import (
 // yes. Rules only test for equality, so the hashes also answer the questions of rules that are written later.
 //
 // The key differs for each token, and comes from the tenant's UID, which clients do not know. Only privacy
-// depends on it, because the token is signed. With maxFacts facts and 2,000 values in the rules, about one
-// token in two million gets a wrong answer.
+// depends on it, because the token is signed. With maxFacts facts, as many subgroups, and 2,000 values in the
+// rules, about one token in a million gets a wrong answer.
 type facts struct {
 	key  [16]byte
 	tags string // sorted, tagSize bytes each
 }
 
 const (
-	tagSize  = 5
+	tagSize = 5
+
+	// maxFacts does not count the facts of the kind factSubgroup, which would halve the number of groups that a user
+	// can have. It still limits them, because each of those is the last segment of a path that does count.
 	maxFacts = 320
 )
 
@@ -33,6 +36,7 @@ const (
 const (
 	factHas       = 'h' // the value satisfies allow and deny rules
 	factMentions  = 'm' // the value satisfies only deny rules
+	factSubgroup  = 'g' // a path has the value as a later segment; unlike factMentions, it never satisfies a rule for /VALUE
 	factTruncated = 't' // the upstream left the claim out
 	factPartial   = 'p' // see ClaimPartial
 	factPresent   = 'c' // the user has the claim; only together with factPartial
@@ -77,6 +81,8 @@ func (f *facts) mentions(name, want string) bool {
 	return f.contains(factMentions, name, want) || f.has(name, want)
 }
 
+func (f *facts) hasSubgroup(name, want string) bool { return f.contains(factSubgroup, name, want) }
+
 func (f *facts) isTruncated(name string) bool { return f.contains(factTruncated, name, "") }
 func (f *facts) hasTruncatedClaims() bool     { return f.isTruncated("") }
 func (f *facts) emailVerified() bool          { return f.contains(factVerified, "", "") }
@@ -98,12 +104,16 @@ func fold(s string) string {
 
 // encodeFacts returns the tags of a user whose session the tenant accepts, or nil if there are too many.
 func encodeFacts(t *reader.Tenant, tokenID string, user User) []byte {
-	f, tags := newFacts(t, tokenID, nil), map[string]bool{}
+	f, tags, counted := newFacts(t, tokenID, nil), map[string]bool{}, 0
 	add := func(kind byte, name, value string) {
-		if len(tags) <= maxFacts {
-			tag := f.tag(kind, name, value)
-			tags[string(tag[:])] = true
+		if counted > maxFacts {
+			return
 		}
+		tag := f.tag(kind, name, value)
+		if kind != factSubgroup && !tags[string(tag[:])] {
+			counted++
+		}
+		tags[string(tag[:])] = true
 	}
 	c := newClaimEvidence(t.Login, user)
 	names := appendNames(appendNames(nil, "", c.Claims), "", c.overridden())
@@ -132,7 +142,7 @@ func encodeFacts(t *reader.Tenant, tokenID string, user User) []byte {
 		add(factSurvived, "", id)
 	}
 	add(factOrigin, t.Login.Upstream, t.Login.Subject(""))
-	if len(tags) > maxFacts {
+	if counted > maxFacts {
 		return nil
 	}
 	return []byte(strings.Join(slices.Sorted(maps.Keys(tags)), ""))
@@ -153,9 +163,14 @@ func (c claimEvidence) addFacts(name string, add func(kind byte, name, value str
 		add(factPresent, name, "")
 	}
 	containsText(append(values, c.overridden().Lookup(name)...), func(text string) bool {
-		for ; text != ""; text = parentGroup(text) {
-			if !allowed[text] {
-				add(factMentions, name, text)
+		for group := text; group != ""; group = parentGroup(group) {
+			if !allowed[group] {
+				add(factMentions, name, group)
+			}
+		}
+		if isGroupClaim(name) {
+			for _, subgroup := range subgroupNames(text) {
+				add(factSubgroup, name, subgroup)
 			}
 		}
 		return false

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -18,7 +19,7 @@ type generator struct{ *rand.Rand }
 func (g generator) pick(items ...string) string { return items[g.IntN(len(items))] }
 
 func (g generator) text() string {
-	return g.pick("a", "b", "/a", "/a/b", "/a/b/c", "/ab", "//", "/", "k@x", "K@X", "\u212a@x", "é@x", "É@x", "u1", "corp|u1", "p-u1", "true")
+	return g.pick("a", "b", "/a", "/a/b", "/a/b/c", "/ab", "//", "//b", "/", "a/b", "k@x", "K@X", "\u212a@x", "é@x", "É@x", "u1", "corp|u1", "p-u1", "true")
 }
 
 func (g generator) value(depth int) any {
@@ -190,9 +191,30 @@ func TestFactsKeepTheirEncoding(t *testing.T) {
 	var stamp Stamp
 	tenant := &reader.Tenant{UID: "uid", Login: parseLogin(t, "")}
 	stamp.SetPerson(tenant, "id", parseUser(t, `"groups": "/eng/web"`), Request{})
-	const want = "154cbdc2567404f4ad0896759c2c18b88bba8bd1e71d5b8c61"
-	if got := fmt.Sprintf("%x", stamp.Facts); got != want {
-		t.Errorf("got the facts %s, want %s", got, want)
+	var got []string
+	for tag := range slices.Chunk(stamp.Facts, tagSize) {
+		got = append(got, fmt.Sprintf("%x", tag))
+	}
+	const subgroup = "58a984a135" // gates of 1.13.0 never ask for this fact
+	assert.ElementsMatch(t, []string{"154cbdc256", "7404f4ad08", "96759c2c18", "b88bba8bd1", "e71d5b8c61", subgroup}, got)
+}
+
+func TestSegmentsOfGroupsDoNotCountTowardTheLimitOfFacts(t *testing.T) {
+	var groups []any
+	for i := range maxFacts - 10 {
+		groups = append(groups, fmt.Sprint("/projects/p", i))
+	}
+	tenant := &reader.Tenant{Login: parseLogin(t, `"allow": [{"sub": "u1"}]`)}
+	var stamp Stamp
+	stamp.SetPerson(tenant, "id", User{Claims: claims.Set{"sub": "u1", "groups": groups}}, Request{})
+
+	tenant.Login.Deny = []Rule{{"groups": "others"}}
+	_, err := stamp.CheckPerson(tenant, "id", Request{})
+	assert.NoError(t, err, "after another group's lockout")
+	for i := range groups {
+		tenant.Login.Deny = []Rule{{"groups": fmt.Sprint("p", i)}}
+		_, err = stamp.CheckPerson(tenant, "id", Request{})
+		require.ErrorContains(t, err, "login.deny", "after the lockout of p%d", i)
 	}
 }
 

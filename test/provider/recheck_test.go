@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -598,6 +599,74 @@ func TestRecheckLimitsSessionsWithoutARefreshToken(t *testing.T) {
 		w.after(t, lifetime-time.Hour, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusOK) })
 		w.after(t, lifetime, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusBadRequest, "invalid_grant") })
 	}
+}
+
+// An SSO may accept its refresh token, and send no new ID token (OpenID Connect Core section 12.2).
+func TestRecheckLimitsSessionsWhoseClaimsAreNeverRenewed(t *testing.T) {
+	t.Parallel()
+	w := newRecheckWorld(t, "5m")
+	withoutIDToken := func(l *ssoLogin) { l.noIDToken = true }
+	// logIn starts a session whose group, which login.allow names, is only in the ID token.
+	logIn := func(t *testing.T) *holdings {
+		login := person("ana")
+		login.idToken["groups"], login.idToken["iat"], login.userinfo["groups"] = []string{"eng"}, 1000, nil
+		login.idToken["exp"] = time.Now().Add(24 * time.Hour).Unix()
+		h := &holdings{user: newUser(t, w.p)}
+		h.tokens = h.logIn(w.sso, login)
+		return h
+	}
+	refreshAfter := func(t *testing.T, offset time.Duration, h *holdings, response func(*ssoLogin), want int) {
+		t.Helper()
+		w.sso.change(response)
+		w.after(t, offset, h.user, func(*testing.T) { h.refreshHeld().want(want) })
+	}
+	lastsTwelveHours := func(response func(*ssoLogin)) func(*testing.T) {
+		return func(t *testing.T) {
+			h := logIn(t)
+			w.sso.refreshes.Store(0)
+			for _, offset := range []time.Duration{3 * time.Hour, 3*time.Hour + time.Minute, 6 * time.Hour, 11 * time.Hour} {
+				refreshAfter(t, offset, h, response, http.StatusOK)
+			}
+			assert.EqualValues(t, 3, w.sso.refreshes.Load(), "rechecks, of which the second was not due")
+			refreshAfter(t, 12*time.Hour, h, response, http.StatusBadRequest)
+		}
+	}
+	renews := func(l *ssoLogin) { l.idToken["iat"] = 2000 }
+
+	t.Run("no ID token", lastsTwelveHours(withoutIDToken))
+	t.Run("the login's ID token again", lastsTwelveHours(nil))
+	t.Run("an expired ID token", lastsTwelveHours(func(l *ssoLogin) { l.idToken["exp"] = 1 }))
+	t.Run("a rejection ends it", func(t *testing.T) {
+		h := logIn(t)
+		refreshAfter(t, time.Hour, h, withoutIDToken, http.StatusOK)
+		refreshAfter(t, 70*time.Minute, h, disabled, http.StatusBadRequest)
+	})
+	for name, failure := range map[string]func(*ssoLogin){
+		"an outage":             func(l *ssoLogin) { l.status = http.StatusBadGateway },
+		"a refusal by userinfo": func(l *ssoLogin) { l.noIDToken, l.userinfo["error"] = true, http.StatusUnauthorized },
+		"an invalid ID token":   func(l *ssoLogin) { l.idToken["aud"] = "other" },
+	} {
+		t.Run(name+" gets an hour", func(t *testing.T) {
+			h := logIn(t)
+			refreshAfter(t, 3*time.Hour, h, withoutIDToken, http.StatusOK)
+			refreshAfter(t, 3*time.Hour+10*time.Minute, h, failure, http.StatusOK)
+			refreshAfter(t, 4*time.Hour+11*time.Minute, h, failure, http.StatusServiceUnavailable)
+			refreshAfter(t, 5*time.Hour, h, withoutIDToken, http.StatusOK)
+		})
+	}
+	t.Run("a renewal lifts the limit, and must then be repeated", func(t *testing.T) {
+		h := logIn(t)
+		refreshAfter(t, time.Hour, h, withoutIDToken, http.StatusOK)
+		refreshAfter(t, 2*time.Hour, h, renews, http.StatusOK)
+		refreshAfter(t, 4*time.Hour, h, withoutIDToken, http.StatusServiceUnavailable)
+		w.sso.change(func(l *ssoLogin) { l.idToken["iat"] = 3000 })
+		w.after(t, 13*time.Hour, h.user, func(*testing.T) { h.authorize("prompt=none").want(http.StatusFound, "code=") })
+	})
+	t.Run("without userinfo", func(t *testing.T) {
+		w.writeRecheck("5m, userinfo: false")
+		w.p = w.newReplica(t)
+		lastsTwelveHours(withoutIDToken)(t)
+	})
 }
 
 func TestAuthorizationParametersExtendThoseOfTheLogin(t *testing.T) {

@@ -43,10 +43,13 @@ type account struct {
 	// a replica that has not yet received one cannot undo it with a recheck.
 	Former exactClaims `json:"former,omitzero"`
 
-	Checked   time.Time `json:"checked,omitzero"`   // when the last recheck succeeded
-	Tried     time.Time `json:"tried,omitzero"`     // when the last recheck succeeded or failed
-	Failed    time.Time `json:"failed,omitzero"`    // when the first recheck since Checked failed
-	Tokenless time.Time `json:"tokenless,omitzero"` // when the session was found to have no usable Grant
+	Checked time.Time `json:"checked,omitzero"` // when the last recheck succeeded, even if it renewed no claims
+	Tried   time.Time `json:"tried,omitzero"`   // when the last recheck succeeded or failed
+	Failed  time.Time `json:"failed,omitzero"`  // when the first recheck since Checked failed
+
+	// Tokenless is the start of the upstream's tokenlessTime. It is set if the session has no usable Grant, or if the
+	// upstream accepts the Grant but has never renewed the claims.
+	Tokenless time.Time `json:"tokenless,omitzero"`
 
 	// Refused is the time since which every recheck has been a refusal; see [isRefusal]. Version 0.7.0 drops it
 	// when it saves an account, which only starts the series again.
@@ -114,9 +117,6 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 	if name := person.MissingClaim(t.Login.Deny); name != "" {
 		slog.Warn("a rule of login.deny cannot match, because the upstream did not send its claim", "tenant", t.Slug, "subject", session.Subject, "claim", name)
 	}
-	if name, path := groupWithoutPath(t.Login.Deny, user); name != "" {
-		slog.Warn("a rule of login.deny does not match a group, because it lacks the full path", "tenant", t.Slug, "subject", session.Subject, "rule", name, "group", path)
-	}
 	saved := account{
 		Upstream: u.name, Issuer: u.Issuer, Claims: exactClaims{user}, Started: time.Now(), Expires: session.Expires,
 		Revocations: loginrules.MatchingRevocations(t.Login, person),
@@ -126,22 +126,6 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 		saved.Grant = grant.seal(s.aead, key)
 	}
 	return s.put(ctx, key, saved, saved.Expires)
-}
-
-// groupWithoutPath finds a rule that has only the name of a group, such as interns, while the user's claim
-// has a longer path, such as /sales/interns. It returns both, or empty strings.
-func groupWithoutPath(rules []loginrules.Rule, user claims.Set) (name, path string) {
-	groups := claims.Texts(user["groups"])
-	for _, rule := range rules {
-		for _, path := range groups {
-			name := rule["groups"]
-			isPart := name != "" && strings.HasPrefix(path, "/") && strings.Index(path+"/", "/"+name+"/") > 0
-			if isPart && !slices.Contains(groups, name) {
-				return name, path
-			}
-		}
-	}
-	return "", ""
 }
 
 func newSession(t *reader.Tenant, user claims.Set) *server.Session {
@@ -218,7 +202,7 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 		}
 		if end := a.Tokenless.Add(u.tokenlessTime()); !a.Tokenless.IsZero() && end.Before(until) {
 			if until = end; !time.Now().Before(until) {
-				return nil, until, fmt.Errorf("%w: the session has no refresh token for a recheck, and its %s are over", errRefused, u.tokenlessTime())
+				return nil, until, fmt.Errorf("%w: no recheck can renew the session's claims, and its %s are over", errRefused, u.tokenlessTime())
 			}
 		}
 	}

@@ -200,20 +200,26 @@ func (r recheck) run(ctx context.Context, a account) error {
 			failure = nil
 		}
 	}
-	if failure != nil {
-		r.log.Warn("a recheck failed", "upstream", r.upstream.name, "error", fmt.Sprintf("%.*s", maxReason, failure))
-		r.count("failed")
-	} else {
+	record := (*account).recordSuccess
+	switch {
+	case failure == nil:
 		r.count("ok")
 		r.upstream.lastConfirmation.Store(&started)
+	case errors.Is(failure, errNotRenewed) && !a.wasRenewed():
+		if a.Tokenless.IsZero() {
+			r.log.Info("a session's claims are not renewed, so its time is limited", "limit", r.upstream.tokenlessTime(),
+				"reason", fmt.Sprintf("%.*s", maxReason, failure))
+		}
+		r.count("not_renewed")
+		record = (*account).recordUnrenewed
+	default:
+		r.log.Warn("a recheck failed", "upstream", r.upstream.name, "error", fmt.Sprintf("%.*s", maxReason, failure))
+		r.count("failed")
+		record = func(a *account) { a.recordFailure(isRefusal(failure)) }
 	}
 	return r.save(ctx, used, grant, func(a *account) {
 		a.replaceClaims(user)
-		if failure != nil {
-			a.recordFailure(isRefusal(failure))
-		} else {
-			a.recordSuccess()
-		}
+		record(a)
 	})
 }
 

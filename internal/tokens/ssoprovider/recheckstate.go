@@ -11,8 +11,8 @@ type recheckState int
 
 const (
 	stateTokenless   recheckState = iota // the session has no refresh token, and ends after the upstream's tokenlessTime
-	stateCurrent                         // its claims are younger than the upstream's recheck
-	stateDue                             // they are older, and no recheck has failed
+	stateCurrent                         // its login or last successful recheck is younger than the upstream's recheck
+	stateDue                             // that is older, and no recheck has failed
 	stateInGrace                         // rechecks fail, but the session still gets tokens on its old claims
 	stateUnconfirmed                     // the grace is over, so it gets none until a recheck succeeds
 	stateRefused                         // like stateUnconfirmed, and the upstream has kept refusing it for refusalTime
@@ -27,7 +27,7 @@ const (
 	refusalTime = time.Minute
 )
 
-// tokenlessTime returns how long a session lasts that cannot be rechecked.
+// tokenlessTime returns how long a session lasts whose claims cannot be renewed.
 func (u *upstream) tokenlessTime() time.Duration { return max(minTokenlessTime, u.recheck) }
 
 // recheckState returns the session's state for a client whose access tokens have the given lifetime.
@@ -56,6 +56,16 @@ func (a *account) recordSuccess() {
 	now := time.Now()
 	a.Checked, a.Tried = now, now
 	a.Failed, a.Refused, a.Tokenless = time.Time{}, time.Time{}, time.Time{}
+}
+
+// wasRenewed reports whether a recheck has renewed the claims that the rules name.
+func (a *account) wasRenewed() bool { return !a.Checked.IsZero() && a.Tokenless.IsZero() }
+
+// recordUnrenewed records a recheck that the upstream accepted without renewing the claims. They are as old as the
+// session, so its tokenlessTime counts from the login.
+func (a *account) recordUnrenewed() {
+	a.recordSuccess()
+	a.Tokenless = a.Started
 }
 
 // recordFailure records a failed recheck. Any failure other than a refusal ends a series of refusals.

@@ -29,6 +29,10 @@ var errUserinfoRefused = errors.New("the upstream refused its own access token, 
 // errInvalidIDToken does not fail a recheck that userinfo can confirm, because some upstreams repeat an expired token.
 var errInvalidIDToken = errors.New("the new ID token could not be verified")
 
+// errNotRenewed means that a source of claims is missing although nothing has failed. An upstream need not send a new
+// ID token, and some repeat the old one.
+var errNotRenewed = errors.New("the upstream accepted the refresh, but renewed only some claims or none")
+
 // endsSession reports whether the upstream has rejected a refresh because the user must log in again. Entra ID,
 // Auth0 and Google have their own codes for that.
 func (e *tokenError) endsSession() bool {
@@ -101,8 +105,15 @@ func (m *metadata) renewedClaims(ctx context.Context, clientID string, tokens *o
 			return sources{}, fmt.Errorf("%w: its response is about another user", errSessionEnded)
 		}
 	}
-	if idErr == nil && infoErr == nil && fresh.Userinfo.Set == nil {
-		infoErr = errors.New("the upstream's userinfo endpoint is not used")
+	_, idExpired := errors.AsType[*oidc.TokenExpiredError](idErr)
+	idFailed := errors.Is(idErr, errInvalidIDToken) && !idExpired
+	switch {
+	case idFailed || infoErr != nil:
+		return fresh, errors.Join(idErr, infoErr)
+	case idErr != nil:
+		return fresh, fmt.Errorf("%w: %w", errNotRenewed, idErr)
+	case fresh.Userinfo.Set == nil:
+		return fresh, fmt.Errorf("%w: its userinfo endpoint is not used", errNotRenewed)
 	}
-	return fresh, errors.Join(idErr, infoErr)
+	return fresh, nil
 }

@@ -138,16 +138,16 @@ func TestPeerKeycloak(t *testing.T) {
 	t.Run("comparison", func(t *testing.T) {
 		compareFacts(t, before, c.observe(t, realm), report.find(`(?s)Decide before(.*)Not imported:`)+general.text)
 	})
-	for _, scopes := range []string{"", "[email, offline_access]"} {
+	for _, scopes := range []string{"[]", "[email, offline_access]"} {
 		t.Run("a person who is disabled after the move, with scopes: "+scopes, func(t *testing.T) {
-			writeFile(t, dir, "upstreams.yaml", upstream+"  scopes: "+scopes+"\n")
+			writeFile(t, dir, "upstreams.yaml", strings.Replace(upstream, "scopes: []", "scopes: "+scopes, 1))
 			var tokens page
 			var user string
 			poll.Until(t, live.Patience, "Keycloak has an offline session only with its scope", func() bool {
 				tokens = c.logIn(t, "clerk")
 				user = "/users/" + tokens.tokenPart("access_token", 1).field("sub")
 				offline := administer(t, keycloak, http.MethodGet, user+"/offline-sessions/"+id, "").want(http.StatusOK).text
-				return (offline == "[]") == (scopes == "")
+				return (offline == "[]") == (scopes == "[]")
 			})
 			refresh := func() page { return c.token(t, "py", "refresh_token", "refresh_token", tokens.field("refresh_token")) }
 			confirmed := func() string {

@@ -6,12 +6,14 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func must(t *testing.T, err error) {
@@ -29,11 +31,7 @@ func writeFile(t *testing.T, dir, name, content string) (path string) {
 }
 
 func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guide/2-people-and-mcp.md") // providertest links cpctl, which imports this package
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, clean, _ := strings.Cut(string(guide), "```yaml\n")
+	_, clean, _ := strings.Cut(readManual(t, "guide/2-people-and-mcp.md"), "```yaml\n")
 	clean, _, _ = strings.Cut(clean, "```")
 	for name, save := range map[string]func(string) string{
 		"clean":    func(s string) string { return s },
@@ -63,6 +61,45 @@ func parseCorp(t *testing.T, fields string) *upstream {
 	all, err := parseUpstreams([]byte(validUpstreams+fields), "")
 	must(t, err)
 	return all["corp"]
+}
+
+// readManual does not use providertest, because that links cpctl, which imports this package.
+func readManual(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/" + page)
+	must(t, err)
+	return string(text)
+}
+
+// Keycloak refuses every login that requests a scope which the realm lacks.
+func TestUpstreamOfAnImportedRealmRequestsNoScope(t *testing.T) {
+	block := regexp.MustCompile("(?s)```yaml\n(keycloak:.*?)```").FindStringSubmatch(readManual(t, "reference/keycloak.md"))
+	require.NotNil(t, block)
+	dir := t.TempDir()
+	writeFile(t, dir, "keycloak.secret", "s3cret")
+	all, err := parseUpstreams([]byte(block[1]), dir)
+	require.NoError(t, err)
+	assert.Empty(t, all["keycloak"].Scopes)
+}
+
+func TestUpstreamsInTheTableOfSSOsRequestARefreshToken(t *testing.T) {
+	_, table, _ := strings.Cut(readManual(t, "reference/sso.md"), "## Settings for common SSOs")
+	rows := regexp.MustCompile(`(?m)^\| (.+?) \| .+? \| (.scopes: .+?) \|`).FindAllStringSubmatch(table, -1)
+	require.NotEmpty(t, rows)
+	for _, row := range rows {
+		name := strings.TrimSuffix(row[1], " †")
+		u := parseCorp(t, "  "+strings.NewReplacer("` and `", "\n  ", "`", "").Replace(row[2]))
+		m := new(metadata)
+		switch name {
+		case "[Keycloak](#keycloak)", "GitLab", "Gitea": // these always send one
+			assert.NotContains(t, u.Scopes, "offline_access", name)
+		case "Google":
+			u.Issuer = googleIssuer
+		default:
+			m.Scopes = []any{"offline_access"}
+		}
+		assert.Empty(t, u.whyNoRefreshToken(m), name)
+	}
 }
 
 func TestUpstreamIsRecheckedByDefault(t *testing.T) {

@@ -207,7 +207,7 @@ func TestGateIsLenientOnlyIfTheAPIDoesNotSeeTheToken(t *testing.T) {
 
 	var key jose.JSONWebKey
 	must(t, key.UnmarshalJSON([]byte(readFile(t, w.Dir+"/keys1/acme.jwk"))))
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, new(jose.SignerOptions).WithHeader("cpctl", 1))
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
 	must(t, err)
 	justExpired := func() string {
 		claims := regexp.MustCompile(`"exp":\d+`).ReplaceAllString(payload(t, token).text, fmt.Sprint(`"exp":`, time.Now().Unix()))

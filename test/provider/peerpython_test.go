@@ -103,23 +103,19 @@ func (w pythonWorld) wantResult(p *providertest.Process, input, want string) {
 	}
 }
 
-func TestPeerAuthlibAcceptsGatedTokensWithTheManualsSetting(t *testing.T) {
+// Authlib 1.7 and later refuse a token whose header has an unknown field.
+func TestPeerAuthlibAcceptsGatedTokens(t *testing.T) {
 	long.Peer(t)
 	w := newPythonWorld(t)
-	start := func(setup string) *providertest.Process {
-		return inVenv(t, currentVenv, "python", "testdata/python/validate.py", w.p.url, ledger, setup)
-	}
-	standard, changed := start(""), start(providertest.ManualBlocks(t, "reference/gate.md", "APIs that use Authlib", "python")[0])
+	api := inVenv(t, currentVenv, "python", "testdata/python/validate.py", w.p.url, ledger)
 	plain := w.tokenFor(ledger)
 	w.cpctl("tenant", "update", "acme", "--set", "gated=true", "--wait")
 	gated := w.tokenFor(ledger)
 
-	w.wantResult(standard, plain, "batch")
-	w.wantResult(standard, gated, "refused") // otherwise, the manual's warning is outdated
-	w.wantResult(changed, plain, "batch")
-	w.wantResult(changed, gated, "batch")
-	w.wantResult(changed, w.tokenFor("https://other.example"), "refused")
-	w.wantResult(changed, gated[:strings.LastIndex(gated, ".")]+plain[strings.LastIndex(plain, "."):], "refused")
+	w.wantResult(api, plain, "batch")
+	w.wantResult(api, gated, "batch")
+	w.wantResult(api, w.tokenFor("https://other.example"), "refused")
+	w.wantResult(api, gated[:strings.LastIndex(gated, ".")]+plain[strings.LastIndex(plain, "."):], "refused")
 }
 
 func TestPeerPythonSDKCallsTheExample(t *testing.T) {

@@ -1,4 +1,4 @@
-"""validate.py ISSUER RESOURCE SETUP: run the code SETUP, and validate each line of input with Authlib."""
+"""validate.py ISSUER RESOURCE: validate each line of input with Authlib."""
 
 import json
 import sys
@@ -8,8 +8,7 @@ from authlib.oauth2.rfc6750 import InvalidTokenError
 from authlib.oauth2.rfc9068 import JWTBearerTokenValidator
 from joserfc.jwk import KeySet
 
-issuer, resource, setup = sys.argv[1:]
-exec(setup)
+issuer, resource = sys.argv[1:]
 
 
 class Validator(JWTBearerTokenValidator):

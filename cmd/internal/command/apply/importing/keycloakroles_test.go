@@ -57,7 +57,7 @@ func TestKeycloakReportNamesWhatWidens(t *testing.T) {
 	wantParts(t, "no flag", describe(convert("", realm)), decision+"people: the realm has 4 (1 disabled, 2 local, 3 with roles",
 		decision+"scope pay: access tokens did not list", decision+"scope email: access tokens now also have email;",
 		decision+"scope roles: ID tokens now also have realm_access.roles;", "!scope roles: access tokens")
-	wantParts(t, "flag", describeInKeycloakMode(realm), `"settings":{"cpctl/azp":true,"cpctl/keycloak":true}`, "ID tokens no longer have teams;",
+	wantParts(t, "flag", describeInKeycloakMode(realm), `"settings":{"cpctl/keycloak":true}`, "ID tokens no longer have teams;",
 		"!ID tokens now also", "!endpoints", "!--keycloak-mode", "!refresh tokens:")
 	wantParts(t, "Dex", describeInKeycloakMode(`{"staticClients":[{"id":"a"}]}`), "needs an export of Keycloak")
 }

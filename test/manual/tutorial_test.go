@@ -16,6 +16,7 @@ func TestTutorial(t *testing.T) {
 
 // pasteSteps pastes sh blocks into one shell. Each must succeed, and print the text block that follows it, or
 // nothing if there is none. The first block builds cpctl, and the last one must leave the shell as it was.
+// The steps run twice, without and with the variable CI.
 func pasteSteps(t *testing.T, steps []block) {
 	t.Helper()
 	require.Greater(t, len(steps), 1, "the number of blocks")
@@ -23,6 +24,13 @@ func pasteSteps(t *testing.T, steps []block) {
 
 	w := open(t)
 	w.must("export CPCTL_HEARTBEAT_TIMEOUT=2s")
+	pasteOnce(t, w, steps)
+	w.must("export CI=true")
+	pasteOnce(t, w, steps)
+}
+
+func pasteOnce(t *testing.T, w *terminal, steps []block) {
+	t.Helper()
 	shellState := func() []string {
 		out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
 		require.NoError(t, err)

@@ -58,14 +58,14 @@ func (p plan) mirrorProcesses(ctx context.Context, r *report, c *cpctl) error {
 func (p plan) revocations(r *report, c *cpctl, leader *nodes.Node, mirrored, unmirrored string) error {
 	const client = "batch"
 	for _, tenant := range []string{mirrored, unmirrored} {
-		if _, err := c.cli(leader, "client", "create", client, "-t", tenant, "--confidential", "--grant-type", "client_credentials"); err != nil {
+		if _, err := c.cli(leader, "client", "create", client, "-t", tenant, "--confidential", "--grant-type", "client_credentials", "-o", "json"); err != nil {
 			return err
 		}
 	}
 
 	// revoke adds a secret to the client, and times the command that revokes secret number n.
 	revoke := func(tenant string, n int, flags ...string) (took time.Duration, output string, err error) {
-		if _, err := c.cli(leader, "client", "secret", "rotate", client, "-t", tenant, "--wait"); err != nil {
+		if _, err := c.cli(leader, "client", "secret", "rotate", client, "-t", tenant, "--wait", "-o", "json"); err != nil {
 			return 0, "", err
 		}
 		time.Sleep(changeGap)

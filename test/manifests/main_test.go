@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/earlier"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -15,4 +16,5 @@ func TestMain(m *testing.M) {
 		long.Waiting(4)
 	}
 	live.Main(m)
+	earlier.RemovePrograms()
 }

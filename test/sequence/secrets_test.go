@@ -158,7 +158,7 @@ func (w *world) validSecrets(in *state, ref clientRef) (valid []*secret) {
 }
 
 // revokeReplacedSecrets notes and returns the secrets that the last rotation or apply has replaced.
-// Deleting a client or making it public revokes nothing.
+// It skips clients that were deleted or made public.
 func (w *world) revokeReplacedSecrets() (replaced []*secret) {
 	for ref, c := range w.now.clients {
 		if c.UID != w.before.clients[ref].UID || len(c.Secrets) == 0 {
@@ -175,8 +175,26 @@ func (w *world) revokeReplacedSecrets() (replaced []*secret) {
 	return replaced
 }
 
+// revokeRetiringSecrets notes that the deletion of a client has revoked its retiring secret. A full restore does not.
+func (w *world) revokeRetiringSecrets() {
+	if w.source.command == "restore" && w.source.isWhole {
+		return
+	}
+	for ref, c := range w.before.clients {
+		if c.UID == w.now.clients[ref].UID {
+			continue
+		}
+		for _, stored := range c.Secrets {
+			if s := w.identify(ref, stored.Hash); s != nil && stored.State == "retiring" {
+				s.revoked = true
+			}
+		}
+	}
+}
+
 // checkSecrets checks that no client can authenticate with a revoked secret.
 func (w *world) checkSecrets() {
+	w.revokeRetiringSecrets()
 	for ref, c := range w.now.clients {
 		if c.AuthMethod == "none" {
 			for _, s := range w.validSecrets(w.before, ref) {

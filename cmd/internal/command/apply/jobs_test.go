@@ -54,8 +54,12 @@ func newJobs(t *testing.T) jobs {
 }
 
 func (j jobs) run(line string, otherJob func()) clitest.Result {
+	return j.runWords(strings.Fields(line), otherJob)
+}
+
+func (j jobs) runWords(args []string, otherJob func()) clitest.Result {
 	dial := func(o rpc.Options) cli.Cluster { return overtaken{rpc.NewClient(o), otherJob} }
-	return j.With(func(e *cli.Env) { e.Dial = dial }, strings.Fields(line)...)
+	return j.With(func(e *cli.Env) { e.Dial = dial }, args...)
 }
 
 func (j jobs) must(line string) {

@@ -60,6 +60,7 @@ func TestCommandAliasesAndSuggestions(t *testing.T) {
 		// Destructive commands are never suggested.
 		{"client undelete x", 2, "unknown command \"undelete\" for \"cpctl client\"\n  see: cpctl client --help"},
 		{"key unrevoke x", 2, "unknown command \"unrevoke\" for \"cpctl key\"\n  see: cpctl key --help"},
+		{"delete -f tenants", 2, "unknown command \"delete\" for \"cpctl\"\n  delete objects by name, as with \"cpctl client delete\", or remove their manifests and run: cpctl apply -f PATH --prune"},
 		{"restart", 2, "unknown command \"restart\" for \"cpctl\"\n  see: cpctl --help"},
 		{"cluster rn n3", 2, "unknown command \"rn\" for \"cpctl cluster\"\n  see: cpctl cluster --help"},
 		{"apply -f x --prone", 2, "unknown flag --prone\n  see: cpctl apply --help"},

@@ -20,7 +20,7 @@ var exampleFiles embed.FS
 
 // examples is ordered so that each object comes after the objects it depends on.
 var examples = []Example{
-	{Name: "tenant", Kind: kinds.Tenant, Title: "A tenant", Text: "This example sets the issuer, a token lifetime and the grant types that the tenant's clients may use."},
+	{Name: "tenant", Kind: kinds.Tenant, Title: "A tenant", Text: "This example sets the issuer, automatic signing keys, a token lifetime and the grant types that the tenant's clients may use."},
 	{Name: "scope", Kind: kinds.Scope, Title: "A scope"},
 	{Name: "web", Kind: kinds.Client, Title: "Web application", Text: "It runs on your server and authenticates with a secret, which cpctl prints once when it creates the client."},
 	{Name: "spa", Kind: kinds.Client, Title: "Single-page application", Text: "It runs in the browser. List the origins that serve its pages in allowed_cors_origins."},

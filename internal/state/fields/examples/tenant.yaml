@@ -2,6 +2,8 @@ kind: tenant
 slug: acme
 display_name: Acme Inc.
 issuer: https://id.acme.example
+key_policy:
+  auto_rotate: true
 token_policy:
   access_token_ttl: 10m
 oauth_policy:

@@ -47,7 +47,7 @@ func TestUnresolvedSecretIsRejectedByTheLeader(t *testing.T) {
 	document := []byte(`{"client_id": "new", "grant_types": ["client_credentials"]}`)
 	for name, send := range map[string]func(secret *string) error{
 		"create": func(secret *string) error {
-			_, err := client.Write(t.Context(), &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "new", Document: document, Secret: secret})
+			_, err := client.Write(t.Context(), &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "new", Patch: document, Secret: secret})
 			return err
 		},
 		"rotate": func(secret *string) error {

@@ -31,7 +31,7 @@ func TestDocumentedReadersSeeAConsistentState(t *testing.T) {
 	node := exec.Command(filepath.Join(w.home, "bin", "cpctl"), "node", "--data-dir", dir, "--listen", "127.0.0.1:0")
 	node.Env = w.env
 	start(t, node)
-	if got, err := w.run("export CPCTL_DATA_DIR=" + dir + "; cpctl tenant create acme && " +
+	if got, err := w.run("export CPCTL_DATA_DIR=" + dir + "; cpctl tenant create acme --quiet && " +
 		"cpctl client create web -t acme --public --redirect-uri https://a.example/cb"); err != nil || len(got) != 3 {
 		t.Fatalf("printed %q, %v", got, err)
 	}

@@ -37,7 +37,8 @@ func TestKeyFilesMatchThoseOfTheKeyExportCommand(t *testing.T) {
 		want  []string
 	}{
 		{"one", []string{"-t", "acme", "--signing-keys"}, []string{"acme.ES256.jwk", "acme.jwk"}},
-		{"all", []string{"-A", "--signing-keys"}, []string{"acme.ES256.jwk", "acme.jwk", "beta.jwk", "global.jwk"}},
+		{"tenants", []string{"-A", "--signing-keys"}, []string{"acme.ES256.jwk", "acme.jwk", "beta.jwk"}},
+		{"all", []string{"-A", "--signing-keys", "--global"}, []string{"acme.ES256.jwk", "acme.jwk", "beta.jwk", "global.jwk"}},
 		{"none", []string{"-A"}, nil},
 	} {
 		dir := filepath.Join(w.Dir, c.name+"-keys")

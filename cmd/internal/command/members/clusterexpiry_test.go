@@ -29,6 +29,7 @@ func TestStatusNamesTheNextStepForWhatExpires(t *testing.T) {
 		{cluster.Status{ExpiringCA: in(-2), CAPhase: cluster.CAOne, Nodes: lost}, "expired 2d ago; " + expiredCAHint},
 		{token("registrar", "acme", nil), "registrar/a (1f) expires in 2d; give its holders a new one: cpctl token create --role registrar --name a -t acme --ttl 90d --out FILE"},
 		{token("mirror", "", &cluster.MirrorScope{AllTenants: true, SigningKeys: true}), "--name a --all-tenants --signing-keys --ttl 90d --out FILE"},
+		{token("mirror", "", &cluster.MirrorScope{AllTenants: true, SigningKeys: true, GlobalKeys: true}), "--name a --all-tenants --signing-keys --global --ttl 90d --out FILE"},
 		{token("gate", "", &cluster.MirrorScope{Tenants: []string{"x", "y", "z"}, Deleted: []string{"y"}}), "--name a -t x -t z --ttl 90d --out FILE"},
 		{token("gate", "", &cluster.MirrorScope{}), "--name a -t SLUG --ttl 90d --out FILE"},
 		{cluster.Status{ExpiringTokens: anonymous}, "a gate token expired 3d ago; ask an admin to replace it"},

@@ -28,24 +28,25 @@ func (s *Service) ListTrusts(ctx context.Context, by local.Caller, args cluster.
 	}
 
 	if args.Name != "" {
-		list.Items = make([]mutation.TrustRecord, 1)
-		if !img.System(applier.TrustPath(args.Name), &list.Items[0]) {
+		t := applier.ShownTrust(img, applier.TrustPath(args.Name))
+		if t == nil {
 			return nil, applier.UnknownTrust(args.Name)
 		}
+		list.Items = append(list.Items, *t)
 		return list, nil
 	}
 
 	size := 0
 	for doc := range img.ScanFrom(applier.TrustsPrefix, applier.TrustsPrefix+args.Continue) {
-		var t mutation.TrustRecord
-		if !img.System(doc.Path, &t) {
+		t := applier.ShownTrust(img, doc.Path)
+		if t == nil {
 			continue
 		}
 		if size += jsontree.SentSize(t); size > wire.PageBytes && len(list.Items) > 0 {
 			list.Continue = strings.TrimPrefix(doc.Path, applier.TrustsPrefix)
 			break
 		}
-		list.Items = append(list.Items, t)
+		list.Items = append(list.Items, *t)
 	}
 	return list, nil
 }

@@ -5,6 +5,7 @@ package sequence
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"strings"
 )
 
@@ -39,8 +40,10 @@ func lockoutsOf(s *state) map[lockout]bool {
 type source struct {
 	command    string // "apply" or "restore"; empty for any other write
 	isWhole    bool   // a restore of everything, or an apply of all of a tenant's manifests
-	overridden bool   // with --guard-access=false
+	overridden bool   // with --accept
 }
+
+var suggestedOverride = regexp.MustCompile(`--stop-on-warning=false|--accept \S+( --accept \S+)*`)
 
 // writeGuarded is write for an apply or a restore. If the command is refused, and names an override, it must have
 // changed nothing. It is then repeated with that override, so that the sequence goes on.
@@ -50,14 +53,9 @@ func (w *world) writeGuarded(isWhole bool, format string, args ...any) result {
 		w.source = source{command: strings.Fields(line)[0], isWhole: isWhole}
 		for {
 			r := w.read("%s", line)
-			var override string
-			for _, flag := range []string{"--stop-on-warning=false", "--guard-access=false"} {
-				if r.code == exitRefused && strings.Contains(r.stderr, flag) && !strings.Contains(line, flag) {
-					override = flag
-				}
-			}
-			if override == "" {
-				w.source.overridden = strings.Contains(line, "--guard-access=false")
+			override := suggestedOverride.FindString(r.stderr)
+			if r.code != exitRefused || override == "" || strings.Contains(line, override) {
+				w.source.overridden = strings.Contains(line, "--accept")
 				return r
 			}
 			if paths := changedPaths(w.now, w.observe()); len(paths) > 0 || r.stdout != "" {

@@ -70,7 +70,7 @@ func (v version) runs(n *live.Node) {
 	}
 }
 
-// command runs a command with this version. A nonzero exit code is an error.
+// command runs a command with this version. A nonzero exit code is an error, which comes with the result.
 func (v version) command(c *live.Cluster, server string, args ...string) (*live.Result, error) {
 	args = live.Args(server, args...)
 	path := v.path
@@ -81,8 +81,9 @@ func (v version) command(c *live.Cluster, server string, args ...string) (*live.
 	p.Env = live.Environ(c.Dir)
 	var out, errs bytes.Buffer
 	p.Stdout, p.Stderr = &out, &errs
-	if err := p.Run(); err != nil {
-		return nil, fmt.Errorf("%s: cpctl %s: %w\n%s", v.name, strings.Join(args, " "), err, errs.Bytes())
+	err := p.Run()
+	if err != nil {
+		err = fmt.Errorf("%s: cpctl %s: %w\n%s", v.name, strings.Join(args, " "), err, errs.Bytes())
 	}
-	return &live.Result{Args: args, Stdout: out.Bytes(), Stderr: errs.String()}, nil
+	return &live.Result{Args: args, Exit: p.ProcessState.ExitCode(), Stdout: out.Bytes(), Stderr: errs.String()}, err
 }

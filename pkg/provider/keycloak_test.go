@@ -81,6 +81,28 @@ func TestKeycloakModeKeepsRolesOutOfIDTokens(t *testing.T) {
 	}
 }
 
+func TestVisibleRolesLimitEveryResponse(t *testing.T) {
+	x := newKeycloakFixture(t)
+	x.update("--add", "grant_types=refresh_token", "--add", "scopes=offline_access")
+	hasRole := func(fields object) bool { return fields["resource_access"] != nil }
+	for _, mode := range []string{"false", "true"} {
+		x.setKeycloakSettings(mode, "false")
+		for scope, want := range map[string]bool{"odd": true, "email": false} {
+			x.update("--set", "settings.cpctl/visible-roles=null") // --set merges objects
+			x.update("--set", `settings.cpctl/visible-roles={"scopes":{"`+scope+`":{"client_roles":{"account":["view-profile"]}}}}`)
+			tokens := x.tokens("shop", "scope", "openid odd offline_access")
+			introspection := x.ok(x.post("/oauth/introspect", "shop", "token", tokens.get("access_token")))
+
+			when := "with cpctl/keycloak " + mode + " and the role in the scope " + scope + ", it is in "
+			x.equal(when+"the access token", hasRole(claims(t, tokens.get("access_token"))), want)
+			x.equal(when+"the ID token", hasRole(claims(t, tokens.get("id_token"))), want && mode == "false")
+			x.equal(when+"userinfo", hasRole(x.ok(x.userinfo(tokens)).fields), want)
+			x.equal(when+"the introspection", hasRole(introspection.fields), want)
+			x.equal(when+"a refreshed token", hasRole(claims(t, x.ok(x.refresh("shop", tokens)).get("access_token"))), want)
+		}
+	}
+}
+
 func TestKeycloakVoluntaryACRNeverDisplacesACRValues(t *testing.T) {
 	x := newFixture(t, nil, map[string]object{"shop": {"default_acr_values": []string{"bronze"}}})
 	requested := func(acr, acrValues string) []any {

@@ -34,18 +34,19 @@ func (c client) withholdScopes(g *grant) error {
 // scope that lists them, like a person's. Its fixed claims need one only after an exchange, because that token
 // belongs to another client.
 func (p *Provider) serviceClaims(ctx context.Context, c client, g *grant) (_ map[string]any, err error) {
+	subject := c
 	if g.isExchanged() {
-		if c, err = p.client(ctx, g.Subject); err != nil {
+		if subject, err = p.client(ctx, g.Subject); err != nil {
 			return nil, err
 		}
 	}
-	service, err := c.keycloakService()
-	if err != nil || c.Registered {
+	service, err := subject.keycloakService()
+	if err != nil || subject.Registered {
 		return nil, err
 	}
-	all, fixed := service.RoleClaims(), loginrules.ServiceClaims(c.Settings)
+	all, fixed := service.RoleClaims(), loginrules.ServiceClaims(subject.Settings)
 	maps.Copy(all, fixed)
-	claims, err := p.userClaims(ctx, account{claims: all}, g.Scopes)
+	claims, err := p.userClaims(ctx, c, account{claims: all}, g.Scopes)
 	if err == nil && !g.isExchanged() {
 		maps.Copy(claims, fixed)
 	}

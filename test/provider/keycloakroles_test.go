@@ -159,3 +159,43 @@ func TestKeycloakRolesAndClaims(t *testing.T) {
 	claims(plain).lacks("robot").lacks("Bearer")
 	u.get(issuer).lacks("public_key")
 }
+
+// Hiding a role from a client changes its tokens, but not the decisions of the provider or a gate.
+func TestKeycloakHiddenRolesStillCountInRules(t *testing.T) {
+	t.Parallel()
+	const ok = http.StatusOK
+	w := newEmptyWorld(t)
+	change := func(command string) { w.cpctl(append(strings.Fields(command), "--wait-all")...) }
+	writeFile(t, w.Dir, "realm.secret", realmSecret)
+	w.cpctl("apply", "-f", writeFile(t, w.Dir, "acme.yaml", rolesManifests), "-t", "acme", "--yes")
+	w.cpctl("key", "rotate", "-t", "acme")
+	p := startReplica(t, append(w.newMirror(), "--login-rate", "0")...)
+	api := httptest.NewServer(http.HandlerFunc(serveTestAPI))
+	t.Cleanup(api.Close)
+	g := w.startGate("gate", w.GateToken("ledger", "-t", "acme"), "-t", "acme", "--resource", ledger, "--to", api.URL)
+	change(`client update app -t acme --add audience=middle --add audience=` + ledger + ` --set settings.cpctl/visible-roles={"realm_roles":["user"]}`)
+	change(`client update middle -t acme --set settings.cpctl/visible-roles={"realm_roles":["intern"]}`)
+	change(`tenant update acme --set login.restrict=[{"client":"app","allow":[{"realm_access.roles":"intern"}]}]`)
+
+	browser := newUser(t, p)
+	person := map[string]any{
+		"realm_access":    map[string]any{"roles": []string{"user", "intern"}},
+		"resource_access": map[string]any{"api": map[string]any{"roles": []string{"call"}}},
+	}
+	tokens := browser.redeem(browser.get(w.sso.authenticate(browser.authorize("scope=openid+roles"), ssoLogin{idToken: person})).parameter("code"))
+	tokens.tokenPart("access_token", 1).want(ok, `"realm_access":{"roles":["user"]}`).lacks(`"api"`)
+	token := tokens.field("access_token")
+	g.send(http.MethodGet, "/", token).want(ok)
+
+	// The setting of the client that makes an exchange applies to its result, also for a service.
+	u := keycloakUser{browser, w.sso}
+	u.exchange(token).tokenPart("access_token", 1).want(ok, `"realm_access":{"roles":["intern"]}`)
+	change("client update job -t acme --add audience=middle")
+	u.exchange(u.service("job", "roles").field("access_token")).want(ok).tokenPart("access_token", 1).lacks("boss")
+
+	change(`tenant update acme --set login.deny=[{"realm_access.roles":"other"}]`)
+	g.send(http.MethodGet, "/", token).want(ok)
+	change(`tenant update acme --set login.deny=[{"realm_access.roles":"intern"}]`)
+	g.send(http.MethodGet, "/", token).want(http.StatusUnauthorized)
+	u.refresh(tokens).want(http.StatusBadRequest, "invalid_grant")
+}

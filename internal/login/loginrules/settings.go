@@ -19,7 +19,7 @@ func TenantSettingMistakes(settings Settings) []string {
 
 // ClientSettingMistakes is like [TenantSettingMistakes] for a client. hasScope reports whether the tenant has a scope.
 func ClientSettingMistakes(settings Settings, hasScope func(string) bool) []string {
-	mistakes := unknownSettings(settings, KeycloakSetting, RoleAudiencesSetting, ServiceClaimsSetting)
+	mistakes := unknownSettings(settings, KeycloakSetting, RoleAudiencesSetting, ServiceClaimsSetting, VisibleRolesSetting)
 	add := func(format string, args ...any) { mistakes = append(mistakes, fmt.Sprintf(format, args...)) }
 
 	service, err := ParseService(settings)
@@ -48,11 +48,16 @@ func ClientSettingMistakes(settings Settings, hasScope func(string) bool) []stri
 			}
 		}
 	}
+	if value := settings[VisibleRolesSetting]; isSet(value) {
+		if _, err := parseVisibleRoles(value); err != nil {
+			add("%v; until then, the client sees only its own roles", err)
+		}
+	}
 	return append(mistakes, switchMistakes(settings, RoleAudiencesSetting)...)
 }
 
 // reservedKey matches cpctl's keys, also with another case or separator, but not an operator's own cpctl_team.
-var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|azp|role.?audience|service.?claim))`)
+var reservedKey = regexp.MustCompile(`(?i)^cpctl($|/|.?(keycloak|azp|role.?audience|service.?claim|visible.?role))`)
 
 // unknownSettings describes the other keys that are probably meant for cpctl.
 func unknownSettings(settings Settings, known ...string) (mistakes []string) {

@@ -395,7 +395,8 @@ func (t *tenant) roleAudience(c *reader.Client, user loginrules.User, scopes []s
 			byAPI[api] = map[string]any{"roles": roles}
 		}
 	}
-	apis := loginrules.Without(loginrules.RoleAudience(&t.Tenant, c, map[string]any{"resource_access": byAPI}), c.Audience)
+	token := loginrules.HideRoles(c, scopes, map[string]any{"resource_access": byAPI})
+	apis := loginrules.Without(loginrules.RoleAudience(&t.Tenant, c, token), c.Audience)
 	return loginrules.Decide(t.Login, user, loginrules.Request{Audience: apis, Resources: t.Resources}).Audience
 }
 

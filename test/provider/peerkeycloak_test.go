@@ -21,6 +21,7 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -91,7 +92,7 @@ func TestPeerKeycloak(t *testing.T) {
 	startKeycloak()
 	decisions := report
 	decisions.text = report.find(`(?s)Decide before(.*)Fix before`)
-	decisions.want(http.StatusOK, "partner: fullScopeAllowed", "scope payroll: access tokens did not list", "access tokens now also have hr_name",
+	decisions.want(http.StatusOK, "scope payroll: access tokens did not list", "access tokens now also have hr_name",
 		"scope orders:admin: only users", "claim groups: the scopes `microprofile-jwt teams`")
 	decisions.lacks("passwordPolicy").lacks("scope offline_access") // no client has that scope, so the guest keeps refresh tokens
 	general := report
@@ -120,8 +121,10 @@ func TestPeerKeycloak(t *testing.T) {
 	shell(manual("Apply them, with the realm's key", "sh"))
 
 	id := path.Base(administer(t, keycloak, http.MethodPost, "/clients", manual("Make the realm the SSO", "json")).want(http.StatusCreated).address)
-	teams := administer(t, keycloak, http.MethodGet, "/client-scopes", "").find(`"id":"([^"]+)","name":"teams"`)
-	administer(t, keycloak, http.MethodPut, "/clients/"+id+"/default-client-scopes/"+teams, "").want(http.StatusNoContent)
+	for _, name := range []string{"teams", "flat"} {
+		scope := administer(t, keycloak, http.MethodGet, "/client-scopes", "").find(`"id":"([^"]+)","name":"` + name + `"`)
+		administer(t, keycloak, http.MethodPut, "/clients/"+id+"/default-client-scopes/"+scope, "").want(http.StatusNoContent)
+	}
 	writeFile(t, dir, "keycloak.secret", administer(t, keycloak, http.MethodGet, "/clients/"+id+"/client-secret", "").field("value"))
 	upstream := manual("Make the realm the SSO", "yaml") + "  recheck: 1s\n"
 	w.upstreams = writeFile(t, dir, "upstreams.yaml", upstream)
@@ -340,6 +343,7 @@ func (c *company) check(t *testing.T) {
 		c.redeem(t, u.logInAtKeycloak(login, "clerk")) // it needs the password again
 	})
 
+	t.Run("clients without full scope", c.checkVisibleRoles)
 	t.Run("restrictions", func(t *testing.T) {
 		c.token(t, "retired", "client_credentials").want(http.StatusUnauthorized)
 		c.authorize(t, "disabled").want(ok, "Account is disabled")
@@ -350,4 +354,34 @@ func (c *company) check(t *testing.T) {
 		call(t, "/roles", tokens.field("id_token")).want(ok).lacks("ROLE_")
 	})
 	c.earlierToken = manager
+}
+
+// checkVisibleRoles logs the manager in to clients that may see only some of that person's roles.
+func (c *company) checkVisibleRoles(t *testing.T) {
+	mapped := []string{
+		"realm_access.roles=user", "flat_roles=user", "resource_access.orders-api.roles=read", "resource_access.partner.roles=reseller",
+	}
+	for _, login := range []struct {
+		client, scope string
+		want          []string
+	}{
+		{"kiosk", "", nil},
+		{"partner", "", mapped},
+		{"partner", "orders:admin", append([]string{"realm_access.roles=admin", "flat_roles=admin"}, mapped...)},
+	} {
+		client := realmClient{ClientID: login.client, RedirectURIs: []string{appCallback}}
+		observed := facts{}
+		c.addTokens(t, observed, "+ ", client, c.tryLogin(t, client, "manager", login.scope).want(http.StatusOK))
+		roles := map[string][]string{}
+		for fact := range observed {
+			if source, claim, _ := strings.Cut(fact[2:], " "); strings.Contains(claim, "roles=") {
+				roles[source] = append(roles[source], claim)
+			}
+		}
+		assert.ElementsMatch(t, login.want, roles["access"], "the access token of %s with %q", login.client, login.scope)
+		assert.ElementsMatch(t, login.want, roles["refreshed"], "the refreshed token of %s with %q", login.client, login.scope)
+		for source, claims := range roles {
+			assert.Subset(t, login.want, claims, "%s of %s with %q", source, login.client, login.scope)
+		}
+	}
 }

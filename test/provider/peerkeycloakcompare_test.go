@@ -27,13 +27,12 @@ import (
 // limit, and the urgent or general sections of the import's report must match report.
 var knownDifferences = []struct{ fact, limit, report string }{
 	// Access
-	{`\+partner \S+ \S+ (realm|resource)_access\..*`, `"Full scope allowed" off`, "partner: fullScopeAllowed"},
 	{`.reports service \S+ realm_access.roles=(admin|viewer)`, "rename or add roles", "reports: mapper rename"},
 	{`-reports service \S+ groups\b.*`, "roles in other claims", "reports: service account: .*groups"},
 	{`\+\S+ \S+ \S+ scope=roles|\+job\S* service \S+ scope=payroll`, "lists every granted scope", "scope payroll: access tokens did not list"},
 
 	// Audiences
-	{`\+(partner|reports|spa|web|wiki)\S* \S+ \S+ aud=ITSELF`, "its own ID in `aud`", "its own ID in `aud`"},
+	{`\+(kiosk|partner|reports|spa|web|wiki)\S* \S+ \S+ aud=ITSELF`, "its own ID in `aud`", "its own ID in `aud`"},
 	{`-\S+\+optional \S+ \S+ aud=ledger-api`, "An optional scope adds no audience", "added the audience ledger-api"},
 	{`\+\S+ \S+ \S+ aud is a list`, "`aud` is always a list", ""},
 

@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -47,6 +48,7 @@ func convertAutheliaPolicy(o *Object, n *Note, name any) {
 	deniesByDefault := valueAt(policy, "default_policy") == "deny"
 	isUnknown := policy == nil && !slices.Contains([]string{"one_factor", "two_factor"}, textOf(name))
 	o.limits.logins = denies || deniesByDefault || isUnknown
+	o.limits.secondFactor = autheliaSecondFactor(textOf(name), policy)
 	switch {
 	case isUnknown:
 		n.set(NotImported, rules.Decision, "the input does not define this policy, which may admit only some users; pass Authelia's whole configuration")
@@ -57,6 +59,25 @@ func convertAutheliaPolicy(o *Object, n *Note, name any) {
 	case deniesByDefault:
 		n.set(NotImported, rules.Decision, "only some users could log in; without the rules that need a network or several groups, %s", advice)
 	}
+}
+
+// autheliaSecondFactor returns the [limits.secondFactor] of a policy, whose definition may be nil.
+func autheliaSecondFactor(name string, definition any) string {
+	outcomes := map[string]bool{name: true}
+	if definition != nil {
+		outcomes = map[string]bool{cmp.Or(textOf(valueAt(definition, "default_policy")), "two_factor"): true}
+		for _, rule := range objects(valueAt(definition, "rules")) {
+			outcomes[cmp.Or(textOf(rule["policy"]), "two_factor")] = true
+		}
+	}
+	delete(outcomes, "deny")
+	switch strings.Join(sortedKeys(outcomes), " ") {
+	case "", "one_factor":
+		return ""
+	case "two_factor":
+		return allUsers
+	}
+	return "policy " + name
 }
 
 // autheliaClaims converts a subject such as "group:admins", or a list of subjects that must all match, to a

@@ -51,6 +51,9 @@ func (o *Object) logsInUsers() bool {
 	return o.hasGrant(store.GrantAuthorizationCode) || o.hasGrant(store.GrantDeviceCode) || o.hasGrant(grantCIBA)
 }
 
+// actsForOthers reports whether the client can get tokens whose subject is not the client itself.
+func (o *Object) actsForOthers() bool { return o.logsInUsers() || o.hasGrant(store.GrantTokenExchange) }
+
 func (o *Object) authMethod() string { return textOf(o.target["token_endpoint_auth_method"]) }
 
 func (o *Object) authenticatesWithSecret() bool {
@@ -65,6 +68,7 @@ func (o *Object) finishClient() {
 	o.target["token_endpoint_auth_method"] = cmp.Or(o.authMethod(), store.AuthSecretBasic)
 
 	o.finishID()
+	o.disableIfUAADeletes()
 	o.finishGrants()
 	o.finishAuthMethod()
 	o.finishRedirects()
@@ -73,6 +77,7 @@ func (o *Object) finishClient() {
 	o.add("scopes", o.list("default_scopes")...)
 	o.dropReservedSettings()
 	o.finishKeycloakService()
+	o.finishKeycloakVisibleRoles()
 	o.finishKeycloakAudiences()
 	if len(o.list("scopes")) == 0 && o.logsInUsers() {
 		o.note("scopes", Changed, rules.Breaking, "the source lists no scopes, so the client can request none; add the ones that it needs")

@@ -32,16 +32,6 @@ var converters = map[rules.Converter]func(o *Object, n *Note, value any){
 	rules.UAAAudience:           convertUAAAudience,
 }
 
-// convertUAAAudience adds the part of each scope before its last dot to the audience.
-func convertUAAAudience(o *Object, _ *Note, authorities any) {
-	for _, scope := range words(authorities) {
-		imported := o.indexOf("scopes").has[scope]
-		if dot := strings.LastIndexByte(scope, '.'); imported && dot > 0 && dot < len(scope)-1 {
-			o.add("audience", scope[:dot])
-		}
-	}
-}
-
 // convertIdentityServerScopes imports the scopes that are not disabled.
 func convertIdentityServerScopes(o *Object, n *Note, scopes any) {
 	var enabled []any

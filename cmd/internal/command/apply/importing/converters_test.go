@@ -37,6 +37,8 @@ var codeExamples = []codeExample{
 		`"REQUIRED"`, `"CONDITIONAL"`, "decision tenant/acme: browserFlow: logins required auth-otp-form"},
 	{"browserFlow", `{"realm":"r","users":[{"credentials":[{"type":%s}]}],"clients":[{"clientId":"a"}]}`, `"otp"`, `"password"`, "decision tenant/acme: browserFlow"},
 
+	{"fullScopeAllowed", `{"clientId":"a","fullScopeAllowed":%s}`, `false`, `true`, `"cpctl/visible-roles":`},
+
 	// Hydra
 	{"next_page_token", `{"items":[{"client_id":"a"}],"next_page_token":%s}`, `"x"`, `""`, "more pages"},
 	{"is_last_page", `{"items":[{"client_id":"a"}],"is_last_page":%s}`, `false`, `true`, "more pages"},

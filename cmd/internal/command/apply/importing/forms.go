@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 )
 
@@ -47,6 +48,30 @@ func (f *format) isFromAPI(client any) bool {
 	return f.APIMarker != "" && valueAt(client, f.APIMarker) != nil
 }
 
+// terraformClients returns the clients in the modules of a Terraform state. An application of Zitadel also gets the
+// fields of its project that limit logins.
+func terraformClients(modules []map[string]any) (clients []map[string]any) {
+	projects := map[string]any{}
+	for ; len(modules) > 0; modules = append(modules[1:], objects(modules[0]["child_modules"])...) {
+		for _, resource := range objects(modules[0]["resources"]) {
+			switch values := resource["values"]; resource["type"] {
+			case "okta_app_oauth", "zitadel_application_oidc":
+				clients = append(clients, objects([]any{values})...)
+			case "zitadel_project":
+				projects[textOf(valueAt(values, "id"))] = values
+			}
+		}
+	}
+	for _, client := range clients {
+		if project := projects[textOf(client["project_id"])]; project != nil {
+			for _, check := range []string{"project_role_check", "has_project_check"} {
+				client[check] = isOn(valueAt(project, check))
+			}
+		}
+	}
+	return clients
+}
+
 // uaaConfigs converts the UAA properties in a BOSH manifest, or in a part of one, to the form of uaa.yml.
 func uaaConfigs(document map[string]any) (configs []map[string]any) {
 	blocks := []any{document["uaa"], valueAt(document, "properties.uaa")}
@@ -66,6 +91,8 @@ func uaaConfigs(document map[string]any) (configs []map[string]any) {
 			config := maps.Clone(block)
 			delete(config, "clients")
 			setValueAt(config, "oauth.clients", block["clients"])
+			delete(config, "user")
+			setValueAt(config, "oauth.user.authorities", cmp.Or(valueAt(block, "user.authorities"), any(rules.UAAGroupsInBOSH)))
 			config["jwt"] = map[string]any{"token": block["jwt"]}
 			configs = append(configs, config)
 		}

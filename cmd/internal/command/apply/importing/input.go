@@ -181,27 +181,17 @@ func (in *input) addStandalone(clients []document) {
 }
 
 // resourcesOf returns the resources in the output of kubectl, bosh or terraform, or else the document itself.
-func resourcesOf(document map[string]any) (resources []map[string]any) {
+func resourcesOf(document map[string]any) []map[string]any {
 	if strings.HasSuffix(textOf(document["kind"]), "List") {
 		return objects(document["items"])
 	}
 	if configs := uaaConfigs(document); configs != nil {
 		return configs
 	}
-	modules := objects([]any{valueAt(document, "values.root_module")})
-	if modules == nil {
-		return []map[string]any{document}
+	if modules := objects([]any{valueAt(document, "values.root_module")}); modules != nil {
+		return terraformClients(modules)
 	}
-
-	for len(modules) > 0 {
-		for _, resource := range objects(modules[0]["resources"]) {
-			if resource["type"] == "okta_app_oauth" || resource["type"] == "zitadel_application_oidc" {
-				resources = append(resources, objects([]any{resource["values"]})...)
-			}
-		}
-		modules = append(modules[1:], objects(modules[0]["child_modules"])...)
-	}
-	return resources
+	return []map[string]any{document}
 }
 
 // unwrap returns the configuration inside a resource of Keycloak's operator or the values of a Helm chart.

@@ -196,7 +196,7 @@ func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
 	}
 }
 
-// findKeycloakLimits finds the scopes and audiences that required a role, and a login flow of the client's own.
+// findKeycloakLimits finds the scopes and audiences that required a role, a login flow of the client's own, and hidden roles.
 func (o *Object) findKeycloakLimits() {
 	if !o.isKeycloak() {
 		return
@@ -212,6 +212,7 @@ func (o *Object) findKeycloakLimits() {
 	if !o.tenant.areDefaultKeycloakFlows(map[string]any{"browser": browser}) {
 		o.limits.logins = true
 	}
+	o.findKeycloakRoleLimits()
 }
 
 // keycloakAudienceOnlyFrom returns the items of a client's audience that only the selected default scopes added.

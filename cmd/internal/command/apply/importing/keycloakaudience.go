@@ -19,34 +19,15 @@ func (o *Object) resolvesAudience() bool {
 }
 
 // finishKeycloakAudiences lets the provider derive audiences from roles, and reports those that it cannot derive.
-// A client without fullScopeAllowed would gain APIs, because it now sees all of a person's roles.
 func (o *Object) finishKeycloakAudiences() {
 	if !o.options.KeycloakMode || !o.resolvesAudience() || len(o.list("grant_types")) == 0 {
 		return
 	}
-	r, fullScope := o.tenant.keycloakRealm(), isOn(o.get("fullScopeAllowed"))
-	if fullScope {
-		o.addSetting(loginrules.RoleAudiencesSetting, true)
-	}
-	if o.isOnlyService() { // its audience lists them
-		return
-	}
-
-	if fullScope {
-		if !slices.ContainsFunc(r.mappersOf(o.list("default_scopes")), func(m mapper) bool { return m.claim() == "resource_access" }) {
-			o.note("audience", NotImported, rules.Breaking, "tokens lose the clients at which their subject has roles, unless a default scope lists the claim resource_access")
-		}
-		return
-	}
-	lost := map[string]bool{}
-	for role := range o.mappedRoles(o.list("scopes")) {
-		if role.client != "" && role.client != o.Ref.Name && !slices.Contains(o.list("audience"), role.client) {
-			lost[role.client] = true
-		}
-	}
-	if len(lost) > 0 {
-		o.note("audience "+strings.Join(sortedKeys(lost), ", "), NotImported, rules.Breaking, "tokens no longer get it from roles, because fullScopeAllowed was off; "+
-			"`%s: true` in `settings` restores it, but also adds every other client at which a person has roles", loginrules.RoleAudiencesSetting)
+	o.addSetting(loginrules.RoleAudiencesSetting, true)
+	listsAPIs := func(m mapper) bool { return m.claim() == "resource_access" }
+	hasClaim := slices.ContainsFunc(o.tenant.keycloakRealm().mappersOf(o.list("default_scopes")), listsAPIs)
+	if !hasClaim && !o.isOnlyService() { // a service's audience lists them
+		o.note("audience", NotImported, rules.Breaking, "tokens lose the clients at which their subject has roles, unless a default scope lists the claim resource_access")
 	}
 }
 
@@ -69,7 +50,6 @@ func (o *Object) noteKeycloakAudiences() {
 func (o *Object) noteKeycloakRoleAudiences() {
 	r := o.tenant.keycloakRealm()
 	held, _ := r.rolesOf(r.serviceAccounts[o.Ref.Name])
-	actsForPeople := o.logsInUsers() || o.hasGrant(store.GrantTokenExchange)
 	for _, scope := range objects(o.tenant.get("clientScopes")) {
 		name := textOf(scope["name"])
 		if len(r.scopeRoles[name]) == 0 || !slices.Contains(words(o.get("defaultClientScopes")), name) {
@@ -80,7 +60,7 @@ func (o *Object) noteKeycloakRoleAudiences() {
 			if o.hasGrant(store.GrantClientCredentials) && !r.permits(held, name) && slices.Contains(o.list("audience"), api) {
 				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only with the role %s, but the service now gets it without; remove it from `audience` unless the API checks the scope", name, roles)
 			}
-			if actsForPeople && o.tenant.limitsKeycloakScope(name) {
+			if o.actsForOthers() && o.tenant.limitsKeycloakScope(name) {
 				o.note("audience "+api, Changed, rules.Decision, "the scope %s added it only for users with the role %s; "+
 					"add the client's own ID to `audience`, so that the others can still log in, and %s", name, roles, restrictAdvice("resource", api, allow))
 			}

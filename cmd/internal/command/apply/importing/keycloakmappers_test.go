@@ -87,10 +87,10 @@ func TestKeycloakAudiencesFromRoles(t *testing.T) {
 		asApplication: {derived, `!"audience"`, "!" + action},
 		asService:     {derived, `"audience":["hr"]`, "!audience hr"},
 
-		asApplication + `,"fullScopeAllowed":false`:                                                      {"!" + derived, action + " hr: "},
+		asApplication + `,"fullScopeAllowed":false`:                                                      {derived, `"cpctl/visible-roles":{"client_roles":{"hr":["view"]}`, "!" + action},
 		asApplication + `,"defaultClientScopes":["email"]`:                                               {"!" + derived, "!" + action},
 		asApplication + `,"defaultClientScopes":["email"]` + withMapper(audienceResolveMapper, `"a":""`): {derived, action + ": tokens lose"},
-		asService + `,"fullScopeAllowed":false`:                                                          {"!" + derived, `"audience":["hr"]`, "!" + action},
+		asService + `,"fullScopeAllowed":false`:                                                          {derived, `"audience":["hr"]`, "!visible-roles", "!" + action},
 	} {
 		wantParts(t, client, describeInKeycloakMode(realmWith(client, `,"clientRoles":{"hr":["view"]}`, mapped)), append(want, "!login.restrict")...)
 	}

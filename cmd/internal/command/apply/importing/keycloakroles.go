@@ -9,17 +9,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// This file resolves the roles of a Keycloak realm, and applies them to its service accounts.
+// This file resolves the roles of a Keycloak realm, and applies them to its service accounts and to the clients that saw only some.
 
 // role is a role of a client, or of the realm if client is empty.
 type role struct{ client, name string }
 
 // rule returns the access rule that matches the holders of r.
 func (r role) rule() map[string]string {
-	if r.client == "" {
-		return map[string]string{"realm_access.roles": r.name}
-	}
-	return map[string]string{"resource_access." + r.client + ".roles": r.name}
+	return map[string]string{loginrules.RoleClaim(r.client): r.name}
 }
 
 // listRoles reads a list of realm roles, and an object with a list for each client.
@@ -263,9 +260,15 @@ const keycloakUsersHint = "export the realm to a single file, or name the files 
 
 // rolesInTokens returns those of a service's roles that its tokens showed by default.
 func (o *Object) rolesInTokens(held map[role]bool) (ofRealm []string, ofClients map[string][]string) {
-	visible, byOwner := o.mappedRoles(o.list("default_scopes")), map[string][]string{}
-	for role := range held {
-		if visible[role] || isOn(o.get("fullScopeAllowed")) {
+	visible := o.mappedRoles(o.list("default_scopes"))
+	return groupRoles(held, func(r role) bool { return visible[r] || isOn(o.get("fullScopeAllowed")) })
+}
+
+// groupRoles returns the sorted names of the selected roles, by their owner.
+func groupRoles(roles map[role]bool, isSelected func(role) bool) (ofRealm []string, ofClients map[string][]string) {
+	byOwner := map[string][]string{}
+	for role := range roles {
+		if isSelected(role) {
 			byOwner[role.client] = append(byOwner[role.client], role.name)
 		}
 	}
@@ -285,4 +288,44 @@ func (o *Object) mappedRoles(scopes []string) map[role]bool {
 		mapped = append(mapped, r.scopeRoles[scope]...)
 	}
 	return r.expand(mapped)
+}
+
+// hidesKeycloakRoles reports whether a client gets tokens for others, which showed only some of their roles.
+func (o *Object) hidesKeycloakRoles() bool {
+	return o.isKeycloak() && !isOn(o.get("fullScopeAllowed")) && o.actsForOthers()
+}
+
+// finishKeycloakVisibleRoles lists the roles that a client without fullScopeAllowed could see.
+func (o *Object) finishKeycloakVisibleRoles() {
+	if !o.hidesKeycloakRoles() {
+		return
+	}
+	r, always := o.tenant.keycloakRealm(), o.mappedRoles(o.internalScopes())
+	visible := loginrules.VisibleRoles{Scopes: map[string]loginrules.RoleScope{}}
+	visible.RealmRoles, visible.ClientRoles = groupRoles(always, func(r role) bool { return r.client != o.Ref.Name })
+	visible.Claims = repeatedRoleClaims(o.keycloakMappers(o.internalScopes()))
+	for _, name := range o.list("scopes") {
+		scope := loginrules.RoleScope{Claims: repeatedRoleClaims(r.mappers[name])}
+		scope.RealmRoles, scope.ClientRoles = groupRoles(r.expand(r.scopeRoles[name]), func(r role) bool { return !always[r] })
+		if !isEmpty(scope) {
+			visible.Scopes[name] = scope
+		}
+	}
+	o.addSetting(loginrules.VisibleRolesSetting, visible)
+}
+
+// findKeycloakRoleLimits closes a client whose tokens have roles, if its manifest cannot say which of them it may see.
+func (o *Object) findKeycloakRoleLimits() {
+	if !o.hidesKeycloakRoles() || !slices.ContainsFunc(o.keycloakMappers(o.list("scopes")), mapper.isRoleMapper) {
+		return
+	}
+	const field = "fullScopeAllowed"
+	switch settings, _ := o.target["settings"].(map[string]any); {
+	case settings[loginrules.VisibleRolesSetting] == nil: // it was invalid, which has its own note
+		o.limits.wholeClient = true
+		o.note(field, NotImported, rules.Decision, "tokens had only some of a person's roles; list them in `%s`", loginrules.VisibleRolesSetting)
+	case len(o.tenant.keycloakRealm().composites) == 0:
+		o.limits.wholeClient = true
+		o.note(field, NotImported, rules.Decision, "tokens had only some of a person's roles, but the input does not define the roles; export the whole realm")
+	}
 }

@@ -3,6 +3,7 @@ package importing
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -42,6 +43,28 @@ func TestKeycloakServicesKeepTheirLimits(t *testing.T) {
 	wantParts(t, "no users", describe(convert("", fmt.Sprintf(realm, ""))), decision+"not in the input", `"withheld_scopes":["pay"]`)
 	wantParts(t, "no flag", describe(convert("", fmt.Sprintf(realm, ""), fmt.Sprintf(users, `"enabled":true,"realmRoles":["other"]`))),
 		`"default_scopes":["roles"]`, `!"settings"`, "action tenant/acme: Keycloak mode: import with `--keycloak-mode`")
+}
+
+func TestKeycloakClientWithoutFullScopeGetsItsVisibleRoles(t *testing.T) {
+	const (
+		realm = `{"realm":"r",%s
+			"scopeMappings":[{"client":"a","roles":["lead"]},{"clientScope":"pay","roles":["clerk","boss"]}],
+			"clients":[{"clientId":"a","redirectUris":["https://a.example/cb"],"fullScopeAllowed":false,%s}]}`
+		roles = `"roles":{"realm":[{"name":"clerk"},{"name":"boss"},{"name":"lead","composites":{"realm":["clerk"]}}],
+			"client":{"a":[{"name":"own","composites":{"client":{"hr":["view"]}}}]}},`
+		scopes  = `"defaultClientScopes":["roles"],"optionalClientScopes":["pay","microprofile-jwt"]`
+		visible = `"cpctl/visible-roles":{"realm_roles":["clerk","lead"],"client_roles":{"hr":["view"]},` +
+			`"scopes":{"microprofile-jwt":{"claims":{"groups":"realm_access.roles"}},"pay":{"realm_roles":["boss"]}}}`
+		disabled = `"enabled":false`
+	)
+	complete := fmt.Sprintf(realm, roles, scopes)
+	wantParts(t, "Keycloak mode", describeInKeycloakMode(complete), visible, "!"+disabled, "!fullScopeAllowed")
+	wantParts(t, "no flag", describe(convert("", complete)), visible, "!"+disabled)
+	wantParts(t, "no definitions", describeInKeycloakMode(fmt.Sprintf(realm, "", scopes)), disabled, "does not define the roles")
+	wantParts(t, "no roles in tokens", describeInKeycloakMode(fmt.Sprintf(realm, "", `"defaultClientScopes":["email"]`)), "!"+disabled)
+
+	unstorable := strings.Replace(complete, `{"hr":["view"]}`, `{"reset_password":["view"]}`, 1)
+	wantParts(t, "an invalid setting", describeInKeycloakMode(unstorable), disabled, "it is incomplete")
 }
 
 func TestKeycloakReportNamesWhatWidens(t *testing.T) {

@@ -89,7 +89,7 @@ func TestRulesAreWellFormed(t *testing.T) {
 		wantTrue(r.Action == rules.Copy || r.Action == rules.Convert || r.To == nil, "To applies only to Copy and Convert")
 		wantTrue(r.Action == rules.Copy || !translates, "Value, Map and Otherwise apply only to Copy")
 		wantTrue(r.Except == nil || r.Action == rules.Copy || r.Closes == rules.UserScopes, "Except applies only to Copy and UserScopes")
-		wantTrue(r.Closes == 0 || (r.Action == rules.Drop && r.kind == "client"), "Closes applies only to a client's Drop")
+		wantTrue(r.Closes == 0 || r.Closes == rules.Affected || r.kind == "client", "only Affected can close something for a "+r.kind)
 		wantTrue((r.Action == rules.Convert) == (converters[r.Converter] != nil), "Convert and Converter go together")
 		wantTrue(r.Default == "" || r.DefaultFrom == "", "Default and DefaultFrom exclude each other")
 
@@ -175,6 +175,7 @@ func (r placedRule) definition() string {
 		rules.Copy: "Copy", rules.Drop: "Drop", rules.Reject: "Reject", rules.Convert: "Convert", rules.Consult: "Consult",
 		rules.Bool: "Bool", rules.Lifetime: "Lifetime", rules.Minor: "Minor", rules.Breaking: "Breaking", rules.Decision: "Decision",
 		rules.Logins: "Logins", rules.WholeClient: "WholeClient", rules.UserScopes: "UserScopes", rules.ServiceScopes: "ServiceScopes",
+		rules.Affected: "Affected", rules.EveryLogin: "EveryLogin", rules.SameAccess: "SameAccess", rules.NotServed: "NotServed", rules.NotInExport: "NotInExport",
 	}
 	var b strings.Builder
 	for field, value := range reflect.ValueOf(*r.Rule).Fields() {

@@ -46,7 +46,7 @@ func matrixClient() []Rule {
 			Source:    "data-model/src/tokens.rs"},
 		{Field: "access token format", Implicit: true, Default: "opaque", Action: Copy, To: []string{"access_token_format"},
 			Source: "data-model/src/tokens.rs"},
-		{Field: "refresh token use", Implicit: true, Action: Drop, Severity: Decision,
+		{Field: "refresh token use", Implicit: true, Action: Drop, Severity: Decision, StaysOpen: SameAccess,
 			DefaultIf: []Default{{Value: "on", When: []Condition{IsOn("redirect_uris")}}},
 			Text:      "refresh tokens were single-use; cpctl-provider rotates only those of public clients", Source: "authorization_grant.rego"},
 		{Field: "grants for itself", Implicit: true, Action: Drop, Severity: Decision, Closes: ServiceScopes,

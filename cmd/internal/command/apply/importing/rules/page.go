@@ -178,6 +178,7 @@ func (r *Rule) describeNote() string {
 		WholeClient:   "; the client is imported as disabled",
 		UserScopes:    "; until the tenant restricts a scope, it is left out",
 		ServiceScopes: "; they are withheld from its own tokens",
+		Affected:      "; the import [closes what this limited](../reference/import.md#what-the-import-closes)",
 	}[r.Closes]
 }
 

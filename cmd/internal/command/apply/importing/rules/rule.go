@@ -152,6 +152,8 @@ type Rule struct {
 	Severity Severity
 	// Closes is what the import closes if Drop reports the field, so that nobody gains access.
 	Closes Closure
+	// StaysOpen is why nothing is closed. A Drop that is a Decision needs either this or Closes.
+	StaysOpen Reason
 	// Text explains the rule on the reference page. The report prints it for Drop and Reject, and
 	// for a Copy that is a Decision. It starts in lowercase and has no final period.
 	Text string
@@ -211,10 +213,30 @@ const (
 	Logins Closure = iota + 1
 	// WholeClient disables a client whose limit no restriction can express.
 	WholeClient
-	// UserScopes removes each of a client's scopes that the tenant does not restrict.
+	// UserScopes removes each of a client's scopes that the tenant does not restrict, apart from those in the
+	// server's field "oauth.user.authorities".
 	UserScopes
 	// ServiceScopes withholds a client's scopes from its own tokens, apart from those in its field "authorities".
 	ServiceScopes
+	// Affected means that code in package importing finds the clients, scopes or audiences to close, because they
+	// depend on the field's value or on other objects.
+	Affected
+)
+
+// Reason explains why the loss of a field gives nobody access that an import could have kept closed.
+type Reason int
+
+const (
+	// EveryLogin is for a limit on logins that is the same for all clients. The SSO or the tenant's login replaces
+	// it, and nobody can log in until the operator has configured those.
+	EveryLogin Reason = iota + 1
+	// SameAccess is for a safeguard that does not decide who gets which client, scope or audience, such as a lifetime
+	// or a rate limit.
+	SameAccess
+	// NotServed is for a limit on something that the manifests lack, or that cpctl-provider refuses.
+	NotServed
+	// NotInExport is for custom code or a policy whose effect the export does not show, and which may limit nobody.
+	NotInExport
 )
 
 // Converter names a conversion that needs code. Package importing implements them.

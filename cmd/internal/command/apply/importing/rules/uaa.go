@@ -1,21 +1,40 @@
 package rules
 
+// The groups that every user has, unless the configuration lists others.
+const (
+	uaaCommonGroups = "openid scim.me cloud_controller.read cloud_controller.write cloud_controller_service_permissions.read " +
+		"password.write uaa.user approvals.me oauth.approvals profile roles user_attributes uaa.offline_token"
+	uaaDefaultGroups = uaaCommonGroups + " scim.userids"
+	// UAAGroupsInBOSH is the default of UAA's BOSH release.
+	UAAGroupsInBOSH = uaaCommonGroups + " notification_preferences.read notification_preferences.write"
+)
+
 func uaa() *Format {
 	return &Format{
 		Name:  "other",
 		Title: "Cloud Foundry UAA",
 		About: "The rules are based on cloudfoundry/uaa 77.18.0. A list can also be a comma-separated string. " +
-			"`oauth.client.autoapprove` is not imported. In a BOSH manifest, `uaa.clients` is read as `oauth.clients`, and `uaa.jwt` as `jwt.token`.",
+			"`oauth.client.autoapprove` is not imported. In a BOSH manifest, `uaa.clients` is read as `oauth.clients`, `uaa.user` as `oauth.user`, " +
+			"and `uaa.jwt` as `jwt.token`.",
 		ClientPaths:         []string{"resources", "oauth.clients"},
 		ExportCommand:       `for n in $(seq 1 100 TOTAL); do curl -H "Authorization: Bearer $TOKEN" "$UAA/oauth/clients?count=100&startIndex=$n" >page$n.json; done`,
 		RejectUnknownFields: true,
 		SettingsHint:        "pass uaa.yml as well",
 		Loopback:            ExactPort,
-		Server:              otherServer(),
+		Server:              append(uaaServer(), otherServer()...),
 		Client:              uaaClient(),
 
 		ChangedEndpoints: "/oauth/authorize, /token_keys, /introspect, /check_token, /logout.do and, " +
 			"if the issuer ends in /oauth/token as UAA's does, also /oauth/token and /userinfo",
+	}
+}
+
+func uaaServer() []Rule {
+	return []Rule{
+		{Field: "delete.clients", Action: Drop, Severity: Decision, Closes: Affected,
+			Text: "UAA deletes these clients at startup; delete their manifests", Source: "ClientAdminBootstrap.java"},
+		{Field: "oauth.user.authorities", Default: uaaDefaultGroups, Action: Consult,
+			Text: "every user got these scopes, so they stay open; BOSH has a slightly different default", Source: "uaa.yml"},
 	}
 }
 
@@ -78,7 +97,7 @@ func uaaClient() []Rule {
 			When: []Condition{Is("authorized-grant-types", "client_credentials"), Is("authorized-grant-types", "authorization_code", "implicit", "urn:ietf:params:oauth:grant-type:device_code")},
 			Text: "the client could get these scopes only on behalf of a user", Source: "UaaAuthorizationRequestManager.java"},
 		{Field: "scopes", Aliases: []string{"scope"}, Action: Drop, Harmless: []string{"uaa.none", "openid"}, Severity: Decision, Closes: UserScopes,
-			Except: []string{"openid", "offline_access", "profile", "roles", "user_attributes", "uaa.user", "uaa.offline_token"}, // every user has these by default
+			Except: []string{"openid", "offline_access"},
 			When:   []Condition{Is("authorized-grant-types", "authorization_code", "implicit", "urn:ietf:params:oauth:grant-type:device_code")},
 			Text:   "users got only the scopes that match their groups; for each, add {scope: NAME, allow: [{groups: NAME}]} to `login.restrict`", Source: "UaaAuthorizationRequestManager.java"},
 		{Field: "authorities", Default: "uaa.none", Action: Copy, To: []string{"scopes"},

@@ -2,6 +2,7 @@ package apply_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -260,6 +261,89 @@ func TestImportStopsIfAWithdrawnClientWouldStayEnabled(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestImportStopsAtANewClosure(t *testing.T) {
+	const (
+		manifest = "out/tenants/old/clients/wiki.yaml"
+		realm    = `{"realm": "old", "enabled": true, "roles": {"realm": [{"name": "clerk"}]}, "scopeMappings": [%s], "clients": [
+			{"clientId": "wiki", "secret": "s", "redirectUris": ["https://a.example/cb"], "defaultClientScopes": ["roles", "pay"] %s}]}`
+		login = "login: {upstream: corp, allow: [{groups: eng}], restrict: [{client: wiki, allow: [{acr: gold}]}]}\n"
+	)
+	export := func(mappings, fields string) string { return fmt.Sprintf(realm, mappings, fields) }
+	const needsRole, needsACR = `{"clientScope": "pay", "roles": ["clerk"]}`, `, "attributes": {"minimum.acr.value": "gold"}`
+	const asService = `, "standardFlowEnabled": false, "serviceAccountsEnabled": true`
+	open, limited, limitedScope, limitedRoles := export("", ""), export("", needsACR), export(needsRole, ""), export("", `, "fullScopeAllowed": false`)
+
+	replace := func(t *testing.T, old, replacement string) {
+		text, err := os.ReadFile(manifest)
+		require.NoError(t, err)
+		require.Contains(t, string(text), old)
+		require.NoError(t, os.WriteFile(manifest, []byte(strings.Replace(string(text), old, replacement, 1)), 0o600))
+	}
+	run := func(t *testing.T, export string, flags ...string) clitest.Result {
+		require.NoError(t, os.WriteFile("realm.json", []byte(export), 0o600))
+		return clitest.NewWorld().Run(append([]string{"import", "realm.json", "--out", "out", "-q"}, flags...)...)
+	}
+	leave := func(*testing.T) {}
+	edit := func(t *testing.T) { appendTo(t, manifest, "# mine\n") }
+	disable := func(t *testing.T) { appendTo(t, manifest, "enabled: false\n") }
+	enable := func(t *testing.T) { replace(t, "enabled: false\n", "") }
+	addScope := func(t *testing.T) { replace(t, "\nscopes:\n", "\nscopes:\n  - pay\n") }
+	restrict := func(t *testing.T) { appendTo(t, "out/tenants/old/tenant.yaml", login) }
+	openAndLift := func(t *testing.T) {
+		restrict(t)
+		wantOutput(t, run(t, limited), 0)
+		edit(t)
+		require.NoError(t, os.Remove("out/tenants/old/tenant.yaml"))
+	}
+
+	for name, c := range map[string]struct {
+		first   string
+		between func(*testing.T)
+		second  string
+		stopsAt string
+	}{
+		"an unedited client":             {open, leave, limited, "client"},
+		"an edited client":               {open, edit, limited, "client"},
+		"a restricted client":            {open, restrict, limited, ""},
+		"a disabled client":              {open, disable, limited, ""},
+		"a client opened by hand":        {limited, enable, limited, ""},
+		"a further reason":               {strings.Replace(open, "/cb", "/*", 1), enable, strings.Replace(limited, "/cb", "/*", 1), "client"},
+		"a restriction that was removed": {limited, openAndLift, limited, "client"},
+		"a scope":                        {open, edit, limitedScope, "scope pay"},
+		"a scope opened by hand":         {limitedScope, addScope, limitedScope, ""},
+		"a service's scope":              {export("", asService), edit, export(needsRole, asService), "withheld scope pay"},
+		"roles of an edited client":      {open, edit, limitedRoles, "cpctl/visible-roles"},
+		"roles of an unedited client":    {open, leave, limitedRoles, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			wantOutput(t, run(t, c.first), 0)
+			c.between(t)
+			if c.stopsAt == "" {
+				wantOutput(t, run(t, c.second), 0, "!left open")
+				return
+			}
+			message := manifest + " (" + c.stopsAt + ")"
+			wantOutput(t, run(t, c.second), 8, message)
+			wantOutput(t, run(t, c.second, "--stop-on-warning=false"), 0, message) // so the stop has written nothing
+		})
+	}
+}
+
+func TestImportOfASecondProjectAdvisesPassingAllFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"payroll", "menu"} {
+		page := `{"details": {"totalResult": "1"}, "result": [{"oidcConfig": {"clientId": "` + name + `", "redirectUris": ["https://a.example/cb"]}}]}`
+		require.NoError(t, os.WriteFile(name+".json", []byte(page), 0o600))
+	}
+	run := func(files ...string) clitest.Result {
+		return clitest.NewWorld().Run(append([]string{"import", "-t", "old", "--out", "out"}, files...)...)
+	}
+	wantOutput(t, run("payroll.json"), 0)
+	wantOutput(t, run("menu.json"), 8, "pass all of them at once", "!has deleted")
+	wantOutput(t, run("payroll.json", "menu.json"), 0, "2 imported")
 }
 
 func TestImportNamesADifferingSecretAndARecreatedManifest(t *testing.T) {

@@ -38,7 +38,7 @@ func quotePlaceholders(content []byte, placeholder *regexp.Regexp) []byte {
 	if !placeholder.Match(content) {
 		return content
 	}
-	isJSON := jsonStart().Match(bytes.TrimSpace(content))
+	isJSON := StartsLikeJSON(content)
 	var quoted bytes.Buffer
 	for line := range strings.Lines(string(content)) {
 		quoted.WriteString(quoteLine(line, placeholder, isJSON))
@@ -75,7 +75,7 @@ func quoteLine(line string, placeholder *regexp.Regexp, isJSON bool) string {
 // templateError explains why a file that could not be parsed is a template. It returns nil if it is none.
 // placeholdersAccepted is true if the values with placeholders are not the cause.
 func templateError(name string, content []byte, placeholdersAccepted bool) error {
-	isJSON := jsonStart().Match(bytes.TrimSpace(content))
+	isJSON := StartsLikeJSON(content)
 	number := 0
 	for line := range strings.Lines(string(content)) {
 		number++

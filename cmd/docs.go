@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
+	"github.com/cpctl/cpctl/cmd/internal/command/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/node/api"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"

@@ -13,10 +13,10 @@ import (
 // ignoreFile is the file that keeps a directory's secrets out of Git.
 const ignoreFile = ".gitignore"
 
-// makeSecretDir creates the directories of the secret file at path, which has the form ROOT/TENANT/NAME.secret.
+// MakeSecretDir creates the directories of the secret file at path, which has the form ROOT/TENANT/NAME.secret.
 // The outermost new one of ROOT and TENANT gets a .gitignore. A team that commits encrypted secrets deletes that
 // file once, and it does not come back.
-func makeSecretDir(path string) error {
+func MakeSecretDir(path string) error {
 	if err := cli.CheckOutput(path); err != nil { // check this before creating any directories
 		return err
 	}

@@ -26,7 +26,7 @@ func TestSecretDirIsIgnoredByGit(t *testing.T) {
 				require.NoError(t, os.WriteFile(path, nil, 0o600))
 			}
 			for _, path := range []string{"secrets/acme/a.secret", "secrets/acme/b.secret", "secrets/globex/a.secret"} {
-				require.NoError(t, makeSecretDir(path))
+				require.NoError(t, MakeSecretDir(path))
 				require.NoError(t, os.WriteFile(path, nil, 0o600))
 			}
 

@@ -9,8 +9,8 @@ import (
 // therefore keeps a copy of every other member's list, in the same file as its own. The copy counts for
 // nothing until that member is removed. Its entries then become disconnected mirrors of this node.
 
-// SetCopy replaces the copy of another member's list.
-func (f *Feed) SetCopy(nodeID string, mirrors []Mirror) {
+// SetCopy replaces the copy of another member's list. If it cannot save the copy, the next call tries again.
+func (f *Feed) SetCopy(nodeID string, mirrors []Mirror) error {
 	f.mu.Lock()
 	// The times and revisions change constantly, and are not worth a write.
 	unchanged := slices.EqualFunc(f.copies[nodeID], mirrors, func(a, b Mirror) bool {
@@ -21,7 +21,7 @@ func (f *Feed) SetCopy(nodeID string, mirrors []Mirror) {
 	}
 	f.copies[nodeID] = mirrors
 	f.mu.Unlock()
-	_ = f.save() // the error is logged, and the next call tries again
+	return f.save()
 }
 
 // AdoptCopies takes over the mirrors of the nodes that are no longer members.

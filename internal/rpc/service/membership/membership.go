@@ -5,6 +5,7 @@ import (
 	"github.com/cpctl/cpctl/internal/rpc/auditrecord"
 	"github.com/cpctl/cpctl/internal/rpc/local"
 	"github.com/cpctl/cpctl/internal/rpc/service/auditlogs"
+	"github.com/cpctl/cpctl/internal/rpc/service/mirrors"
 )
 
 // Service handles the calls of this package.
@@ -12,11 +13,12 @@ type Service struct {
 	*local.Host
 	record    *auditrecord.Writer
 	auditLogs *auditlogs.Service
+	mirrors   *mirrors.Service
 }
 
 // New returns the service for a node.
-func New(host *local.Host, record *auditrecord.Writer, auditLogs *auditlogs.Service) *Service {
-	return &Service{Host: host, record: record, auditLogs: auditLogs}
+func New(host *local.Host, record *auditrecord.Writer, auditLogs *auditlogs.Service, mirrors *mirrors.Service) *Service {
+	return &Service{Host: host, record: record, auditLogs: auditLogs, mirrors: mirrors}
 }
 
 // The calls between members.

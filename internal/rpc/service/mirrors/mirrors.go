@@ -37,4 +37,5 @@ var (
 	PeerMirrors        = local.NewMethod("Peer.Mirrors", (*Service).reportHere)
 	PeerDismissMirrors = local.NewMethod("Peer.DismissMirrors", (*Service).dismissHere)
 	PeerMirrorsChanged = local.NewMethod("Peer.MirrorsChanged", (*Service).noteChange)
+	PeerCopyMirrors    = local.NewMethod("Peer.CopyMirrors", (*Service).copyHere)
 )

@@ -46,7 +46,7 @@ func (n *Node) stores() check.Stores {
 		Shown:     n.committed,
 		Log:       n.logs,
 		Snapshots: n.snapshots,
-		HasRoom:   n.disk.HasRoom,
+		HasRoom:   n.hasRoomOnLogDisk,
 	}
 }
 

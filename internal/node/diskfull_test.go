@@ -10,9 +10,11 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
@@ -191,5 +193,25 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 		_, err := c.transfer(cluster.TransferRequest{Name: full.Name()})
 		assert.ErrorIs(t, err, store.ErrRefused, "transferring leadership to the full node")
 		assert.ErrorContains(t, err, "too little disk space", "transferring leadership to the full node")
+	})
+}
+
+// The leader's own files must not take the space in which a deletion or a revocation still fits.
+func TestNearlyFullLeaderDeletesButSavesNoArchiveOrSnapshot(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		n := c.leader()
+		c.until("create", func() error {
+			_, err := c.write(&mutation.Request{Op: mutation.OpTenantCreate, Name: "old"})
+			return err
+		})
+		c.free.Store(n.Name(), roomForRelief-1<<20)
+		time.Sleep(time.Second) // the last measurement expires
+
+		answer, err := c.write(&mutation.Request{Op: mutation.OpTenantDelete, Name: "old"})
+		require.NoError(t, err)
+		assert.Contains(t, answer.NotSaved, "disk space")
+		assert.ErrorContains(t, n.takeSnapshot(), "disk space")
 	})
 }

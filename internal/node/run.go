@@ -157,7 +157,7 @@ func (n *Node) startRaft() error {
 	}
 	kept := &raftsnap.Limited{
 		SnapshotStore: stores.Snapshots(snaps),
-		HasRoom:       n.disk.HasRoom,
+		HasRoom:       n.hasRoomOnLogDisk,
 		Wanted:        n.wantSnapshot,
 		MayOpen: func() error {
 			// A leader whose state has diverged must not send snapshots. Ask Raft whether this node is the

@@ -68,7 +68,7 @@ type Stores struct {
 	Shown     *publish.CommittedMarker // records the last index exposed to readers
 	Log       *raftlog.Store
 	Snapshots func() (*raftsnap.Store, error)
-	HasRoom   func() bool // reports whether there is disk space for a snapshot
+	HasRoom   func(size int) bool // reports whether a snapshot may grow by size bytes
 }
 
 // Watcher compares the state of a node with those of the voters.

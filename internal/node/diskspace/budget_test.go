@@ -243,3 +243,23 @@ func logWithPages(t *testing.T, size int) *raftlog.Store {
 	}
 	return s
 }
+
+// A revocation needs room above half of the reserve, so a snapshot or an archive must not grow down to that line.
+func TestCopiesLeaveRoomForRevocations(t *testing.T) {
+	const mebibyte = 1 << 20 // the reserve is 64 of them
+	for name, tt := range map[string]struct {
+		free           uint64
+		size           int
+		copies, others bool
+	}{
+		"a copy fits":               {free: 50 * mebibyte, size: mebibyte, copies: true, others: true},
+		"its next write overshoots": {free: 50 * mebibyte, size: 3 * mebibyte, others: true},
+		"only revocations fit":      {free: 33 * mebibyte, others: true},
+		"only the log fits":         {free: 31 * mebibyte},
+	} {
+		dir := t.TempDir()
+		b := NewBudget(Options{Dir: dir, Usage: func(string) (uint64, uint64) { return tt.free, 100 << 30 }})
+		assert.Equal(t, tt.copies, b.HasRoomForCopy(dir, tt.size), name)
+		assert.Equal(t, tt.others, b.HasRoom(), name)
+	}
+}

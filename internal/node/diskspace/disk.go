@@ -34,7 +34,8 @@ type Use uint64
 
 const (
 	Changes Use = 4 // ordinary changes requested by users
-	Relief  Use = 2 // deletions, revocations, system commands, and other files on the log's disk
+	Copies  Use = 3 // snapshots, archives, and copies of other members' audit logs
+	Relief  Use = 2 // deletions, revocations, system commands, and the files that publish or record them
 	Entries Use = 1 // any log entry received from the leader
 	Members Use = 0 // votes, a new leader's first entries and node removals; these leave only neverUsed bytes free
 )
@@ -70,10 +71,16 @@ func (b *Budget) ownVoter() Voter {
 	})
 }
 
-// HasRoom reports whether files other than the log may be written to the log's disk. It is called
-// before each file is written. The result is cached briefly, which is safe because little can be
-// written in that time compared with the space reserved for the log.
+// HasRoom reports whether published files, the history and the audit log may be written to the log's
+// disk. It is called before each file is written. The result is cached briefly, which is safe because
+// little can be written in that time compared with the space reserved for the log.
 func (b *Budget) HasRoom() bool { return b.ownVoter().Left(Relief) > 0 }
+
+// HasRoomForCopy reports whether a snapshot, an archive or a copy of an audit log in dir may grow by size
+// bytes. These files stop earlier than those of [Budget.HasRoom], so that they leave room for revocations.
+func (b *Budget) HasRoomForCopy(dir string, size int) bool {
+	return b.ownVoter().Left(Copies) > int64(size) || !b.SharesDisk(dir)
+}
 
 // HasRoomForEntries reports whether this node has disk space for entries from the leader. A batch
 // with an election or membership entry may use more of the reserve. Such an entry may be needed to

@@ -7,8 +7,9 @@
 // counts as unavailable, and the leader rejects changes unless the other voters form a majority.
 //
 // The reserve is for writes that cannot be rejected: a new leader's first entries, entries already
-// in flight, and deletions and revocations, which may use half of it. The other half is only for
-// the log, even if data/ or Raft snapshots share the disk ([Budget.HasRoom]). The last quarter is
+// in flight, and deletions and revocations, which may use half of it. Snapshots and archives
+// stop after the first quarter, or they could use up that half ([Budget.HasRoomForCopy]). The other half
+// is only for the log, even if data/ shares the disk ([Budget.HasRoom]). The last quarter is
 // for elections and node removals, so that a cluster with full disks can still be repaired
 // ([Budget.HasRoomForEntries]). Even those leave a small amount free.
 //

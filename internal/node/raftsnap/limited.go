@@ -13,16 +13,16 @@ import (
 // again after its snapshot interval.
 type Limited struct {
 	raft.SnapshotStore
-	HasRoom func() bool  // reports whether snapshots may use more of the disk
-	MayOpen func() error // returns an error if no snapshot may be read now; may be nil
-	Wanted  func()       // called when Raft looks for a snapshot; must not block; may be nil
+	HasRoom func(size int) bool // reports whether a snapshot may grow by size bytes
+	MayOpen func() error        // returns an error if no snapshot may be read now; may be nil
+	Wanted  func()              // called when Raft looks for a snapshot; must not block; may be nil
 }
 
 var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 
 // Create implements raft.SnapshotStore. It fails when there is no room.
 func (s *Limited) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	if !s.HasRoom() {
+	if !s.HasRoom(0) {
 		return nil, errNoRoom
 	}
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
@@ -55,7 +55,7 @@ func (s *Limited) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // limitedSink checks the free disk space once every checkBytes bytes.
 type limitedSink struct {
 	raft.SnapshotSink
-	hasRoom func() bool
+	hasRoom func(size int) bool
 	written int
 }
 
@@ -64,7 +64,7 @@ const checkBytes = 64 << 10
 func (s *limitedSink) Write(b []byte) (int, error) {
 	if s.written+len(b) >= checkBytes {
 		s.written = 0
-		if !s.hasRoom() {
+		if !s.hasRoom(len(b)) {
 			return 0, errNoRoom
 		}
 	}

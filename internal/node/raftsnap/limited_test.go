@@ -17,7 +17,7 @@ func TestSnapshotLeavesDiskSpaceForTheLog(t *testing.T) {
 	s := openStore(t, disk.Real{})
 	for after := range 4 {
 		checks := 0
-		limited := &Limited{SnapshotStore: s, HasRoom: func() bool { checks++; return checks <= after }}
+		limited := &Limited{SnapshotStore: s, HasRoom: func(int) bool { checks++; return checks <= after }}
 		sink, err := limited.Create(1, 40, 3, testMembers, 39, nil)
 		state := make([]byte, checkBytes)
 		for err == nil {
@@ -34,7 +34,7 @@ func TestSnapshotLeavesDiskSpaceForTheLog(t *testing.T) {
 			t.Errorf("%v is left, %v", left, err)
 		}
 	}
-	limited := &Limited{SnapshotStore: s, HasRoom: func() bool { return true }}
+	limited := &Limited{SnapshotStore: s, HasRoom: func(int) bool { return true }}
 	sink, err := limited.Create(1, 40, 3, testMembers, 39, nil)
 	if err == nil {
 		_, err = sink.Write(testState(40))

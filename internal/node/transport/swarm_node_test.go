@@ -229,7 +229,7 @@ func (p *process) startRaft(timeout time.Duration) (err error) {
 	log := faultyLog{p.store, p}
 	cache := raftlog.NewCache(log)
 	cache.Stored = p.calls.Stored
-	snaps := &raftsnap.Limited{SnapshotStore: p.snaps, HasRoom: func() bool { return p.fullness.Load() < 1 }}
+	snaps := &raftsnap.Limited{SnapshotStore: p.snaps, HasRoom: func(int) bool { return p.fullness.Load() < 1 }}
 	p.raft, err = raft.NewRaft(config, p.calls.Machine(machine{p}), watchedLog{cache, p}, raftlog.NewStableStore(log), snaps, p.calls)
 	if err != nil {
 		return err

@@ -36,10 +36,10 @@ type Node interface {
 	Image() *store.Image
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
-	Readable() error                             // returns an error if the state is a replayed one, or has diverged
-	CheckState() *store.Error                    // returns an error if the state has diverged
-	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
-	Space(dir string) (spare bool, total uint64) // spare is false if the free space in dir is reserved for the Raft log
+	Readable() error                          // returns an error if the state is a replayed one, or has diverged
+	CheckState() *store.Error                 // returns an error if the state has diverged
+	SinceContact() time.Duration              // time since the last contact with a leader; negative if never
+	HasRoomForCopy(dir string, size int) bool // false if the free space in dir is reserved for the Raft log
 }
 
 // Options configures a [Keeper].

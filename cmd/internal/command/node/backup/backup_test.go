@@ -49,11 +49,11 @@ func (n *node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, e
 	return snapshot.ManifestOf(img, n.ClusterID()), snapshot.Write(w, img, n.ClusterID())
 }
 
-func (n *node) Name() string                { return n.name }
-func (n *node) ClusterID() string           { return n.cluster + "-0000-4000-8000-000000000000" }
-func (n *node) Leads() bool                 { return false }
-func (n *node) SinceContact() time.Duration { return n.age }
-func (n *node) Space(string) (bool, uint64) { return !n.full, 1 << 30 }
+func (n *node) Name() string                    { return n.name }
+func (n *node) ClusterID() string               { return n.cluster + "-0000-4000-8000-000000000000" }
+func (n *node) Leads() bool                     { return false }
+func (n *node) SinceContact() time.Duration     { return n.age }
+func (n *node) HasRoomForCopy(string, int) bool { return !n.full }
 
 func newKeeper(dir string, n *node, clock *time.Time) *Keeper {
 	if n.name == "" {

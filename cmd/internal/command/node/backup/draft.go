@@ -84,7 +84,7 @@ type spareWriter struct {
 }
 
 func (w spareWriter) Write(b []byte) (int, error) {
-	if spare, _ := w.k.Node.Space(w.k.Dir); !spare {
+	if !w.k.Node.HasRoomForCopy(w.k.Dir, len(b)) {
 		return 0, errors.New("not enough disk space: the remaining space is reserved for the Raft log")
 	}
 	return w.file.Write(b)

@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/files/config"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/node"
@@ -29,30 +32,31 @@ func closesWithin(conn *tls.Conn, timeout time.Duration) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-func TestCertRevokeEndsConnectionsWhoseCertificateHasExpired(t *testing.T) {
+func TestExpiryEndsAConnectionButNotARenewedWatchOrAudit(t *testing.T) {
 	t.Parallel()
 	const ttl = 21 * time.Second
 	c := found(t, 1, "--cert-ttl", ttl.String())
 	n := c.Nodes[0]
-	kim, bob := c.open(c.login("admin", "kim"), n, live.ProtocolRPC), c.open(c.login("admin", "bob"), n, live.ProtocolRPC)
-	expiry := time.Now().Add(ttl)
-	poll.Until(t, 2*ttl, "the certificates have expired", func() bool { return time.Now().After(expiry) })
-	if closesWithin(kim, 50*time.Millisecond) {
-		t.Fatal("the connection has ended with its certificate")
+	token := c.Must(n.Server(), "token", "create", "--role", "admin", "--name", "ana").Stdout
+	if r, err := live.Run(c.Dir, token, "login", c.Address(n), "--token-file", "-", "--name", "prod"); err != nil || r.Exit != 0 {
+		t.Fatalf("login: %v, %+v", err, r)
 	}
+	awaitAudit, awaitWatch := startFollowing(t, c.Dir, "audit --follow"), startFollowing(t, c.Dir, "watch")
 
-	kimAgain := c.open(c.login("admin", "kim"), n, live.ProtocolRPC)
-	c.Must(n.Server(), "cert", "revoke", "kim", "--yes")
-	if !closesWithin(kim, 30*time.Second) || !closesWithin(kimAgain, 30*time.Second) {
-		t.Error("a connection of the revoked holder is still open")
-	}
-	if closesWithin(bob, 50*time.Millisecond) {
-		t.Error("another holder's connection was closed")
-	}
+	// This certificate is not renewed, and expires after ana's first one.
+	own := c.login("admin", "kim")
+	cert, err := own.Leaf()
+	require.NoError(t, err)
+	require.True(t, closesWithin(c.open(own, n, live.ProtocolRPC), 2*ttl), "the connection has ended")
+	assert.False(t, time.Now().Before(cert.NotAfter.Add(-time.Second)), "the connection has ended before its certificate")
+
+	c.Must(n.Server(), "tenant", "create", "acme")
+	awaitAudit("acme")
+	awaitWatch("acme")
 }
 
-// A day after a certificate has expired, the next one that is issued displaces its record.
-func TestExpiredCertificateWithoutARecordEndsItsConnectionsButNotARenewedWatch(t *testing.T) {
+// No timer notices a step of the clock, so the connection ends when the next certificate is issued.
+func TestExpiryAfterAClockStepEndsAConnectionButNotARenewedWatch(t *testing.T) {
 	t.Parallel()
 	c := found(t, 1)
 	n := c.Nodes[0]
@@ -111,10 +115,10 @@ func TestExpiredCertificateWithoutARecordEndsItsConnectionsButNotARenewedWatch(t
 	save(renewed)
 	expired, valid := c.openAt(short, address, live.ProtocolRPC), c.openAt(renewed, address, live.ProtocolRPC)
 
-	ahead.Store(int64(26 * time.Hour))
+	ahead.Store(int64(2 * time.Hour))
 	renew(renewed)
 	if !closesWithin(expired, 30*time.Second) {
-		t.Error("a connection that nobody can revoke is still open")
+		t.Error("a connection with an expired certificate is still open")
 	}
 	if closesWithin(valid, 50*time.Millisecond) {
 		t.Error("a connection with the renewed certificate was closed")

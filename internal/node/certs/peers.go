@@ -4,14 +4,13 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
-	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/port"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckPeer returns an error if the certificate of a connection was revoked or can no longer be
-// revoked, or if its node was removed.
+// CheckPeer returns an error if the certificate of a connection was revoked, if its node was removed, or
+// if it belongs to a user and has expired.
 func (h *Holder) CheckPeer(c *port.Conn) error {
 	if c.Peer.Role.Mirrors() { // the feed ends the stream itself, so that the mirror learns why
 		return nil
@@ -21,9 +20,8 @@ func (h *Holder) CheckPeer(c *port.Conn) error {
 		return why
 	}
 
-	// A node's connections end with its removal, which needs no record of that certificate.
-	expiredUser := c.Peer.Role != access.Node && !h.Clock().Before(c.Cert.NotAfter)
-	if expiredUser && clusterinfo.Certificate(img, c.Peer.Serial).Serial == "" {
+	// The port's timer misses a step of the clock. A node's connections end only with its removal.
+	if c.Peer.Role != access.Node && !h.Clock().Before(c.Cert.NotAfter) {
 		return store.Errorf(store.CodeDenied, "certificate %s has expired", c.Peer.Serial).WithHint("log in again with a new token")
 	}
 	return nil

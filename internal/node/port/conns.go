@@ -48,7 +48,7 @@ type Conn struct {
 
 	conns  *Conns
 	turn   chan struct{} // the pacer's semaphore, while this connection's handshake holds a slot in it; otherwise nil
-	expiry *time.Timer   // calls expire; nil for nodes and mirrors
+	expiry *time.Timer   // closes the connection when Cert expires; nil for nodes and mirrors
 }
 
 // DialTCP connects to an address, without TLS.
@@ -92,7 +92,7 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 		if c.Now != nil {
 			now = c.Now
 		}
-		conn.expiry = time.AfterFunc(conn.Cert.NotAfter.Sub(now()), conn.expire)
+		conn.expiry = time.AfterFunc(conn.Cert.NotAfter.Sub(now()), func() { conn.Close() })
 	}
 	c.mu.Unlock()
 
@@ -104,14 +104,6 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 		return err
 	}
 	return nil
-}
-
-// expire closes a connection whose certificate has just expired, unless it may stay open until it is
-// revoked. An open connection must not extend a login with a trust.
-func (c *Conn) expire() {
-	if check := c.conns.Check; c.Peer.Trust != "" || (check != nil && check(c) != nil) {
-		c.Close()
-	}
 }
 
 func (c *Conns) remove(conn *Conn) {

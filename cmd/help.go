@@ -225,8 +225,9 @@ The first of these that is set selects the cluster:
   6. CPCTL_DATA_DIR, or else the default data directory
 
 A command stops if one of these is empty, if CPCTL_SERVER contradicts CPCTL_CONTEXT, or if
-CPCTL_DATA_DIR has a node of another cluster than the context that takes precedence. For other
-settings, a variable takes precedence over the context.
+CPCTL_DATA_DIR has a node of another cluster than the context that takes precedence. It also
+stops if a variable is one typo away from one of these three, CPCTL_CONFIG or CPCTL_TENANT,
+unless that makes no difference. For other settings, a variable takes precedence over the context.
 
 CPCTL_TENANT and a context's tenant are defaults for commands that need a tenant. Only -t
 limits these commands, which otherwise cover all tenants: %s. While a default tenant is set, those

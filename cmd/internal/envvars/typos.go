@@ -8,15 +8,27 @@ import (
 )
 
 // CheckTypos returns an error if an unknown variable is one typo away from a setting that has no value. The server
-// would otherwise run without that setting, for example with its keys in plaintext. flags are the server's own,
-// and given names the flags that have a value, from the command line or from a variable.
+// would otherwise run without that setting, for example with its keys in plaintext. flags are those that the
+// server uses, and given names those that have a value, from the command line or from a variable.
 func CheckTypos(flags, given []string) error {
-	return checkTypos(os.Environ(), names(without(slices.Concat(GlobalFlags, flags), given), Name))
+	return checkTypos(os.Environ(), names(without(flags, given), Name))
 }
 
 // CheckProviderTypos is like [CheckTypos] for cpctl-provider.
 func CheckProviderTypos(given []string) error {
 	return checkTypos(os.Environ(), names(without(ProviderFlags, given), ProviderName))
+}
+
+// Misspellings returns the names of the variables that are one typo away from that of a flag, in sorted order.
+// The typo may be in the prefix too.
+func Misspellings(flag string) (variables []string) {
+	for _, entry := range os.Environ() {
+		if name, _, _ := strings.Cut(entry, "="); name != Name(flag) && isOneTypoAway(name, Name(flag)) {
+			variables = append(variables, name)
+		}
+	}
+	slices.Sort(variables)
+	return variables
 }
 
 // without returns the elements of all that are not in omit.

@@ -25,7 +25,7 @@ func TestTypoOfAnUnsetSettingIsAnError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, "hunter2")
-			err := CheckTypos(NodeFlags, []string{"listen"})
+			err := CheckTypos(append([]string{"unlock-file", "ca"}, NodeFlags...), []string{"listen"})
 			if want == "" {
 				assert.NoError(t, err)
 			} else if assert.ErrorContains(t, err, "typo of "+want) {

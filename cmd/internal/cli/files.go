@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/base/pemfile"
 	"github.com/cpctl/cpctl/internal/base/text"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -40,6 +41,22 @@ func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 	}
 
 	return decoded, nil
+}
+
+// ReadPEM is like [Env.ReadText] for a file that may have PEM blocks; see [pemfile.Normalize].
+func ReadPEM(e *Env, path string, most int64) ([]byte, error) {
+	b, err := e.ReadText(path, most)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(b)
+
+	normalized, err := pemfile.Normalize(b)
+	if err != nil {
+		return nil, Usagef("%s %v", InputName(path), err).
+			WithHint("export or copy each block again, with its complete BEGIN and END lines and without indentation")
+	}
+	return normalized, nil
 }
 
 // mayBeArchive reports whether b starts like an archive, which is a tar that may be compressed with gzip.

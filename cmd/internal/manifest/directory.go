@@ -132,7 +132,7 @@ func filesOf(path string, do func(file string, err error) bool) {
 }
 
 // manifestKind matches the kind field that every manifest has, in YAML or JSON.
-var manifestKind = lazy.Regexp(`(?m)(?:^[ \t-]*|[{,][ \t]*)["']?kind["']?[ \t]*:[ \t]*["']?(?:tenant|client|scope)\b`)
+var manifestKind = lazy.Regexp(`(?m)(?:^[ \t-]*|[{,][ \t]*)["']?kind["']?[ \t]*:[ \t]*["']?(?i:tenant|client|scope)\b`)
 
 // mayBeManifest reports whether a skipped file looks like a manifest: its name contains a manifest
 // extension, as in web.yaml.txt, and the file has a kind field or cannot be read.

@@ -190,13 +190,16 @@ func TestTooManyValuesAreRefusedBeforeParsing(t *testing.T) {
 		part   string
 		values int
 	}{
-		"block list":   {"- a\n", 2},
-		"nested lists": {"- - - ", 3},
-		"flow list":    {"a,", 1},
-		"mapping":      {"key: 1\n", 2},
-		"JSON":         {`"key":1,`, 2},
-		"empty values": {"{},", 1},
-		"URL":          {"https://app.example/cb\n", 1},
+		"block list":    {"- a\n", 2},
+		"nested lists":  {"- - - ", 3},
+		"flow list":     {"a,", 1},
+		"mapping":       {"key: 1\n", 2},
+		"JSON":          {`"key":1,`, 2},
+		"empty values":  {"{},", 1},
+		"implied nulls": {"key:\n", 2},
+		"bare keys":     {"{a,b},", 5},
+		"bare items":    {"{k: [a,b]},", 5},
+		"URL":           {"https://app.example/cb\n", 1},
 	} {
 		most := maxFileValues / tt.values
 		assert.NoError(t, checkValues("file", bytes.Repeat([]byte(tt.part), most)), name)

@@ -52,3 +52,16 @@ func TestUnresolvedReferencesAreRecognized(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretWithAMarkOrInvalidUTF8IsLikelyWrong(t *testing.T) {
+	for secret, want := range map[string]*Suspicion{
+		"\ufeffZq8vN2mK7pL4xR9t":   suspectMark,
+		"\xff\xfeZq8vN2mK7pL4xR9t": suspectEncoding, // UTF-16 whose NULs a shell has dropped
+		"Gr\xfc\xdfe-Zq8vN2mK7pL4": suspectEncoding,
+		"Grüße-Zq8vN2mK7pL4":       nil,
+	} {
+		if got := Suspect(secret, ""); got != want {
+			t.Errorf("Suspect(%q) = %v, want %v", secret, got, want)
+		}
+	}
+}

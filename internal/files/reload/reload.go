@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
+	"github.com/cpctl/cpctl/internal/base/pemfile"
 	"github.com/cpctl/cpctl/internal/base/text"
 )
 
@@ -111,7 +112,15 @@ func ReadText(path string) ([]byte, error) {
 // Certificate reads a certificate chain and its private key from PEM files.
 func Certificate(certFile, keyFile string) (*Value[*tls.Certificate], error) {
 	return New(func(contents [][]byte) (*tls.Certificate, error) {
-		certificate, err := tls.X509KeyPair(contents[0], contents[1])
+		chain, err := pemfile.Normalize(contents[0])
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", certFile, err)
+		}
+		key, err := pemfile.Normalize(contents[1])
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", keyFile, err)
+		}
+		certificate, err := tls.X509KeyPair(chain, key)
 		return &certificate, err
 	}, certFile, keyFile)
 }

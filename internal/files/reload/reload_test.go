@@ -1,12 +1,19 @@
 package reload
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSizeLimitAppliesAtStartupAndOnAReload(t *testing.T) {
@@ -79,4 +86,27 @@ func TestCertificateErrorNamesDER(t *testing.T) {
 			t.Errorf("Certificate(%d bytes) = %v, want %q", len(content), err, want)
 		}
 	}
+}
+
+func TestCertificateHasAllOfAJoinedChainAndSurvivesDamage(t *testing.T) {
+	_, signer, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	der, err := x509.CreateCertificate(rand.Reader, new(x509.Certificate), new(x509.Certificate), signer.Public(), signer)
+	require.NoError(t, err)
+	keyDER, err := x509.MarshalPKCS8PrivateKey(signer)
+	require.NoError(t, err)
+	cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	key := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+
+	path := filepath.Join(t.TempDir(), "tls.pem")
+	require.NoError(t, os.WriteFile(path, []byte(key+cert+"\ufeff"+strings.TrimSpace(cert)+cert), 0o600))
+	value, err := Certificate(path, path)
+	require.NoError(t, err)
+	assert.Len(t, value.Get().Certificate, 3)
+
+	require.NoError(t, os.WriteFile(path, []byte(key+cert+cert[:100]), 0o600))
+	_, err = Certificate(path, path)
+	assert.ErrorContains(t, err, "tls.pem has a damaged PEM block")
+	value.checked = time.Time{}
+	assert.Len(t, value.Get().Certificate, 3, "after a reload")
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/internal/base/text"
 )
 
 // foreignFile is a JSON, YAML or properties file from another program.
@@ -105,7 +104,7 @@ type foreignReader struct {
 
 // parse adds a file and returns its documents.
 func (r *foreignReader) parse(name string, content []byte, optional bool) ([]json.RawMessage, error) {
-	content = text.Lines(content)
+	content = plainText(content)
 	if strings.HasSuffix(name, ".properties") || springAssignment().Match(content) {
 		r.files = append(r.files, foreignFile{Name: name, Optional: optional, Documents: parseProperties(content)})
 		return nil, nil // properties embed no files

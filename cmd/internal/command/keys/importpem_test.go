@@ -54,7 +54,9 @@ func TestImportReadsCommonPEMFiles(t *testing.T) {
 
 		"two keys":            {file: private + otherPublic + public, refusal: "contains 2 keys"},
 		"two certificates":    {file: certificate + otherCertificate, refusal: "only certificates"},
-		"damaged certificate": {file: pemBlock("CERTIFICATE", []byte("x")), refusal: "cannot parse the certificate"},
+		"damaged certificate": {file: pemBlock("CERTIFICATE", []byte("x")), refusal: "damaged PEM block"},
+		"empty certificate":   {file: pemBlock("CERTIFICATE", []byte("\x30\x00")), refusal: "cannot parse the certificate"},
+		"two joined keys":     {file: "\ufeff" + public + "\ufeff" + otherPublic, refusal: "contains 2 keys"},
 		"only parameters":     {file: parameters, refusal: "no key found"},
 
 		"key without its end, and a CA":   {file: private[:80] + "\n" + otherCertificate, refusal: "damaged PEM block"},

@@ -133,7 +133,7 @@ func certificateFileText(e *cli.Env, path string) string {
 	if path == "-" {
 		return ""
 	}
-	b, err := e.ReadText(path, cli.MaxPEM)
+	b, err := cli.ReadPEM(e, path, cli.MaxPEM)
 	if err != nil {
 		return " (unreadable)"
 	}

@@ -3,17 +3,20 @@
 package archive
 
 import (
+	"slices"
+
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// noteRebuildSteps prints what is left to do after "restore --offline" into dir, starting with what concerns
+// noteRebuildSteps prints what is left to do after "restore --offline" of file into dir, starting with what concerns
 // everybody. The suggested commands name dir, because a context would select the old cluster. A dry run
 // prints what would be left to do.
-func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun bool) {
+func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, file, dir string, dryRun bool) {
 	tense := func(done, predicted string) string {
 		if dryRun {
 			return predicted
@@ -30,6 +33,12 @@ func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun
 	e.Note("the new cluster %s the old one's signing keys and cluster key; protect it like production, and never use it as a staging system",
 		tense("has", "would have"))
 
+	// They stay inactive, because one of them may be an intruder's.
+	if n := countTrusts(archive.Image); n > 0 {
+		e.Note("the rebuild %s %s; create only the trusts that you recognize again; to see them, run: cpctl trust list --from %s -o wide",
+			tense("has dropped", "would drop"), output.Plural(n, "trust"), store.ShellWord(file))
+	}
+
 	var autoremove mutation.Autoremove
 	if archive.Image.System(applier.AutoremovePath, &autoremove) {
 		e.Note("lost members %s removed automatically; to enable that again, start the node, and run: "+
@@ -43,6 +52,8 @@ func noteRebuildSteps(e *cli.Env, archive *snapshot.Contents, dir string, dryRun
 	e.Note("if you have mirrors or gates, they %s no revocations from the new cluster until each has a new token or trust, and an empty --data-dir and --files-dir",
 		tense("get", "would get"))
 }
+
+func countTrusts(img *store.Image) int { return len(slices.Collect(img.Scan(applier.TrustsPrefix))) }
 
 // hasLogin reports whether people can log in to any tenant.
 func hasLogin(img *store.Image) bool {

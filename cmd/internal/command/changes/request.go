@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -31,20 +32,22 @@ record of each request for at least ten minutes.
 
 "not seen yet" (exit 3) is inconclusive: the request may still be in flight, the leader may
 have rejected it immediately, or its record may have expired. To be sure, repeat the command
-with the same --request-id. The change takes effect only once.`,
+with the same --request-id. The change takes effect only once.
+
+With --wait or --wait-all, the command waits until the change is in effect, without repeating it.`,
 		Example: "  cpctl request get 01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b",
 		Args:    cli.SeveralArgs("REQUEST-ID"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	read := reading.NewFlags(cmd)
+	read, wait := reading.NewFlags(cmd), writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-			return cli.Each(ctx, env, ids, func(id string) error { return showRequest(ctx, env, c, id, read) })
+			return cli.Each(ctx, env, ids, func(id string) error { return showRequest(ctx, env, c, id, read, wait) })
 		})
 	}
 	return cmd
 }
 
-func showRequest(ctx context.Context, e *cli.Env, c cli.Cluster, id string, read *reading.Flags) error {
+func showRequest(ctx context.Context, e *cli.Env, c cli.Cluster, id string, read *reading.Flags, wait *writing.Wait) error {
 	if err := store.CheckRequestID(id); err != nil {
 		return cli.Usagef("%v", err)
 	}
@@ -59,6 +62,10 @@ func showRequest(ctx context.Context, e *cli.Env, c cli.Cluster, id string, read
 		return store.Errorf(store.CodeNotFound, "request %s: %s as of index %d; the outcome is still unknown", id, r.State, r.Seen.Index).
 			WithHint("it may still be in flight; to be sure, repeat the command with --request-id %s\n(if you chose the ID and it is over ten minutes old, its record may have expired: check the object first)", store.ShellWord(id))
 	}
+	if wait.On() && r.Refusal != nil { // exit 0 would seem to confirm a change
+		return store.Errorf(store.CodeRefused, "request %s was refused, so there is no change to wait for: %s", id, r.Refusal.Message)
+	}
+	wait.IncludeRequest(r)
 	return e.View(r, "request/"+id, func() error { return e.Pairs(requestLines(e, r)) })
 }
 

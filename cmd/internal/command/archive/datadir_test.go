@@ -32,8 +32,8 @@ func TestCopyAndOfflineRestoreOfADirectoryDoNotGuess(t *testing.T) {
 		"newer":                     {file: "z.tgz", revision: 6, date: 3000, chosen: "z.tgz"},
 		"newer in the same instant": {file: "z.tgz", revision: 6, date: 2000, chosen: "z.tgz"},
 		"older and damaged":         {file: "a.tgz", revision: 4, date: 1000, state: torn, chosen: "base.tgz"},
-		"older and misnamed":        {file: "a.tar.gz", revision: 4, date: 1000, chosen: "base.tgz"},
-		"a misnamed copy":           {file: "a.tar.gz", revision: 5, date: 2000, chosen: "base.tgz"},
+		"older and misnamed":        {file: "a.tgz.bad", revision: 4, date: 1000, chosen: "base.tgz"},
+		"a misnamed copy":           {file: "a.tgz.bad", revision: 5, date: 2000, chosen: "base.tgz"},
 		"a damaged copy":            {file: "a.tgz", revision: 5, date: 3000, state: torn, chosen: "base.tgz", message: "skipping a.tgz"},
 		"an interrupted upload":     {file: "a.unfinished.tgz", revision: 6, date: 3000, state: empty, chosen: "base.tgz"},
 		"an interrupted save":       {file: "a.unfinished.tgz", revision: 6, date: 3000, state: torn, chosen: "base.tgz"},
@@ -44,8 +44,8 @@ func TestCopyAndOfflineRestoreOfADirectoryDoNotGuess(t *testing.T) {
 			choices: []string{"base.tgz", "a.tgz"}, message: "several clusters"},
 		"another cluster, damaged": {file: "a.tgz", cluster: "c2", revision: 4, date: 1000, state: torn,
 			choices: []string{"base.tgz"}, message: "several clusters"},
-		"another cluster, misnamed": {file: "a.tar.gz", cluster: "c2", revision: 4, date: 3000,
-			choices: []string{"a.tar.gz", "base.tgz"}, message: "several clusters"},
+		"another cluster, misnamed": {file: "a.tgz.bad", cluster: "c2", revision: 4, date: 3000,
+			choices: []string{"a.tgz.bad", "base.tgz"}, message: "several clusters"},
 		"an earlier, higher revision": {file: "a.tgz", revision: 6, date: 1000,
 			choices: []string{"base.tgz", "a.tgz"}, message: "a.tgz has revision 6"},
 		"an earlier, higher revision, damaged": {file: "a.tgz", revision: 6, date: 1000, state: torn,
@@ -54,8 +54,8 @@ func TestCopyAndOfflineRestoreOfADirectoryDoNotGuess(t *testing.T) {
 			choices: []string{"base.tgz"}, message: "a.tgz is damaged, and"},
 		"newer and damaged, after a recovery": {file: "a.tgz", revision: 4, date: 3000, state: torn,
 			choices: []string{"base.tgz"}, message: "a.tgz is damaged, and"},
-		"newer and misnamed": {file: "a.tar.gz", revision: 6, date: 3000,
-			choices: []string{"a.tar.gz"}, message: "does not end in .tgz"},
+		"newer and misnamed": {file: "a.tgz.bad", revision: 6, date: 3000,
+			choices: []string{"a.tgz.bad"}, message: "does not end in .tgz"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())

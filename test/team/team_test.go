@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/mistakes"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
@@ -110,9 +112,13 @@ func TestTeamsFollowTheRuleForAccess(t *testing.T) {
 		counts   = map[string]int{}
 		finished int
 	)
+	hasFailed := t.Failed
 	for seed := 1; seed <= *seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
+			if os.Getenv(mistakes.Variable) != "" && hasFailed() {
+				t.Skip("another seed has caught the planted bug")
+			}
 			team := newTeam(t, seed)
 			for team.step = 1; team.step <= steps; team.step++ {
 				team.play()

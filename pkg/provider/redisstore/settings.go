@@ -11,9 +11,9 @@ import (
 
 var errUnsafe = errors.New("this Redis can lose revocations")
 
-// AOFSteps tells an operator how to turn on the append-only file. The order matters, because a server that starts
+// aofSteps tells an operator how to turn on the append-only file. The order matters, because a server that starts
 // with that setting ignores its snapshot, even if it has no complete append-only file yet.
-const AOFSteps = `run "CONFIG SET appendonly yes" on the running server and on every replica, wait until "INFO persistence" shows ` +
+const aofSteps = `run "CONFIG SET appendonly yes" on the running server and on every replica, wait until "INFO persistence" shows ` +
 	`aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok, and only then put "appendonly yes" ` +
 	`in their configuration files, or Redis restarts empty`
 
@@ -55,7 +55,7 @@ func (s *Store) admit(ctx context.Context) error {
 			`, so run "CONFIG SET maxmemory-policy noeviction" on every server, and put that setting in their configuration files`)
 	}
 	if info["aof_enabled"] == "0" && !s.AllowNoAOF {
-		problems = append(problems, "it has no append-only file, so "+AOFSteps+
+		problems = append(problems, "it has no append-only file, so "+aofSteps+
 			"; to accept the risk instead, give cpctl-provider --redis-allow-no-aof, or set Store.AllowNoAOF")
 	}
 	if len(problems) > 0 {

@@ -38,7 +38,7 @@ var (
 // command tree, including the ones that test/manual cannot run.
 func TestManualCommandLinesParse(t *testing.T) {
 	var pages []string
-	for _, dir := range []string{"../docs", "../docs/guide", "../docs/reference"} {
+	for _, dir := range []string{"../docs", "../docs/guide", "../docs/reference", "../docs/tokens"} {
 		found, err := filepath.Glob(dir + "/*.md")
 		if err != nil {
 			t.Fatal(err)

@@ -52,12 +52,12 @@ func TestOfficialMCPSDKsWorkWithTheProvider(t *testing.T) {
 	server, otherServer := startServer(), startServer()
 
 	var recipes []string
-	for _, step := range providertest.ManualSteps(t, "guide/2-people-and-mcp.md", "Protect an MCP server") {
+	for _, step := range providertest.ManualSteps(t, "tokens/2-people-and-mcp.md", "Protect an MCP server") {
 		if strings.HasPrefix(step.Command, "cpctl scope ") || strings.HasPrefix(step.Command, "cpctl tenant ") {
 			recipes = append(recipes, step.Command)
 		}
 	}
-	recipes = append(recipes, providertest.ManualBlocks(t, "reference/provider.md", "More MCP settings", "sh")...)
+	recipes = append(recipes, providertest.ManualBlocks(t, "tokens/provider.md", "More MCP settings", "sh")...)
 	d.shell(t, strings.ReplaceAll(strings.Join(recipes, "\n"), "https://mcp.acme.example/mcp", server))
 	d.Must(d.Servers(0), "tenant", "update", "acme", "--add", `resources={"uri": "`+otherServer+`", "introspection_client": "mcp-server"}`, "--wait")
 

@@ -1,7 +1,7 @@
 """An MCP server that runs behind a gate, and so needs no authentication code.
 
 It trusts the gate's headers, so only the gate may be able to reach it.
-docs/reference/relying-parties.md#mcp-in-python shows how to run both.
+docs/tokens/relying-parties.md#mcp-in-python shows how to run both.
 """
 
 import argparse

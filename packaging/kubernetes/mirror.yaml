@@ -30,7 +30,7 @@ metadata:
   name: cpctl-provider
 spec:
   # replicas is omitted, so that it starts as 1 and applying this file again does not undo kubectl scale.
-  # More replicas need Redis and a shared key; see docs/reference/provider-production.md.
+  # More replicas need Redis and a shared key; see docs/tokens/provider-production.md.
   selector: {matchLabels: {app: cpctl-provider}}
   template:
     metadata:

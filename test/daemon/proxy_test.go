@@ -22,7 +22,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/loopback"
 )
 
-// The configurations for docs/reference/registration.md run in real proxies, in front of three nodes and two
+// The configurations for docs/tokens/registration.md run in real proxies, in front of three nodes and two
 // replicas of an authorization server. One node and one replica are down.
 func TestDocumentedProxyConfigsWork(t *testing.T) {
 	t.Parallel()
@@ -30,7 +30,7 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := need(t, strings.ToLower(name))
-			page := read(t, "../../docs/reference/registration.md")
+			page := read(t, "../../docs/tokens/registration.md")
 			snippet := read(t, "../../packaging/proxies/"+map[string]string{"nginx": "nginx-registration.conf", "Caddy": "Caddyfile-registration"}[name])
 			patterns := regexp.MustCompile("`(\\S+)` with this one:\n\n```text\n(.*)\n").FindStringSubmatch(page)
 			provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -20,7 +20,7 @@ func TestDocumentedBuildIsStatic(t *testing.T) {
 	long.Test(t) // it links the programs
 
 	command := regexp.MustCompile("`([^`]*)` \\| static binaries").FindStringSubmatch(read(t, "docs/reference/install.md"))[1]
-	if plain := strings.TrimPrefix(command, "CGO_ENABLED=0 "); !strings.Contains(read(t, "docs/guide/1-first-token.md"), "\n"+plain+" && ") {
+	if plain := strings.TrimPrefix(command, "CGO_ENABLED=0 "); !strings.Contains(read(t, "docs/tokens/1-first-token.md"), "\n"+plain+" && ") {
 		t.Errorf("the guide does not build with %q", plain)
 	}
 	dir := t.TempDir()

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -47,7 +46,10 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 // their output with the pages. Package test/daemon follows page 4.
 func TestGuide(t *testing.T) {
 	t.Parallel()
-	pages := slices.DeleteFunc(manualPages(), func(page string) bool { return !strings.HasPrefix(page, "docs/guide/") })
+	pages := []string{
+		"docs/tokens/1-first-token.md", "docs/tokens/2-people-and-mcp.md", "docs/guide/1-tenants-in-git.md",
+		"docs/guide/2-rotate-and-revoke.md", "docs/guide/6-back-up-and-upgrade.md", "docs/guide/4-troubleshooting.md",
+	}
 	w := openWithProvider(t, pages...)
 	long.Test(t)
 	const dir = "cpctl-guide"
@@ -75,7 +77,7 @@ func TestGuide(t *testing.T) {
 				}
 			}
 		}
-		if strings.HasSuffix(page, "/3-tenants-in-git.md") {
+		if strings.HasSuffix(page, "/1-tenants-in-git.md") {
 			w.must("cpctl-provider --data-dir mirror --keys-dir keys --upstreams upstreams.yaml --check | grep 'log in through upstream globex'")
 		}
 	}

@@ -22,7 +22,7 @@ var (
 	link = regexp.MustCompile(`\]\(([^):#]*)(?:#([^):]*))?\)`)
 
 	// pageReference matches a reference to the manual in a file that is not Markdown.
-	pageReference = regexp.MustCompile(`\b(docs/(?:guide/|reference/|servers/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
+	pageReference = regexp.MustCompile(`\b(docs/(?:guide/|reference/|servers/|tokens/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
 
 	// testName matches the name of a test in running text, and the Go file that it links to, if any.
 	testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)`" + `(?:\]\(([^)]+\.go)\))?`)

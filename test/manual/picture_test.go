@@ -82,7 +82,7 @@ func TestManualPictureShowsCurrentOutput(t *testing.T) {
 // The first two commands of dev.md get a token, and its picture shows the output of the first.
 func TestDevPageGetsATokenAsInItsPicture(t *testing.T) {
 	t.Parallel()
-	const page = "docs/reference/dev.md"
+	const page = "docs/tokens/dev.md"
 	devCommand, request := blocks(t, page, "sh")[0].lines[0], blocks(t, page, "console")[0]
 	for _, program := range []string{"script", "curl"} {
 		if _, err := exec.LookPath(program); err != nil {

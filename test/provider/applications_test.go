@@ -60,8 +60,8 @@ func testWebApplications(t *testing.T, s *terminal, issuer, work string) {
 			s.follow(providertest.Step{Command: strings.TrimSpace(command)})
 		}
 	}
-	s.follow(providertest.ManualSteps(t, "guide/2-people-and-mcp.md", "Add a web application")...)
-	followScript("guide/2-people-and-mcp.md", "Add a web application")
+	s.follow(providertest.ManualSteps(t, "tokens/2-people-and-mcp.md", "Add a web application")...)
+	followScript("tokens/2-people-and-mcp.md", "Add a web application")
 
 	run := func(program, origin string, credentials ...string) func(*testing.T) {
 		return func(t *testing.T) {
@@ -73,10 +73,10 @@ func testWebApplications(t *testing.T, s *terminal, issuer, work string) {
 	t.Run("express-openid-connect", express)
 	t.Run("oidc-client-ts", run("browser.mjs", shop, "shop"))
 
-	followScript("reference/provider.md", "Faster access tokens")
+	followScript("tokens/provider.md", "Faster access tokens")
 	rotate := providertest.Step{Command: "cpctl key rotate -t acme --wait --emergency --reason test"} // otherwise it takes 15 minutes
 	s.follow(rotate, rotate)
-	s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", "Get a token")[0])
+	s.follow(providertest.ManualSteps(t, "tokens/1-first-token.md", "Get a token")[0])
 	header, _, _ := strings.Cut(page{text: readFile(t, work+"/token.json")}.field("access_token"), ".")
 	if text, _ := base64.RawURLEncoding.DecodeString(header); !strings.Contains(string(text), `"alg":"ES256"`) {
 		t.Errorf("the access token has the header %s", text)

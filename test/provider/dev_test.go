@@ -167,7 +167,7 @@ func TestDevSample(t *testing.T) {
 	t.Run("as the SSO of the guide", func(t *testing.T) {
 		w := newWorld(t, 1)
 		writeFile(t, w.Dir, "corp.secret", devSecret)
-		upstreams := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Connect your SSO", "yaml")[0]
+		upstreams := providertest.ManualBlocks(t, "tokens/2-people-and-mcp.md", "Connect your SSO", "yaml")[0]
 		writeFile(t, w.Dir, "upstreams.yaml", strings.NewReplacer("https://sso.acme.example", acme, "client_id: cpctl", "client_id: web").Replace(upstreams)+"  recheck: 1s\n")
 		flags := w.newMirror()
 		p := startReplica(t, flags...)
@@ -319,11 +319,11 @@ func TestDevServesExportedManifests(t *testing.T) {
 	dir := t.TempDir()
 	w.cpctl("export", "--out", dir+"/tenants", "--secret-hashes")
 	writeFile(t, dir, "tenants/acme/tenant.yaml", strings.ReplaceAll(readFile(t, dir+"/tenants/acme/tenant.yaml"), productionMCP, "${MCP_URL}"))
-	files := providertest.ManualBlocks(t, "reference/dev.md", "Your own tenants", "yaml")
+	files := providertest.ManualBlocks(t, "tokens/dev.md", "Your own tenants", "yaml")
 	for i, name := range []string{"tenants/acme/clients/shop.yaml", "local.yaml", "users.yaml"} {
 		writeFile(t, dir, name, files[i])
 	}
-	flags := strings.Fields(providertest.ManualBlocks(t, "reference/dev.md", "Your own tenants", "sh")[0])[2:]
+	flags := strings.Fields(providertest.ManualBlocks(t, "tokens/dev.md", "Your own tenants", "sh")[0])[2:]
 
 	t.Run("services", func(t *testing.T) {
 		d := startDev(t, devCommand(dir, append(flags, "--listen", "127.0.0.1:0")...))

@@ -99,7 +99,7 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 		cmd.Dir, cmd.Env = dir, live.Environ(dir, "PATH="+dir+":"+os.Getenv("PATH"), "CPCTL_SERVER="+w.Servers(0), "CPCTL_TIMEOUT=2m")
 		return cmd
 	}
-	blocks := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Call an API for the user", "sh")
+	blocks := providertest.ManualBlocks(t, "tokens/2-people-and-mcp.md", "Call an API for the user", "sh")
 	if out, err := shell(blocks[0]).CombinedOutput(); err != nil {
 		t.Fatalf("the first block of the guide failed: %v\n%s", err, out)
 	}
@@ -177,7 +177,7 @@ func TestExampleMCPServerCallsAnAPIForItsUser(t *testing.T) {
 	unseen := newUser(t, p).post(p.url+"/oauth/token", "grant_type", "client_credentials", "client_id", "batch", "client_secret", w.batchSecret)
 	if _, err := exec.LookPath("curl"); err == nil {
 		variables := fmt.Sprintf("SECRET=$(cat ledger-mcp.secret) ISSUER=%s TOKEN=%s\n", p.url, unseen.field("access_token"))
-		out, err := shell(variables + providertest.ManualBlocks(t, "reference/provider.md", "Token exchange", "sh")[0]).Output()
+		out, err := shell(variables + providertest.ManualBlocks(t, "tokens/provider.md", "Token exchange", "sh")[0]).Output()
 		if err != nil || !strings.Contains(string(out), `"scope":"ledger:read","issued_token_type"`) {
 			t.Errorf("the manual's exchange returned %s, %v", out, err)
 		}

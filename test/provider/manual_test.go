@@ -74,7 +74,7 @@ func TestManual(t *testing.T) {
 	issuer, work := "http://"+address, dir+"/cpctl-guide"
 
 	for _, heading := range []string{"Start a node", "Create a tenant", "Create a client", "Start the provider", "Get a token"} {
-		s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", heading)...)
+		s.follow(providertest.ManualSteps(t, "tokens/1-first-token.md", heading)...)
 	}
 	response := page{t: t, text: readFile(t, work+"/token.json")}
 	payload(t, response.field("access_token")).want(http.StatusOK, `"aud":["https://api.acme.example"]`, `"sub":"batch"`)
@@ -95,7 +95,7 @@ func TestManual(t *testing.T) {
 		plain, gate := providertest.Start(t, exec.Command(goSDK, "plain", "127.0.0.1:0", "/mcp")).Next("ready"), live.ReserveAddress(t)
 
 		s.replacements = append(s.replacements, "https://sso.acme.example", sso, "127.0.0.1:8081", gate, "http://127.0.0.1:3000", plain)
-		const guide = "guide/2-people-and-mcp.md"
+		const guide = "tokens/2-people-and-mcp.md"
 		writeFile(t, work, "corp.secret", "s3cret/+ %\n")
 		writeFile(t, work, "upstreams.yaml", s.replace(providertest.ManualBlocks(t, guide, "Connect your SSO", "yaml")[0]))
 		followAndCompare := func(step providertest.Step) {

@@ -51,7 +51,7 @@ func TestPeerKeycloak(t *testing.T) {
 	localize := strings.NewReplacer("https://id.acme.example", front.URL, "https://sso.acme.example", keycloak, "https://web.acme.example", c.spring,
 		"https://spa.acme.example", spa.URL, "SECRET", realmSecret, `"JWKS"`, strconv.Quote(string(publicJWKS))).Replace
 	manual := func(heading, language string) string {
-		return localize(providertest.ManualBlocks(t, "reference/keycloak.md", heading, language)[0])
+		return localize(providertest.ManualBlocks(t, "tokens/keycloak.md", heading, language)[0])
 	}
 	writeFile(t, site, "index.html", localize(readFile(t, site+"/index.html")))
 	must(t, os.MkdirAll(home+"/data/import", 0o700))

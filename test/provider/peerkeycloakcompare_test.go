@@ -199,7 +199,7 @@ func compareFacts(t *testing.T, before, after facts, report string) {
 		}
 	}
 
-	_, limits, _ := strings.Cut(readFile(t, "../../docs/reference/keycloak.md"), "\n## Limits\n")
+	_, limits, _ := strings.Cut(readFile(t, "../../docs/tokens/keycloak.md"), "\n## Limits\n")
 	for _, known := range knownDifferences {
 		matches := regexp.MustCompile("^(" + known.fact + ")$").MatchString
 		if !slices.ContainsFunc(differences, matches) {

@@ -34,7 +34,7 @@ const (
 )
 
 const (
-	pythonPage   = "reference/relying-parties.md"
+	pythonPage   = "tokens/relying-parties.md"
 	publicOrigin = "https://chat.acme.example"
 )
 

@@ -136,7 +136,7 @@ func TestPeerSpring(t *testing.T) {
 		"--secret-out", w.Dir+"/batch.secret")
 	w.batchSecret = strings.TrimSpace(readFile(t, w.Dir+"/batch.secret"))
 	front.backend.Store(startReplica(t, w.newMirror()...).url)
-	bean := providertest.ManualBlocks(t, "reference/relying-parties.md", "Spring APIs", "java")[0]
+	bean := providertest.ManualBlocks(t, "tokens/relying-parties.md", "Spring APIs", "java")[0]
 	source := strings.Replace(readFile(t, "testdata/spring/Manual.java"), "// The test inserts the manual's bean here.",
 		strings.ReplaceAll(bean, "https://id.acme.example", front.URL), 1)
 

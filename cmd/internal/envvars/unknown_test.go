@@ -96,7 +96,7 @@ func TestShippedFilesCauseNoWarning(t *testing.T) {
 	forCompose := []string{"CPCTL_IMAGE", "CPCTL_VERSION"}
 	variable := regexp.MustCompile(`CPCTL_\w*[A-Z]\b`)
 	repository := os.DirFS("../../..")
-	for _, dir := range []string{"packaging", "docs/guide", "docs/operations.md"} {
+	for _, dir := range []string{"packaging", "docs/tokens/3-production.md", "docs/operations.md"} {
 		var environ []string
 		err := fs.WalkDir(repository, dir, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() {

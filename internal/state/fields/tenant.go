@@ -54,7 +54,7 @@ var tenantTexts = []text{
 	{"endpoints.device_authorization_endpoint", "where devices start a login", "", "RFC 8628 section 4", nil},
 
 	{"registration", "who may register clients over HTTP",
-		"With token, registration requires a token with the registrar role. With open, anyone may register. With off, registration is disabled. See docs/reference/registration.md.",
+		"With token, registration requires a token with the registrar role. With open, anyone may register. With off, registration is disabled. See docs/tokens/registration.md.",
 		"RFC 7591 section 3", []string{"dynamic_client_registration", "dcr"}},
 	{"registration_scopes", "scopes that self-registered clients may have", "Other scopes are never granted to them, even if requested.", "RFC 7591 section 2", nil},
 
@@ -66,7 +66,7 @@ var tenantTexts = []text{
 		"A client may use the URL of such a document as its ID instead of registering. It gets the registration_scopes and must comply with oauth_policy. The item * allows all hosts. The authorization server fetches the documents; a node never does.",
 		"OAuth Client ID Metadata Document", []string{"cimd"}},
 	{"server_metadata", "fields that extend and override the metadata that nodes serve",
-		"An empty list or string removes an optional field. Registration accepts only the features that the resulting metadata offers. See docs/reference/registration.md.", "RFC 8414 section 2", []string{"discovery"}},
+		"An empty list or string removes an optional field. Registration accepts only the features that the resulting metadata offers. See docs/tokens/registration.md.", "RFC 8414 section 2", []string{"discovery"}},
 
 	{"login", "who may log in through the company's SSO", "Only cpctl-provider enforces it. Without it, that program issues tokens only to machines. To remove it, set it to null.", "", []string{"sso"}},
 	{"login.upstream", "name of the SSO in cpctl-provider's file of upstreams", "It is required, and is part of each user's subject unless subject_prefix is set.", "", nil},

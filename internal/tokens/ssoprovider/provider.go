@@ -1,5 +1,5 @@
 // Package ssoprovider is the OpenID provider that cpctl-provider runs. It issues tokens to services, and logs
-// people in through the SSO that their company already has. docs/reference/provider.md is its manual.
+// people in through the SSO that their company already has. docs/tokens/provider.md is its manual.
 //
 // Package provider implements the protocol, and package server the pages and sessions. This package adds
 // the login at an SSO, which it calls an upstream. It has no user database: the claims that the upstream

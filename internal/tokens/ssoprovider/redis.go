@@ -32,7 +32,7 @@ func (p *Provider) checkRedis(ctx context.Context, r *report) {
 	if infoErr != nil || info["maxmemory_policy"] == "" || info["aof_enabled"] == "" {
 		r.warnf(`Redis does not report its settings: check that it has "appendonly yes" and "maxmemory-policy noeviction", ` +
 			"or revoked tokens can become active again; if it lacks the first, follow the steps in " +
-			"docs/reference/provider-production.md#redis, because only adding that line to its file empties it")
+			"docs/tokens/provider-production.md#redis, because only adding that line to its file empties it")
 	}
 	if differs, _ := p.secretKeyDiffers(ctx); differs {
 		r.problemf("%s", secretKeyProblem)

@@ -31,7 +31,7 @@ func writeFile(t *testing.T, dir, name, content string) (path string) {
 }
 
 func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
-	_, clean, _ := strings.Cut(readManual(t, "guide/2-people-and-mcp.md"), "```yaml\n")
+	_, clean, _ := strings.Cut(readManual(t, "tokens/2-people-and-mcp.md"), "```yaml\n")
 	clean, _, _ = strings.Cut(clean, "```")
 	for name, save := range map[string]func(string) string{
 		"clean":    func(s string) string { return s },
@@ -73,7 +73,7 @@ func readManual(t *testing.T, page string) string {
 
 // Keycloak refuses every login that requests a scope which the realm lacks.
 func TestUpstreamOfAnImportedRealmRequestsNoScope(t *testing.T) {
-	block := regexp.MustCompile("(?s)```yaml\n(keycloak:.*?)```").FindStringSubmatch(readManual(t, "reference/keycloak.md"))
+	block := regexp.MustCompile("(?s)```yaml\n(keycloak:.*?)```").FindStringSubmatch(readManual(t, "tokens/keycloak.md"))
 	require.NotNil(t, block)
 	dir := t.TempDir()
 	writeFile(t, dir, "keycloak.secret", "s3cret")
@@ -83,7 +83,7 @@ func TestUpstreamOfAnImportedRealmRequestsNoScope(t *testing.T) {
 }
 
 func TestUpstreamsInTheTableOfSSOsRequestARefreshToken(t *testing.T) {
-	_, table, _ := strings.Cut(readManual(t, "reference/sso.md"), "## Settings for common SSOs")
+	_, table, _ := strings.Cut(readManual(t, "tokens/sso.md"), "## Settings for common SSOs")
 	rows := regexp.MustCompile(`(?m)^\| (.+?) \| .+? \| (.scopes: .+?) \|`).FindAllStringSubmatch(table, -1)
 	require.NotEmpty(t, rows)
 	for _, row := range rows {

@@ -133,9 +133,9 @@ read the mirror's files, 20 --check found problems.`,
 	}
 	c.define(command.Flags())
 	command.SetUsageTemplate(command.UsageTemplate() + `
-Learn more in the guide, and in reference/provider.md next to it:
-  /usr/share/doc/cpctl/docs/guide/ (in the package)
-  docs/guide/ (in a clone of the repository)
+Learn more in the guide, and in provider.md next to it:
+  /usr/share/doc/cpctl/docs/tokens/README.md (in the package)
+  docs/tokens/README.md (in a clone of the repository)
 `)
 	return command
 }

@@ -39,10 +39,10 @@ the variables for the systemd unit cpctl-provider.service
 \fB/etc/cpctl/provider/\fP
 a directory for certificates, upstreams and secrets, which only root and the provider can read
 .TP
-\fB/usr/share/doc/cpctl/docs/guide/\fP
+\fB/usr/share/doc/cpctl/docs/tokens/README.md\fP
 the guide for new users
 .TP
-\fB/usr/share/doc/cpctl/docs/reference/provider.md\fP
+\fB/usr/share/doc/cpctl/docs/tokens/provider.md\fP
 the reference
 
 

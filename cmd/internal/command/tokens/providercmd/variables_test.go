@@ -141,7 +141,7 @@ func TestShippedFilesSetNoIgnoredVariables(t *testing.T) {
 		{name: "a check in the image", environ: image, args: []string{"--check"}},
 		{name: "systemd", environ: variables("packaging/systemd/cpctl-provider.service")},
 		{name: "systemd with provider.env", environ: variables("packaging/systemd/provider.env")},
-		{name: "the guide", environ: variables("docs/guide")},
+		{name: "the guide", environ: variables("docs/tokens/3-production.md")},
 		{name: "the examples", environ: variables("examples")},
 	} {
 		t.Run(test.name, func(t *testing.T) {

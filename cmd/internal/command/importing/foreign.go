@@ -104,7 +104,7 @@ type foreignReader struct {
 
 // parse adds a file and returns its documents.
 func (r *foreignReader) parse(name string, content []byte, optional bool) ([]json.RawMessage, error) {
-	content = plainText(content)
+	content = manifest.PlainText(content)
 	if strings.HasSuffix(name, ".properties") || springAssignment().Match(content) {
 		r.files = append(r.files, foreignFile{Name: name, Optional: optional, Documents: parseProperties(content)})
 		return nil, nil // properties embed no files

@@ -194,14 +194,14 @@ func TestUndoRepairsLoginsUnlessTheyHaveEnded(t *testing.T) {
 			during: grantRefused, active: grantRefused, idle: fullAccess,
 		},
 
-		// The client returns with a new UID, and without its secret.
+		// The client returns with its secret, but with a new UID.
 		{
 			name: "public client deleted", mistake: "client delete CLIENT -t acme --yes", public: true,
 			during: appRefused, active: grantRefused, idle: grantRefused,
 		},
 		{
 			name: "confidential client deleted", mistake: "client delete CLIENT -t acme --yes",
-			during: appRefused, active: appRefused, idle: appRefused,
+			during: appRefused, active: grantRefused, idle: grantRefused,
 		},
 		{
 			name: "secrets revoked by a new method", mistake: client + "--set token_endpoint_auth_method=none",

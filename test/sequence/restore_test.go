@@ -34,7 +34,7 @@ var restoreSteps = []step{
 	{"restore --reinstate-revoked", weights{secrets: 1, keys: 1, access: 1, registration: 1, mirrors: 1, logins: 1}, func(w *world) bool {
 		return w.restoreAll("--reinstate-revoked")
 	}},
-	{"restore a tenant", weights{secrets: 2, keys: 3, undo: 1, access: 3, registration: 1, mirrors: 1, logins: 2}, func(w *world) bool {
+	{"restore a tenant", weights{secrets: 2, keys: 3, undo: 2, access: 3, registration: 1, mirrors: 1, logins: 2}, func(w *world) bool {
 		return w.restoreParts("-t " + w.tenant)
 	}},
 	{"restore a client", weights{secrets: 3, undo: 1, registration: 2}, func(w *world) bool {

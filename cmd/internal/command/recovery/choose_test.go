@@ -69,7 +69,7 @@ func TestRecoveryListsLossesBeforeConfirmation(t *testing.T) {
 	if err := recoverFrom(t.Context(), e, o, n2, false); cli.ExitCode(err) != 2 {
 		t.Errorf("exit %d: %v", cli.ExitCode(err), err)
 	}
-	want := `all other members will be locked out: stop them first, and never restart them with their old data
+	want := `all other members will be removed: stop them first, and never restart them with their old data
 lost: log entries 1041 to 1042 on n3: it is not known whether they were acknowledged
 lost: changes that only n3 has: it is at revision 1003, and n2 is at 1001
 make n2 (/srv/n2) the only member of its cluster? type n2 to confirm: `

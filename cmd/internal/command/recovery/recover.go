@@ -124,7 +124,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *recovery.Outlook, s *recove
 	}
 	warnIfNeverJoined(e, s)
 	action := fmt.Sprintf("make %s (%s) the only member of its cluster", s.Name, s.Dir)
-	warning := "all other members will be locked out: stop them first, and never restart them with their old data"
+	warning := "all other members will be removed: stop them first, and never restart them with their old data"
 	lost := lossDescriptions(o)
 	if s.Begun == 0 { // a resumed recovery has already been confirmed
 		for _, l := range lost {

@@ -3,21 +3,22 @@
 package manual_test
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// openWithProvider returns a terminal that also has cpctl-provider, and uses free ports in place of the
-// documented ones. If it has to skip the test, it exempts the blocks of the given pages.
-func openWithProvider(t *testing.T, pages ...string) *terminal {
-	t.Helper()
+// exemptIfSkipped exempts the blocks of pages from checkConsoleBlocksRan if the test is skipped.
+func exemptIfSkipped(t *testing.T, pages []string) {
 	t.Cleanup(func() {
 		if t.Skipped() {
 			for _, page := range pages {
@@ -25,6 +26,13 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 			}
 		}
 	})
+}
+
+// openWithProvider returns a terminal that also has cpctl-provider, and uses free ports in place of the
+// documented ones. If it has to skip the test, it exempts the blocks of the given pages.
+func openWithProvider(t *testing.T, pages ...string) *terminal {
+	t.Helper()
+	exemptIfSkipped(t, pages)
 	for _, program := range []string{"curl", "jq", "openssl", "script"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
@@ -42,14 +50,52 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 	return w
 }
 
-// TestGuide types the commands of the guide's practice cluster into one terminal, in order, and compares
-// their output with the pages. Package test/daemon follows page 4.
+// chapters returns the numbered pages in a directory, in order.
+func chapters(t *testing.T, dir string) []string {
+	t.Helper()
+	pages, err := fs.Glob(os.DirFS(root), dir+"/[1-9]-*.md")
+	require.NoError(t, err)
+	require.NotEmpty(t, pages, "the chapters in %s", dir)
+	return pages
+}
+
+// TestGuide pastes the tutorial, and types the guide's commands before the tutorial's last block, which cleans up.
+// The terminal has no cpctl-provider.
 func TestGuide(t *testing.T) {
 	t.Parallel()
-	pages := []string{
-		"docs/tokens/1-first-token.md", "docs/tokens/2-people-and-mcp.md", "docs/guide/1-tenants-in-git.md",
-		"docs/guide/2-rotate-and-revoke.md", "docs/guide/6-back-up-and-upgrade.md", "docs/guide/4-troubleshooting.md",
+	pages := chapters(t, "docs/guide")
+	exemptIfSkipped(t, pages)
+	needPrograms(t, "openssl", "script")
+	long.Test(t)
+
+	w := open(t)
+	w.likeATerminal = true
+	w.must(slowElections)
+	tutorial := allBlocks(t, "docs/tutorial.md")
+	cleanUp := len(tutorial) - 1
+	w.paste(tutorial[1:cleanUp]) // the first block builds cpctl
+	practice, err := w.run(`basename "$PWD"`)
+	require.NoError(t, err)
+	for _, page := range pages {
+		for _, b := range allBlocks(t, page) {
+			switch b.language {
+			case "console":
+				w.block(b)
+			case "yaml":
+				w.writeNamedFile(practice[0], b)
+			default:
+				t.Fatalf("%s: this test cannot run a block in the language %q", b.position(), b.language)
+			}
+		}
 	}
+	w.paste(tutorial[cleanUp:])
+}
+
+// TestTokenGuide types the commands of that guide's practice cluster into one terminal, in order, and compares
+// their output with the pages. Package test/daemon follows page 3.
+func TestTokenGuide(t *testing.T) {
+	t.Parallel()
+	pages := chapters(t, "docs/tokens")
 	w := openWithProvider(t, pages...)
 	long.Test(t)
 	const dir = "cpctl-guide"
@@ -77,7 +123,7 @@ func TestGuide(t *testing.T) {
 				}
 			}
 		}
-		if strings.HasSuffix(page, "/1-tenants-in-git.md") {
+		if strings.HasSuffix(page, "/2-people-and-mcp.md") {
 			w.must("cpctl-provider --data-dir mirror --keys-dir keys --upstreams upstreams.yaml --check | grep 'log in through upstream globex'")
 		}
 	}

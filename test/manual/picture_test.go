@@ -40,7 +40,7 @@ sed -i s,/cb,/callback, tenants/acme/clients/web.yaml &&
 printf 'kind: scope\ntenant: acme\nname: orders:read\n' >tenants/acme/orders.yaml &&
 echo done`
 
-// The picture in docs/README.md shows real output. To regenerate it, run
+// The picture in docs/guide/4-troubleshooting.md shows real output. To regenerate it, run
 //
 //	go test -tags integration ./test/manual -run Picture -update
 func TestManualPictureShowsCurrentOutput(t *testing.T) {

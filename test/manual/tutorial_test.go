@@ -37,7 +37,15 @@ func pasteOnce(t *testing.T, w *terminal, steps []block) {
 		return out
 	}
 	before := shellState()
-	for i := 1; i < len(steps); i++ {
+	w.paste(steps[1:])
+	require.Equal(t, before, shellState(), "the shell after the last step")
+}
+
+// paste runs sh blocks, and compares the output of each with the text block that follows it, if there is one.
+func (w *terminal) paste(steps []block) {
+	t := w.t
+	t.Helper()
+	for i := 0; i < len(steps); i++ {
 		commands := steps[i]
 		require.Equal(t, "sh", commands.language, commands.position())
 		var want []string
@@ -50,5 +58,4 @@ func pasteOnce(t *testing.T, w *terminal, steps []block) {
 		require.NoError(t, err)
 		require.Equal(t, scrub(want), scrub(got), "%s printed:\n%s", commands.position(), strings.Join(got, "\n"))
 	}
-	require.Equal(t, before, shellState(), "the shell after the last step")
 }

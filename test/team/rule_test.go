@@ -209,10 +209,16 @@ func (m *model) remind(f fact, step int) {
 
 // release lifts the binding of the changes whose access exists again.
 func (m *model) release(now facts) {
-	for f, c := range m.pending {
-		if c.binding && now.grants(f) {
-			m.ended[ending{f, c.step}], m.pending[f] = true, change{c.step, false}
+	for f := range m.pending {
+		if now.grants(f) {
+			m.unbind(f)
 		}
+	}
+}
+
+func (m *model) unbind(f fact) {
+	if c := m.pending[f]; c.binding {
+		m.ended[ending{f, c.step}], m.pending[f] = true, change{c.step, false}
 	}
 }
 
@@ -238,12 +244,22 @@ func (m *model) noteRestore(old, next facts, a *archive, selected func(object) b
 		}
 	}
 	m.release(next)
+	for f := range old.minus(next) { // a rule that goes with its login was accepted too
+		if f.field.isRule() && next.has(f.object) && !next.hasAny(f.object, login) {
+			m.unbind(f)
+		}
+	}
 
+	// A restored object may be as old as the archive's, even if it has the same facts as before.
 	changed := map[object]bool{}
 	for f := range old.changedIn(next) {
 		changed[f.object] = true
 	}
-	maps.DeleteFunc(m.takenAt, func(f fact, _ int) bool { return changed[f.object] })
+	for f, step := range m.takenAt {
+		if selected(f.object) {
+			m.takenAt[f] = min(step, a.model.takenAt[f])
+		}
+	}
 	for f, step := range a.model.takenAt {
 		if changed[f.object] {
 			m.takenAt[f] = step

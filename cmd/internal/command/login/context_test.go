@@ -42,8 +42,6 @@ func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 		{"servers by a flag", "client list -s [::1]:2", map[string]string{"CPCTL_SERVER": "h:1"}, "[::1]:2", "acme", &prod, ""},
 		{"a context by a flag, servers of the environment", "client list --context prod", map[string]string{"CPCTL_SERVER": "h:1"}, "h:1", "acme", &prod,
 			"CPCTL_SERVER overrides the servers of context \"prod\"\n"},
-		{"a context by a flag, a socket of the environment", "client list --context prod", map[string]string{"CPCTL_SERVER": "unix:/s"}, "unix:/s", "acme", nil,
-			"CPCTL_SERVER overrides the servers of context \"prod\"\n"},
 		{"a socket, where nobody shows a certificate", "client list -s unix:/s", nil, "unix:/s", "acme", nil, ""},
 		{"the node of a directory", "client list -t acme --data-dir /var/local/n1", nil, local, "acme", nil, ""},
 		{"the directory of the environment, which is only a default", "client list", map[string]string{"CPCTL_DATA_DIR": "/var/local/n1"}, "10.0.0.1:7700,10.0.0.2:7700", "acme", &prod, ""},

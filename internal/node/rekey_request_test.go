@@ -106,7 +106,7 @@ func aloneCluster(t *testing.T, change func(*founding.Record), keyFile ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, f, err := founding.Begin(d, "n1", founding.DefaultCertTTL, time.Now())
+	_, f, err := founding.Begin(d, "n1", mutation.Level, founding.DefaultCertTTL, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -282,7 +282,7 @@ func TestStartRejectsACorruptBootstrapFile(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := founding.Begin(d, "n1", founding.DefaultCertTTL, time.Now()); err != nil {
+	if _, _, err := founding.Begin(d, "n1", mutation.Level, founding.DefaultCertTTL, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "founding.json")

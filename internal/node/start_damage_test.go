@@ -21,6 +21,7 @@ import (
 	"github.com/cpctl/cpctl/internal/node/founding"
 	"github.com/cpctl/cpctl/internal/node/nodedir"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/files"
 	"github.com/cpctl/cpctl/test/support/long"

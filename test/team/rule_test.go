@@ -147,6 +147,13 @@ func (m *model) restoreFindings(old, next facts, a *archive) (found []finding) {
 	return append(found, returning(old, next, a.facts)...)
 }
 
+// undoFindings judges an undo that leads from old to next. source is the state before the undone revision. An undo
+// may lift the lockouts of that revision, but not leave a newer restriction behind.
+func undoFindings(old, next, source facts) []finding {
+	kept := old.where(func(f fact) bool { return f.field != restrict || (next[f] && !next.has(object(f.value))) })
+	return append(successors(kept, next), returning(old, next, source)...)
+}
+
 // returning finds the objects that a restore or undo brings back without the restriction that they had in source.
 func returning(old, next, source facts) (found []finding) {
 	for _, o := range next.minus(old).objects() {

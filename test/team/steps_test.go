@@ -248,7 +248,7 @@ func (t *team) undo(r revision, accept bool) {
 		return
 	}
 	args := []string{"undo", fmt.Sprint(r.after.revision), "--yes"}
-	if !t.guarded(args, returning(old.facts, next, r.before.facts), accept) {
+	if !t.guarded(args, undoFindings(old.facts, next, r.before.facts), accept) {
 		return
 	}
 	t.checkResult("an undo brings back what was asked for", next)

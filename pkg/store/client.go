@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 	"github.com/cpctl/cpctl/internal/base/secrethash"
@@ -321,8 +320,8 @@ func (c *Client) checkSecrets(errs *fieldErrors) {
 		}
 	}
 
-	if len(c.EndedSecrets) > doclimit.EndedSecrets {
-		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), doclimit.EndedSecrets)
+	if len(c.EndedSecrets) > MaxEndedSecrets {
+		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), MaxEndedSecrets)
 	}
 	for i, s := range c.EndedSecrets {
 		checkText(fmt.Sprintf("ended_secrets[%d].reason", i), s.Reason, maxReason, errs)

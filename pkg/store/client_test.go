@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"weak"
-
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
 func TestClientDefaults(t *testing.T) {
@@ -384,8 +382,8 @@ func TestStoredClientValidation(t *testing.T) {
 			"applied.fields: the manifest sets 501 fields, but at most 500 are allowed; each top-level key of settings counts as one, " +
 				"so nest the settings under one key, or omit them from the manifest"},
 		{"unsorted applied fields", func(c *Client) { c.Applied.Fields[0] = "z" }, "applied.fields: must be sorted"},
-		{"most ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets) }, ""},
-		{"too many ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, doclimit.EndedSecrets+1) },
+		{"most ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, MaxEndedSecrets) }, ""},
+		{"too many ended secrets", func(c *Client) { c.EndedSecrets = make([]EndedSecret, MaxEndedSecrets+1) },
 			"ended_secrets: has"},
 		{"certificate with a subject", func(c *Client) { c.TokenEndpointAuthMethod = AuthTLS }, ""},
 		{"any certificate", func(c *Client) { c.TokenEndpointAuthMethod, c.TLSClientAuthSANIP = AuthTLS, "" },

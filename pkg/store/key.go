@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
@@ -167,8 +166,8 @@ func (ks *Keyset) checkFields(errs *fieldErrors) {
 	if n := count[KeyNext]; n > 1 {
 		errs.add("keys", `has %d keys in state "next"; at most one is allowed`, n)
 	}
-	if n := count[KeyRevoked]; n > doclimit.RevokedKeys {
-		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, doclimit.RevokedKeys)
+	if n := count[KeyRevoked]; n > MaxRevokedKeys {
+		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, MaxRevokedKeys)
 	}
 	if n := ks.liveKeys(); n > maxLiveKeys {
 		errs.add("keys", "has %d unrevoked keys; at most %d are allowed", n, maxLiveKeys)

@@ -6,8 +6,19 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/base/kinds"
+)
+
+// These limit how many revoked credentials a document lists. Package revocation trims documents to them.
+const (
+	// MaxEndedSecrets is the maximum length of a client's ended_secrets.
+	MaxEndedSecrets = 10
+
+	// MaxRevokedKeys is the maximum number of revoked keys that a keyset lists.
+	MaxRevokedKeys = 32
+
+	// MaxSessionRevocations is the maximum length of a tenant's session_revocations.
+	MaxSessionRevocations = 200
 )
 
 // Limits describes the constraints on a field's value. Every valid value satisfies them, but
@@ -304,7 +315,7 @@ func clientLimits() map[string]Limits {
 		"jwks_uri":                   {Length: maxURI, Form: formPage},
 		"identity_providers":         {Items: maxIdentityProviders, Form: formProvider},
 		"secrets":                    {Items: maxSecrets},
-		"ended_secrets":              {Items: doclimit.EndedSecrets},
+		"ended_secrets":              {Items: MaxEndedSecrets},
 		"ended_secrets.reason":       {Length: maxReason},
 		"secrets.state":              {Values: secretStates},
 		"secrets.hint":               {Length: maxHint},
@@ -353,7 +364,7 @@ func scopeLimits() map[string]Limits {
 func keysetLimits() map[string]Limits {
 	limits := map[string]Limits{
 		"tenant":                  {Form: formSlug},
-		"keys":                    {Items: maxLiveKeys + doclimit.RevokedKeys},
+		"keys":                    {Items: maxLiveKeys + MaxRevokedKeys},
 		"keys.kid":                {Form: formKeyID},
 		"keys.alg":                {Values: KeyAlgs()},
 		"keys.state":              {Values: keyStates},

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 )
 
 const (
@@ -234,8 +232,8 @@ func TestSetSessionRevocationsReportsWhetherTheyFit(t *testing.T) {
 		list    []SessionRevocation
 		want    bool
 	}{
-		{"longest list", 0, slices.Repeat(one, doclimit.SessionRevocations), true},
-		{"too many", 0, slices.Repeat(one, doclimit.SessionRevocations+1), false},
+		{"longest list", 0, slices.Repeat(one, MaxSessionRevocations), true},
+		{"too many", 0, slices.Repeat(one, MaxSessionRevocations+1), false},
 		{"none in a full tenant", MaxDocument, nil, true},
 		{"everyone in a full tenant", MaxDocument, []SessionRevocation{all}, true},
 		{"one user in a full tenant", MaxDocument, one, false},

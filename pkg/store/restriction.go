@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
@@ -82,7 +81,7 @@ func (t *Tenant) SetSessionRevocations(revocations []SessionRevocation) (fits bo
 	if len(revocations) == 0 || onlyRevokesAll {
 		return true
 	}
-	if len(revocations) > doclimit.SessionRevocations {
+	if len(revocations) > MaxSessionRevocations {
 		return false
 	}
 	return canonicalSize(t, &t.Meta, nil) <= MaxDocument-serverReserve

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -44,5 +43,5 @@ func sortAndTrim(keys []store.Key) []store.Key {
 	if firstRevoked < 0 {
 		return keys
 	}
-	return keys[:min(len(keys), firstRevoked+doclimit.RevokedKeys)]
+	return keys[:min(len(keys), firstRevoked+store.MaxRevokedKeys)]
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -29,7 +28,7 @@ func TestRevokeKeyErasesTheKeyMaterial(t *testing.T) {
 
 func TestSortKeysDropsOnlyTheOldestRevokedKeys(t *testing.T) {
 	var full []store.Key // as many revoked keys as a list may have, newest first
-	for i := range doclimit.RevokedKeys {
+	for i := range store.MaxRevokedKeys {
 		k := key(fmt.Sprint("ES256-", i), "revoked")
 		k.RevokedAt -= store.Time(i + 1)
 		full = append(full, k)
@@ -62,7 +61,7 @@ func TestSortKeysDropsOnlyTheOldestRevokedKeys(t *testing.T) {
 }
 
 func TestSortKeysKeepsAllValidKeys(t *testing.T) {
-	const count = 2 * doclimit.RevokedKeys
+	const count = 2 * store.MaxRevokedKeys
 	ks := keyset(slices.Repeat([]store.Key{key("k", "retiring")}, count)...)
 	SortKeys(ks)
 	if len(ks.Keys) != count {

@@ -16,7 +16,7 @@ import (
 func (w *world) managedBy(owner string, m mutation.Mutation) mutation.Mutation {
 	doc, err := store.DecodeDoc(m.Ref().Path(), m.Payload)
 	w.fatal(err)
-	applied := &store.Applied{Owner: owner, Fields: []string{}}
+	applied := &store.Ownership{Owner: owner, Fields: []string{}}
 	switch v := doc.(type) {
 	case *store.Tenant:
 		v.Applied = applied

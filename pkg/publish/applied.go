@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Values of [Applied.State].
+// Values of [MarkerRecord.State].
 const (
 	StateIntent = "intent" // the files are being updated to Index
 	StateDone   = "done"   // the files are complete as of Index
@@ -25,10 +25,10 @@ const (
 // appliedName is the name of the marker file, the only file in data/ that is not a document.
 const appliedName = ".applied"
 
-// Applied is the record in data/.applied, which describes the state in the published files. The files
+// MarkerRecord is the record in data/.applied, which describes the state in the published files. The files
 // are not synced to disk, so the record is valid only until the machine reboots. BootID identifies
 // the boot during which it was written.
-type Applied struct {
+type MarkerRecord struct {
 	State     string `json:"state"`
 	Index     uint64 `json:"index"`    // last log entry included in the files
 	Term      uint64 `json:"term"`     // Raft term of the published image
@@ -40,23 +40,23 @@ type Applied struct {
 
 // ReadApplied reads the marker file in dataDir, which is the path of data/. The error has
 // CodeNotFound if the file does not exist, and CodeIntegrity if it is corrupt.
-func ReadApplied(dataDir string) (Applied, error) {
+func ReadApplied(dataDir string) (MarkerRecord, error) {
 	path := dataDir + "/" + appliedName
 	fd, err := disk.OpenFile(unix.AT_FDCWD, path, unix.O_RDONLY)
 	if errors.Is(err, unix.ENOENT) {
-		return Applied{}, store.Errorf(store.CodeNotFound, "%s does not exist", path)
+		return MarkerRecord{}, store.Errorf(store.CodeNotFound, "%s does not exist", path)
 	}
 	if err != nil {
-		return Applied{}, fmt.Errorf("open %s: %w", path, err)
+		return MarkerRecord{}, fmt.Errorf("open %s: %w", path, err)
 	}
 	defer unix.Close(fd)
-	var a Applied
+	var a MarkerRecord
 	_, _, ok, err := slots.Open(disk.Real{}, fd, &a)
 	if err != nil {
-		return Applied{}, fmt.Errorf("read %s: %w", path, err)
+		return MarkerRecord{}, fmt.Errorf("read %s: %w", path, err)
 	}
 	if !ok {
-		return Applied{}, store.Errorf(store.CodeIntegrity, "%s contains no valid record", path)
+		return MarkerRecord{}, store.Errorf(store.CodeIntegrity, "%s contains no valid record", path)
 	}
 	return a, nil
 }

@@ -10,7 +10,7 @@ import (
 func TestLargestRecordFitsInAMarkerFileSlot(t *testing.T) {
 	t.Parallel()
 	const most = ^uint64(0)
-	full := Applied{
+	full := MarkerRecord{
 		State: StateIntent, Index: most, Term: most, Revision: most, Digest: strings.Repeat("f", 64),
 		ClusterID: strings.Repeat("f", 36), BootID: strings.Repeat("f", 36),
 	}

@@ -26,7 +26,7 @@ const (
 
 // record is the content of data/.applied.
 type record struct {
-	Applied
+	MarkerRecord
 
 	// Changes is the total number of bytes written to data.changes. Earlier versions omit it. A node
 	// that writes this field also sets the state to "intent" before it replaces or removes data/.
@@ -93,8 +93,8 @@ func slugsOf(paths []string) []string {
 }
 
 // writeIntent announces in data/.applied that the given paths are about to change.
-func (p *Publisher) writeIntent(intent Applied, paths []string) error {
-	r := record{Applied: intent, Changes: p.changes, Skipped: p.skipped}
+func (p *Publisher) writeIntent(intent MarkerRecord, paths []string) error {
+	r := record{MarkerRecord: intent, Changes: p.changes, Skipped: p.skipped}
 	if list := strings.Join(slugsOf(paths), " "); len(list) <= maxUpdating {
 		r.Updating = list
 	}
@@ -152,11 +152,11 @@ func (p *Publisher) retireMarker() error { return p.writeApplied(p.retiredApplie
 // old directory is deleted. The record omits Skipped, so that a reader that still has this directory
 // open no longer trusts data.changes.
 func (p *Publisher) markReplaced() {
-	_ = p.marker.Write(record{Applied: p.retiredApplied(), Changes: p.changes, Replaced: true})
+	_ = p.marker.Write(record{MarkerRecord: p.retiredApplied(), Changes: p.changes, Replaced: true})
 }
 
 // retiredApplied returns the current record with the state "intent".
-func (p *Publisher) retiredApplied() Applied {
+func (p *Publisher) retiredApplied() MarkerRecord {
 	a := p.foundApplied
 	if p.publishedImage != nil {
 		a = p.newApplied("", p.publishedImage, p.publishedIndex)

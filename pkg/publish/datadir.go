@@ -10,8 +10,8 @@ import (
 )
 
 // writeApplied writes data/.applied.
-func (p *Publisher) writeApplied(a Applied) error {
-	return p.writeRecord(record{Applied: a, Changes: p.changes, Skipped: p.skipped})
+func (p *Publisher) writeApplied(a MarkerRecord) error {
+	return p.writeRecord(record{MarkerRecord: a, Changes: p.changes, Skipped: p.skipped})
 }
 
 func (p *Publisher) writeRecord(r record) error {
@@ -22,8 +22,8 @@ func (p *Publisher) writeRecord(r record) error {
 }
 
 // newApplied returns the content of data/.applied for an image.
-func (p *Publisher) newApplied(state string, img *store.Image, index uint64) Applied {
-	return Applied{
+func (p *Publisher) newApplied(state string, img *store.Image, index uint64) MarkerRecord {
+	return MarkerRecord{
 		State: state, Index: index, Term: img.Term, Revision: img.Revision(), Digest: img.DataDigest(),
 		ClusterID: p.cfg.ClusterID, BootID: p.cfg.BootID,
 	}

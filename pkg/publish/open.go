@@ -90,7 +90,7 @@ func (p *Publisher) readMarker() (err error) {
 	if err != nil {
 		return fmt.Errorf("read %s/%s/%s: %w", p.cfg.Dir, dataName, appliedName, err)
 	}
-	p.foundApplied, p.changes = found.Applied, found.Changes
+	p.foundApplied, p.changes = found.MarkerRecord, found.Changes
 	if p.changes == 0 || found.State != StateDone {
 		// The changed files are unknown, so make readers reload everything. Using the time ensures
 		// that no earlier marker had this value.

@@ -51,14 +51,14 @@ func (b *batch) changedTenant() string {
 }
 
 // removeTenant moves the two directories of a deleted tenant to restore.tmp/.
-func (p *Publisher) removeTenant(img *store.Image, done Applied, slug string) error {
+func (p *Publisher) removeTenant(img *store.Image, done MarkerRecord, slug string) error {
 	return p.withTenantIntent(img, done, slug, func() error {
 		return p.root.update(img, p.publishedImage, []string{"tenants/" + slug, "keys/" + slug})
 	})
 }
 
 // exchangeTenant writes a tenant's directory to restore.tmp/, verifies it, and swaps it with the published one.
-func (p *Publisher) exchangeTenant(img *store.Image, done Applied, slug string) error {
+func (p *Publisher) exchangeTenant(img *store.Image, done MarkerRecord, slug string) error {
 	if err := p.work.open(); err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (p *Publisher) exchangeTenant(img *store.Image, done Applied, slug string) 
 
 // withTenantIntent calls change while .applied announces that one tenant's files are changing, and then makes
 // readers reload that tenant. If another program has replaced data/, it writes all files instead.
-func (p *Publisher) withTenantIntent(img *store.Image, done Applied, slug string, change func() error) error {
+func (p *Publisher) withTenantIntent(img *store.Image, done MarkerRecord, slug string, change func() error) error {
 	if ours, err := p.ensureMarker(); err != nil {
 		return err
 	} else if !ours {

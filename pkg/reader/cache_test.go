@@ -215,11 +215,11 @@ func TestCacheWorksWithoutTheNodesChangeList(t *testing.T) {
 	client("web")
 	w.stop()
 
-	// An earlier version writes only the fields of publish.Applied.
+	// An earlier version writes only the fields of publish.MarkerRecord.
 	a, err := publish.ReadApplied(w.data(""))
 	w.fatal(err)
 	a.Digest = "another"
-	m, err := publish.OpenMarker(nil, w.data(".applied"), new(publish.Applied))
+	m, err := publish.OpenMarker(nil, w.data(".applied"), new(publish.MarkerRecord))
 	w.fatal(err)
 	w.fatal(os.Remove(w.data("tenants/acme/clients/web.json")))
 	w.fatal(m.Write(a))

@@ -65,7 +65,7 @@ type Client struct {
 	// access token nor a repeated registration can change them.
 	LockedFields []string `json:"locked_fields,omitempty" level:"4"`
 
-	Applied *Applied `json:"applied,omitempty"`
+	Applied *Ownership `json:"applied,omitempty"`
 	Meta
 }
 

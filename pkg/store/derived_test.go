@@ -19,7 +19,7 @@ func applyManifest(t *testing.T, current *Client, manifest string) (*Client, []s
 	}
 	c, err := patch.Client(current, "acme", "app")
 	if err == nil {
-		c.Applied = &Applied{Owner: "default", Fields: named}
+		c.Applied = &Ownership{Owner: "default", Fields: named}
 	}
 	return c, patch.Warnings(), err
 }

@@ -19,9 +19,9 @@ type Keyset struct {
 	Tenant        string `json:"tenant"`
 	Keys          []Key  `json:"keys"`
 
-	More     []Key     `json:"more,omitempty"`     // keys for additional algorithms, each with its own active key
-	Rotation *Rotation `json:"rotation,omitempty"` // scheduled rotation that waits for relying parties to fetch the new key
-	Applied  *Applied  `json:"applied,omitempty"`
+	More     []Key      `json:"more,omitempty"`     // keys for additional algorithms, each with its own active key
+	Rotation *Rotation  `json:"rotation,omitempty"` // scheduled rotation that waits for relying parties to fetch the new key
+	Applied  *Ownership `json:"applied,omitempty"`
 	Meta
 }
 

@@ -72,7 +72,7 @@ func TestDocAppliedReturnsTheOwner(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		doc  *Doc
-		want *Applied
+		want *Ownership
 	}{
 		{"no document", nil, nil},
 		{"unmanaged", &Doc{Bytes: Encode(sampleClient())}, nil},

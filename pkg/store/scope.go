@@ -25,7 +25,7 @@ type Scope struct {
 	Labels        map[string]string `json:"labels"`
 	Annotations   map[string]string `json:"annotations"`
 	ManagedBy     string            `json:"managed_by"`
-	Applied       *Applied          `json:"applied,omitempty"`
+	Applied       *Ownership        `json:"applied,omitempty"`
 	Meta
 }
 

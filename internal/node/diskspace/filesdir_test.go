@@ -220,7 +220,7 @@ func TestFilesDirIsAdoptedOnlyFromTheSameCluster(t *testing.T) {
 		dataDir, other := t.TempDir(), t.TempDir()
 		files := filepath.Join(other, "data")
 		put(t, filepath.Join(dataDir, "node.json"), filepath.Join(files, "tenants", "acme", "tenant.json"), filepath.Join(other, "restore.tmp", "1"))
-		marker, err := publish.OpenMarker(disk.Real{}, filepath.Join(files, ".applied"), &publish.Applied{ClusterID: cluster})
+		marker, err := publish.OpenMarker(disk.Real{}, filepath.Join(files, ".applied"), &publish.MarkerRecord{ClusterID: cluster})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,7 +34,7 @@ func TestFieldsSkipsOnlyServerFields(t *testing.T) {
 		}
 		client.UID = "0198f0c2-6a1e-7c3b-9a55-000000000001"
 		client.Secrets = []store.Secret{{ID: "s1", State: "active", Hash: "hash"}}
-		client.Applied = &store.Applied{Owner: "git", Fields: []string{"redirect_uris"}}
+		client.Applied = &store.Ownership{Owner: "git", Fields: []string{"redirect_uris"}}
 		client.Meta = store.Meta{CreateRevision: 3, Revision: 9, CreatedAt: 1, UpdatedAt: 2, UpdatedBy: "unix/0"}
 		doc := &store.Doc{Bytes: store.Encode(client)}
 

@@ -39,7 +39,7 @@ func newMemory() *memory {
 
 // applied records the content of .applied, and returns a message if it went
 // backward.
-func (m *memory) applied(a publish.Applied) (violation string) {
+func (m *memory) applied(a publish.MarkerRecord) (violation string) {
 	if a.Index < m.index || a.Revision < m.revision {
 		return fmt.Sprintf(".applied went back to index %d at revision %d; it was at %d and %d", a.Index, a.Revision, m.index, m.revision)
 	}

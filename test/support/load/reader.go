@@ -231,7 +231,7 @@ func (r *Reader) ready() bool {
 }
 
 // applied reads .applied, which must always exist and never go backward.
-func (r *Reader) applied() (publish.Applied, error) {
+func (r *Reader) applied() (publish.MarkerRecord, error) {
 	a, err := publish.ReadApplied(r.dir())
 	if errors.Is(err, store.ErrNotFound) {
 		r.drop()

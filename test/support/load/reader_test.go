@@ -68,11 +68,11 @@ func TestReaderDetectsDocumentsThatGoBackward(t *testing.T) {
 			return m.absent(l, web)
 		}, "nobody has asked"},
 		{"gone and back", func(m *memory, l *Ledger) string { drop(l); m.absent(l, web); return see(m, l, 5) }, "came back at revision 5"},
-		{"a marker that is behind", func(m *memory, l *Ledger) string { return m.applied(publish.Applied{Index: 8, Revision: 5}) }, ".applied went back"},
+		{"a marker that is behind", func(m *memory, l *Ledger) string { return m.applied(publish.MarkerRecord{Index: 8, Revision: 5}) }, ".applied went back"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m, l := newMemory(), NewLedger(0, nil)
-			m.applied(publish.Applied{Index: 9, Revision: 5})
+			m.applied(publish.MarkerRecord{Index: 9, Revision: 5})
 			see(m, l, 5)
 			if got := tt.do(m, l); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 				t.Errorf("got %q, want %q", got, tt.want)

@@ -37,7 +37,7 @@ func (m *manifestFlags) departedTenants(ctx context.Context, c reading.Source, w
 	for _, o := range tenants {
 		var tenant struct {
 			State   string
-			Applied store.Applied
+			Applied store.Ownership
 		}
 		if err := json.Unmarshal(o.Document, &tenant); err != nil {
 			return nil, err

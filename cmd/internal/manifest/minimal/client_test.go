@@ -138,7 +138,7 @@ func randomClient(t *testing.T, r *rand.Rand, choices map[string][]string) []byt
 	client.UID = "01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b"
 	client.Meta = store.Meta{CreateRevision: 3, Revision: 9, CreatedAt: 1, UpdatedAt: 2, UpdatedBy: "unix/0"}
 	if r.IntN(2) == 0 {
-		client.Applied = &store.Applied{Owner: "git", Fields: []string{"labels"}}
+		client.Applied = &store.Ownership{Owner: "git", Fields: []string{"labels"}}
 		client.Secrets = []store.Secret{{ID: "s2", State: store.SecretActive}}
 		client.EndedSecrets = []store.EndedSecret{{ID: "s1"}}
 	}

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/httperror"
-	"github.com/cpctl/cpctl/internal/files/reload"
+	"github.com/cpctl/cpctl/internal/tokens/httperror"
+	"github.com/cpctl/cpctl/internal/tokens/reload"
 )
 
 // An endpoint serves one listener. It forwards to one API, or answers subrequests for any number of them.

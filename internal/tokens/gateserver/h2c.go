@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/cpctl/cpctl/internal/base/httperror"
+	"github.com/cpctl/cpctl/internal/tokens/httperror"
 )
 
 // h2c is the scheme of an API that speaks HTTP/2 without TLS, as gRPC servers do. The protocol never depends on the

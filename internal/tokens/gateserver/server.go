@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/limit"
-	"github.com/cpctl/cpctl/internal/files/reload"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/internal/tokens/reload"
 	"github.com/cpctl/cpctl/pkg/gate"
 	"github.com/cpctl/cpctl/pkg/reader"
 )

@@ -20,9 +20,9 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/cpctl/cpctl/internal/base/cafile"
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/login/loginrules"
+	"github.com/cpctl/cpctl/internal/tokens/cafile"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 

@@ -19,7 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
-	"github.com/cpctl/cpctl/internal/files/reload"
+	"github.com/cpctl/cpctl/internal/tokens/reload"
 )
 
 // upstream is an entry of the --upstreams file: an OpenID provider that authenticates users.

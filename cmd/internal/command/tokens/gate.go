@@ -15,10 +15,10 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
-	"github.com/cpctl/cpctl/internal/base/cafile"
 	"github.com/cpctl/cpctl/internal/files/freshness"
-	"github.com/cpctl/cpctl/internal/files/reload"
+	"github.com/cpctl/cpctl/internal/tokens/cafile"
 	"github.com/cpctl/cpctl/internal/tokens/gateserver"
+	"github.com/cpctl/cpctl/internal/tokens/reload"
 	"github.com/cpctl/cpctl/pkg/gate"
 )
 

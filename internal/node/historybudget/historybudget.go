@@ -1,4 +1,4 @@
-// Package budget keeps one tenant from pushing the changes of all others out of the history. Callers
+// Package historybudget keeps one tenant from pushing the changes of all others out of the history. Callers
 // that are bound to a tenant share a daily budget of bytes, and the leader rejects their changes
 // while it is used up.
 //
@@ -7,7 +7,7 @@
 // Every node keeps the count in memory, so it survives an election but not a restart.
 //
 // Start with [History.Charge] and [History.Check].
-package budget
+package historybudget
 
 import (
 	"encoding/json"

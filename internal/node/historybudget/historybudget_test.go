@@ -1,4 +1,4 @@
-package budget
+package historybudget
 
 import (
 	"encoding/json"

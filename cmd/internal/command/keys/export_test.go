@@ -197,7 +197,7 @@ func TestKeyExportFollowPollsARemoteNode(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "acme.jwk")
 	done := make(chan clitest.Result)
 	go func() {
-		done <- w.With(func(e *cli.Env) { e.FollowLook = time.Millisecond }, "key", "export", "-t", "acme", "--out", file, "--follow", "-s", "unix:/nowhere/cpctl.sock")
+		done <- w.With(func(e *cli.Env) { e.FollowInterval = time.Millisecond }, "key", "export", "-t", "acme", "--out", file, "--follow", "-s", "unix:/nowhere/cpctl.sock")
 	}()
 
 	for _, kid := range []string{"k1", "k2"} {

@@ -29,14 +29,14 @@ func TestGuardAccessSeesARestrictionAddedAfterThePlan(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
 	leader.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
 	leader.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme", Patch: json.RawMessage(`{"login": {"upstream": "corp", "allow": [{"groups": "eng"}]}}`)})
 
 	apply := func(audience string, planned func([]plan.Object)) error {
 		manifest := `{"token_endpoint_auth_method": "none", "redirect_uris": ["https://a.example/cb"], "audience": ["` + audience + `"]}`
 		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}, GuardAccess: true, Planned: planned}
-		_, err := a.Apply(t.Context(), req, []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "web", Manifest: json.RawMessage(manifest)}}, access.Local("0"))
+		_, err := rc.Apply(t.Context(), req, []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "web", Manifest: json.RawMessage(manifest)}}, access.Local("0"))
 		return err
 	}
 	if err := apply("ledger", nil); err != nil {
@@ -62,13 +62,13 @@ func TestGuardedApplyWaitsOnlyForWritersOfItsTenants(t *testing.T) {
 		keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 		keys.Use(leader.Keys)
 		gate := new(propose.WriterGate)
-		a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: gate, StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
+		rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: gate, StagingLock: new(staging.Lock), HasRoom: func() error { return nil }})
 
 		apply := func(slug string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}, GuardAccess: true}
-			_, err := a.Apply(ctx, req, []plan.Wanted{{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage("{}")}}, access.Local("0"))
+			_, err := rc.Apply(ctx, req, []plan.Wanted{{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage("{}")}}, access.Local("0"))
 			return err
 		}
 		gate.Pass(t.Context(), propose.Claim{Shared: []string{propose.TenantKey("acme")}}, func(context.Context) propose.Outcome {

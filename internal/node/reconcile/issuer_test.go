@@ -26,7 +26,7 @@ func TestApplyKeepsIssuerURLsUnique(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
 
 	manifest := func(issuer string) json.RawMessage { return fmt.Appendf(nil, `{"issuer": %q}`, issuer) }
 	apply := func(req cluster.ApplyRequest, issuers map[string]string) error {
@@ -38,7 +38,7 @@ func TestApplyKeepsIssuerURLsUnique(t *testing.T) {
 		if req.Undo == 0 {
 			req.Owner = "default"
 		}
-		_, err := a.Apply(t.Context(), &req, wanted, access.Local("0"))
+		_, err := rc.Apply(t.Context(), &req, wanted, access.Local("0"))
 		return err
 	}
 	if err := apply(cluster.ApplyRequest{}, map[string]string{"a": "https://a.example", "b": "https://b.example"}); err != nil {
@@ -70,7 +70,7 @@ func TestApplyKeepsIssuerURLsUnique(t *testing.T) {
 	for _, issuer := range []string{"https://d.example", "https://d.example/"} {
 		for _, req := range []cluster.ApplyRequest{{DryRun: true}, {DryRun: true, Check: true}} {
 			req.RequestID, req.Owner = uuid.NewString(), "default"
-			answer, err := a.Apply(t.Context(), &req, []plan.Wanted{{Kind: "tenant", Tenant: "a", Manifest: manifest(issuer)}}, reader)
+			answer, err := rc.Apply(t.Context(), &req, []plan.Wanted{{Kind: "tenant", Tenant: "a", Manifest: manifest(issuer)}}, reader)
 			result, _ := json.Marshal([]any{answer, err})
 			if bytes.Contains(result, []byte("hidden")) || !bytes.Contains(result, []byte("used by another tenant")) {
 				t.Errorf("a bound reader's preview of %s: %s", issuer, result)

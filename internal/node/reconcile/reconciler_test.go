@@ -32,12 +32,12 @@ func TestDryRunWithASecretIsDeniedToReaders(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log})
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)},
 		{Kind: "client", Tenant: "acme", Name: "api", Manifest: json.RawMessage(`{"grant_types":["client_credentials"]}`)}}
 	ask := func() error {
 		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: true, Options: plan.Options{Owner: "default"}}
-		_, err := a.Apply(t.Context(), req, wanted, access.Actor{Role: access.Reader, Name: "ci"})
+		_, err := rc.Apply(t.Context(), req, wanted, access.Actor{Role: access.Reader, Name: "ci"})
 		return err
 	}
 
@@ -59,15 +59,15 @@ func TestApplyHashesEachSecretOnce(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), Hashes: slowhash.New(hashesAtOnce), HasRoom: func() error { return nil }})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), Hashes: slowhash.New(hashesAtOnce), HasRoom: func() error { return nil }})
 
 	var hashed, verified atomic.Int32
 	after := func(int32) {}
-	a.hashes.hash = func(secret string, _ [16]byte) string {
+	rc.hashes.hash = func(secret string, _ [16]byte) string {
 		after(hashed.Add(1))
 		return "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$" + base64.RawStdEncoding.EncodeToString([]byte(fmt.Sprintf("%16.16s", secret)))
 	}
-	a.hashes.verify = func(string, string) bool { verified.Add(1); return true }
+	rc.hashes.verify = func(string, string) bool { verified.Add(1); return true }
 
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}}
 	for i := range clients {
@@ -75,15 +75,15 @@ func TestApplyHashesEachSecretOnce(t *testing.T) {
 		wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: "acme", Name: fmt.Sprint("app-", i), Secret: &secret, Manifest: json.RawMessage(`{"grant_types":["client_credentials"]}`)})
 	}
 	apply := func(ctx context.Context) (*cluster.Applied, error) {
-		return a.Apply(ctx, &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		return rc.Apply(ctx, &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 	}
 
 	// 1. Hashing does not start if the disks are full, and stops if the caller cancels.
-	a.HasRoom = func() error { return store.Errorf(store.CodeUnavailable, "too little disk space") }
+	rc.HasRoom = func() error { return store.Errorf(store.CodeUnavailable, "too little disk space") }
 	if _, err := apply(t.Context()); !errors.Is(err, store.ErrUnavailable) || hashed.Load() != 0 {
 		t.Errorf("%d secrets were hashed for a change that no disk has room for, and the error is %v", hashed.Load(), err)
 	}
-	a.HasRoom = func() error { return nil }
+	rc.HasRoom = func() error { return nil }
 	ctx, leave := context.WithCancel(t.Context())
 	after = func(n int32) {
 		if n == clients/2 {
@@ -130,7 +130,7 @@ func TestApplyRejectsAnOversizedClientUpFront(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
 
 	settings := map[string]int{}
 	for i := range 2000 {
@@ -142,7 +142,7 @@ func TestApplyRejectsAnOversizedClientUpFront(t *testing.T) {
 	}
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}, {Kind: "client", Tenant: "acme", Name: "big", Manifest: manifest}}
 	for _, dry := range []bool{true, false} {
-		_, err := a.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dry, Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dry, Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 		var refusal *store.Error
 		if !assert.ErrorAs(t, err, &refusal, "dry run %t", dry) {
 			continue
@@ -163,12 +163,12 @@ func TestApplyRemembersTheSecretsItRevokes(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	keys := clusterkeys.New(clusterkeys.Options{Node: leader, Log: log})
 	keys.Use(leader.Keys)
-	a := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
+	rc := New(Options{Node: leader, Keys: keys, Clock: leader.Now, Log: log, Gate: new(propose.WriterGate), HasRoom: func() error { return nil }})
 
 	secret := "a-secret-of-more-than-sixteen-bytes"
 	apply := func(secret *string, client string) error {
 		wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}, {Kind: "client", Tenant: "acme", Name: "web", Secret: secret, Manifest: json.RawMessage(client)}}
-		_, err := a.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 		return err
 	}
 	confidential := `{"grant_types":["client_credentials"]}`
@@ -184,21 +184,21 @@ func TestApplyRemembersTheSecretsItRevokes(t *testing.T) {
 }
 
 func TestPartialRestoreReportsForgottenRevocations(t *testing.T) {
-	a, leader := newRacingApplier(t)
+	rc, leader := newRacingReconciler(t)
 	leader.PutSystem("system/revoked.json", map[string]int{"evicted": 7})
 	img := leader.Image()
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: img.Get(store.TenantPath("acme")).Bytes, Archived: &plan.Archived{TenantUID: img.TenantUID("acme")}}}
 	req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: true, Restore: true, Options: plan.Options{Owner: "restore"}}
-	if got, err := a.Apply(t.Context(), req, wanted, access.Local("0")); err != nil || got.RevocationsEvicted != 7 {
+	if got, err := rc.Apply(t.Context(), req, wanted, access.Local("0")); err != nil || got.RevocationsEvicted != 7 {
 		t.Errorf("got %+v, %v; want 7 evicted revocations", got, err)
 	}
 }
 
 func TestEmptyApplyIsDeniedToReaders(t *testing.T) {
-	a, _ := newRacingApplier(t)
+	rc, _ := newRacingReconciler(t)
 	for dryRun, want := range map[bool]error{true: nil, false: store.ErrDenied} {
 		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dryRun, Options: plan.Options{Owner: "default"}}
-		if _, err := a.Apply(t.Context(), req, nil, access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme"}); !errors.Is(err, want) {
+		if _, err := rc.Apply(t.Context(), req, nil, access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme"}); !errors.Is(err, want) {
 			t.Errorf("dry run %t: got %v, want %v", dryRun, err, want)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // partition or election breaks that rule, so a node that finds it broken stops. So does one whose
 // applied entries Raft is about to replace. Its log may be the only copy of the lost changes, and
 // later entries or a snapshot would overwrite it, so a marker keeps the node from starting again.
-// Reporting drift would be wrong, because a repair erases the log.
+// Reporting a divergence would be wrong, because a repair erases the log.
 //
 // The detection is best effort. It misses a node that first returns when it or the leader has compacted
 // its log, or when new entries that reuse the lost ones' term have reached the node's index. A node that

@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Drifted describes how this node's state has diverged from the majority, or returns nil.
-func (n *Node) Drifted() *cluster.Drift { return n.divergence.Divergence() }
+// Divergence describes how this node's state has diverged from the majority, or returns nil.
+func (n *Node) Divergence() *cluster.Drift { return n.divergence.Divergence() }
 
 // CheckState returns an error if this node's state has diverged and must not be served.
 func (n *Node) CheckState() *store.Error { return n.divergence.Refusal() }

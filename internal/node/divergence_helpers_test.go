@@ -125,12 +125,12 @@ func (c *trio) restarted(names ...string) {
 	c.agree()
 }
 
-// drifts waits until a node has detected that its state has diverged.
-func (c *trio) drifts(name string) *cluster.Drift {
+// awaitDivergence waits until a node has detected that its state has diverged.
+func (c *trio) awaitDivergence(name string) *cluster.Drift {
 	c.t.Helper()
 	var d *cluster.Drift
-	c.until(name+" to find that it drifted", func() error {
-		d = c.node(name).Drifted()
+	c.until(name+" to find that it diverged", func() error {
+		d = c.node(name).Divergence()
 		if d == nil || !strings.Contains(appliedState(c.dirs[name]), publish.StateWithdrawn) {
 			return fmt.Errorf("%+v, its files are %s", d, appliedState(c.dirs[name]))
 		}
@@ -221,9 +221,9 @@ func others(c *trio, but string) (out []*Node) {
 	return out
 }
 
-// causeDrift corrupts one entry on the named member while leader leads, and waits
-// until the member detects the drift.
-func (c *trio) causeDrift(name, leader string) *cluster.Drift {
+// causeDivergence corrupts one entry on the named member while leader leads, and waits
+// until the member detects the divergence.
+func (c *trio) causeDivergence(name, leader string) *cluster.Drift {
 	c.t.Helper()
 	corrupted := c.corruptEntries("Sunday", "Monday", name)
 	c.restarted(name)
@@ -231,5 +231,5 @@ func (c *trio) causeDrift(name, leader string) *cluster.Drift {
 	corrupted.Store(true)
 	defer corrupted.Store(false)
 	c.must(described("Sunday"))
-	return c.drifts(name)
+	return c.awaitDivergence(name)
 }

@@ -27,7 +27,7 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		c.must(tenantNamed("acme"))
-		d := c.causeDrift("n3", "n1")
+		d := c.causeDivergence("n3", "n1")
 		n3 := c.node("n3")
 		require.Equal(t, "Monday", shownName(n3))
 		require.NotEqual(t, d.Right, d.Digest, "the digest of n3 must differ from the majority's")
@@ -57,14 +57,14 @@ func TestDivergedNodeServesNothingUntilRepaired(t *testing.T) {
 		}
 		c.until("n3 to apply it", func() error { return n3.fsm.Wait(context.Background(), c.leader().Image().Index) })
 		if tree(t, c.dirs["n3"]) != files {
-			t.Error("n3 published files while drifted")
+			t.Error("n3 published files while diverged")
 		}
 
 		// Replaying the log now yields the correct state, but the node still serves
 		// nothing.
 		c.close("n3")
 		n3 = c.open("n3", false)
-		if d := c.drifts("n3"); d.Repair || n3.Image().Get("tenants/acme/tenant.json") == nil {
+		if d := c.awaitDivergence("n3"); d.Repair || n3.Image().Get("tenants/acme/tenant.json") == nil {
 			t.Errorf("after a restart: %+v", d)
 		}
 		silent(t, n3)
@@ -104,13 +104,13 @@ func repaired(c *trio, name string) {
 	c.until("the repair of "+name, func() error {
 		self := n.Check(context.Background(), true)
 		for _, f := range self.Faults { // empty if a failed attempt has since succeeded in the background
-			done := n.Drifted() == nil
+			done := n.Divergence() == nil
 			assert.Equal(c.t, check.StateFault, f.Path, name)
 			assert.Equal(c.t, done, f.Repaired, "Repaired of %s", name)
-			assert.Equal(c.t, done, self.Drift == nil, "whether %s reports no drift: %+v", name, self)
+			assert.Equal(c.t, done, self.Drift == nil, "whether %s reports no divergence: %+v", name, self)
 			c.t.Logf("%s: %s", name, f.Problem)
 		}
-		if n.Drifted() != nil {
+		if n.Divergence() != nil {
 			return errors.New("it is not done")
 		}
 		return nil
@@ -136,7 +136,7 @@ func TestDivergedLeaderTransfersLeadership(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		c.must(tenantNamed("acme"))
-		c.causeDrift("n2", "n2")
+		c.causeDivergence("n2", "n2")
 		c.until("another leader", func() error {
 			if n := c.leader(); n.Name() == "n2" {
 				return errors.New("it still leads")
@@ -146,8 +146,8 @@ func TestDivergedLeaderTransfersLeadership(t *testing.T) {
 		silent(t, c.node("n2"))
 		c.must(clientNamed("acme", "web"))
 		for _, n := range others(c, "n2") {
-			if got := shownName(n); got != "Sunday" || n.Drifted() != nil {
-				t.Errorf("%s has %q, %+v", n.Name(), got, n.Drifted())
+			if got := shownName(n); got != "Sunday" || n.Divergence() != nil {
+				t.Errorf("%s has %q, %+v", n.Name(), got, n.Divergence())
 			}
 		}
 		repaired(c, "n2")
@@ -171,7 +171,7 @@ func TestDivergenceWithoutAMajorityIsOnlyReported(t *testing.T) {
 		c.until("an alarm at both", func() error {
 			for _, n := range c.running() {
 				if p := n.Progress(); !p.Split || p.Drifted || p.Degraded {
-					return fmt.Errorf("%s: split %v, drifted %v, degraded %v", n.Name(), p.Split, p.Drifted, p.Degraded)
+					return fmt.Errorf("%s: split %v, diverged %v, degraded %v", n.Name(), p.Split, p.Drifted, p.Degraded)
 				}
 			}
 			return nil
@@ -211,7 +211,7 @@ func TestDivergenceIsDetectedOnANonVoter(t *testing.T) {
 		c.agree()
 		heard.Store(true)
 		c.must(described("Sunday"))
-		c.drifts("n2")
+		c.awaitDivergence("n2")
 		heard.Store(false)
 		if n := c.leader(); n.Name() != "n1" || n.Progress().Split {
 			t.Errorf("%s leads, %+v", n.Name(), n.Progress())
@@ -236,7 +236,7 @@ func TestRepairOfADivergedNodeWaitsForAMajority(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		c.must(tenantNamed("acme"))
-		c.causeDrift("n3", "n1")
+		c.causeDivergence("n3", "n1")
 		c.close("n2")
 		n3 := c.node("n3")
 		err := n3.divergence.Repair(context.Background())
@@ -245,13 +245,13 @@ func TestRepairOfADivergedNodeWaitsForAMajority(t *testing.T) {
 		silent(t, n3)
 		c.close("n3")
 		n3 = c.open("n3", false)
-		if d := n3.Drifted(); d == nil || !d.Repair {
+		if d := n3.Divergence(); d == nil || !d.Repair {
 			t.Errorf("after a restart: %+v", d)
 		}
 		silent(t, n3)
 		c.open("n2", false)
 		c.until("the repair that was asked for", func() error {
-			if d := n3.Drifted(); d != nil {
+			if d := n3.Divergence(); d != nil {
 				return fmt.Errorf("%+v", d)
 			}
 			return nil

@@ -122,7 +122,7 @@ func TestStalenessIsUnknownOnADivergedNode(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		c.must(tenantNamed("acme"))
 		c.untilAge(c.node("n3"), 0, freshnessInterval)
-		c.causeDrift("n3", "n1")
+		c.causeDivergence("n3", "n1")
 		if age, known := c.node("n3").Age(); known {
 			t.Errorf("a withdrawn node has the age %s", age)
 		}

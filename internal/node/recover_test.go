@@ -336,7 +336,7 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 				says: "encrypted with cluster key",
 			},
 			{
-				fact: "a drifted state",
+				fact: "a diverged state",
 				damage: func(d string) error {
 					dir := &nodedir.Dir{Path: d, Disk: disk.Real{}}
 					return dir.SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
@@ -344,7 +344,7 @@ func TestRecoverRejectsUnusableDirectories(t *testing.T) {
 				says: "differed from the majority at index 7",
 			},
 			{
-				fact: "a flipped bit in the drift marker",
+				fact: "a flipped bit in the divergence marker",
 				damage: func(d string) error {
 					err := (&nodedir.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
 					return errors.Join(err, flipIn(filepath.Join(d, check.File), "index"))

@@ -20,29 +20,29 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// A drifted node is crashed, in every variant, before each disk call of its repair.
-// After a restart, it either has the correct state, or knows that it has drifted and
+// A diverged node is crashed, in every variant, before each disk call of its repair.
+// After a restart, it either has the correct state, or knows that it has diverged and
 // serves no files. In that case, another repair must succeed.
 func TestRepairSurvivesACrashAtEveryStep(t *testing.T) {
 	long.Test(t)
 	r, ops, archives := recordRepair(t)
-	from := slices.IndexFunc(ops, func(o *crash.Op) bool { return o.Note == driftNoted{} })
+	from := slices.IndexFunc(ops, func(o *crash.Op) bool { return o.Note == divergenceNoted{} })
 	ended := slices.IndexFunc(ops, func(o *crash.Op) bool { return o.Kind == crash.Remove && o.Path() == check.File })
 	base := memoryDir(t)
 	points := make(chan *point)
 	var mu sync.Mutex
-	tried, drifted, sound, failed := 0, 0, 0, 0
+	tried, diverged, sound, failed := 0, 0, 0, 0
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for p := range points {
 				dir := filepath.Join(base, fmt.Sprintf("%d-%s-%d", p.op, p.variant, p.seed))
-				was, err := p.remains.recoverDrifted(dir, archives)
+				was, err := p.remains.recoverDiverged(dir, archives)
 				os.RemoveAll(dir)
 				mu.Lock()
 				tried++
 				if was {
-					drifted++
+					diverged++
 				} else {
 					sound++
 				}
@@ -64,16 +64,16 @@ func TestRepairSurvivesACrashAtEveryStep(t *testing.T) {
 	})
 	close(points)
 	workers.Wait()
-	t.Logf("%d calls, %d crashes tried: %d left a drifted node, %d a sound one", len(ops)-from, tried, drifted, sound)
+	t.Logf("%d calls, %d crashes tried: %d left a diverged node, %d a sound one", len(ops)-from, tried, diverged, sound)
 	if *crashOp < 0 { // a full run must cover the repair
-		assert.GreaterOrEqual(t, drifted, 50, "crashes that left a drifted node")
+		assert.GreaterOrEqual(t, diverged, 50, "crashes that left a diverged node")
 		assert.GreaterOrEqual(t, sound, 20, "crashes that left a repaired node")
 	}
 }
 
-// recoverDrifted starts a node on the crashed directory, and repairs it if it has
-// drifted.
-func (m *remains) recoverDrifted(dir string, archives [][]byte) (drifted bool, err error) {
+// recoverDiverged starts a node on the crashed directory, and repairs it if it has
+// diverged.
+func (m *remains) recoverDiverged(dir string, archives [][]byte) (diverged bool, err error) {
 	if m.tree != nil {
 		if err := m.put(dir); err != nil {
 			return false, err
@@ -92,29 +92,29 @@ func (m *remains) recoverDrifted(dir string, archives [][]byte) (drifted bool, e
 		return false, fmt.Errorf("it does not start: %w", err)
 	}
 	defer func() { err = errors.Join(err, stopState(n), stopped) }()
-	drifted = n.Drifted() != nil
+	diverged = n.Divergence() != nil
 	own, err := afterSnapshot(n)
 	if err != nil {
-		return drifted, err
+		return diverged, err
 	}
 	deliverTo(n, own)
 	if !n.settled.Load() && n.caughtUp() { // a running node does this in settleWhenReady
 		if err := n.settle(); err != nil {
-			return drifted, err
+			return diverged, err
 		}
 	}
-	if drifted {
+	if diverged {
 		if err := m.stillSilent(n, dir); err != nil {
-			return drifted, err
+			return diverged, err
 		}
 		if err := n.divergence.RequestRepair(); err != nil {
-			return drifted, err
+			return diverged, err
 		}
 		if err := replaceBy(n, archives[n.Image().Index]); err != nil {
-			return drifted, err
+			return diverged, err
 		}
 	}
-	return drifted, m.repairedFiles(n, dir)
+	return diverged, m.repairedFiles(n, dir)
 }
 
 // repairedFiles checks that a node's state, files and snapshots are all correct.
@@ -125,7 +125,7 @@ func (m *remains) repairedFiles(n *Node, dir string) error {
 		return fmt.Errorf("it shows another state at index %d than there was", img.Index)
 	case img.Index < m.acked:
 		return fmt.Errorf("it shows index %d, and %d was acknowledged", img.Index, m.acked)
-	case marked(dir) || n.Drifted() != nil:
+	case marked(dir) || n.Divergence() != nil:
 		return errors.New("the mark is left")
 	}
 	if err := publishedTo(n, img.Index); err != nil {
@@ -154,7 +154,7 @@ func (m *remains) repairedFiles(n *Node, dir string) error {
 	return nil
 }
 
-// stillSilent checks that a drifted node serves nothing.
+// stillSilent checks that a diverged node serves nothing.
 func (m *remains) stillSilent(n *Node, dir string) error {
 	switch {
 	case n.CheckState() == nil || n.Readable() == nil:

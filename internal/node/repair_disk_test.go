@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-// If a disk call fails during a repair, the node either stays drifted or stops. The
+// If a disk call fails during a repair, the node either stays diverged or stops. The
 // next attempt or the next start repairs it.
 func TestRepairSurvivesDiskErrors(t *testing.T) {
 	long.Test(t)
@@ -92,8 +92,8 @@ func (m *remains) repairOn(dir string, nth int, archives [][]byte) (came, ended 
 	fails.Set(nil)
 	switch {
 	case ended:
-	case first == nil && n.Drifted() != nil:
-		err = errors.New("it is drifted after a repair that succeeded")
+	case first == nil && n.Divergence() != nil:
+		err = errors.New("it is diverged after a repair that succeeded")
 	case first != nil:
 		if err = m.stillSilent(n, dir); err == nil {
 			err = replaceBy(n, archives[n.Image().Index])
@@ -109,7 +109,7 @@ func (m *remains) repairOn(dir string, nth int, archives [][]byte) (came, ended 
 	}
 	again := *m // reuse the directory as it is now
 	again.tree = nil
-	_, err = again.recoverDrifted(dir, archives)
+	_, err = again.recoverDiverged(dir, archives)
 	return came, ended, err
 }
 

@@ -19,14 +19,14 @@ import (
 	"github.com/cpctl/cpctl/test/support/crash"
 )
 
-// driftNoted marks the point in a recording at which the node has recorded on
+// divergenceNoted marks the point in a recording at which the node has recorded on
 // disk that its state diverged.
-type driftNoted struct{}
+type divergenceNoted struct{}
 
-func (driftNoted) String() string { return "the drift is noted" }
+func (divergenceNoted) String() string { return "the divergence is noted" }
 
 // recordRepair records a node that applies "Monday" instead of "Sunday", detects the
-// drift and is repaired. It also returns an archive of the correct state for each
+// divergence and is repaired. It also returns an archive of the correct state for each
 // index.
 func recordRepair(t *testing.T) (*recording, []*crash.Op, [][]byte) {
 	base := memoryDir(t)
@@ -80,7 +80,7 @@ func recordRepair(t *testing.T) (*recording, []*crash.Op, [][]byte) {
 	}
 
 	n.divergence.Report(cluster.Drift{Index: wrong, Digest: "x", Right: "y"})
-	r.disk.Note(driftNoted{})
+	r.disk.Note(divergenceNoted{})
 	trioIn(t, "").until("its files to be withdrawn", func() error {
 		if got := appliedState(r.dir); got != publish.StateWithdrawn+" true <nil>" {
 			return errors.New(got)

@@ -142,15 +142,15 @@ func TestDeletedSnapshotsAreReplacedForAFollower(t *testing.T) {
 	}
 }
 
-// A state that has drifted must not be made permanent.
-func TestDeletedSnapshotsAreNotReplacedByADriftedState(t *testing.T) {
+// A state that has diverged must not be made permanent.
+func TestDeletedSnapshotsAreNotReplacedByADivergedState(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		c.must(tenantNamed("acme"))
 		c.agree()
 		compact(t, c.node("n3"))
-		c.causeDrift("n3", "n1")
+		c.causeDivergence("n3", "n1")
 		c.close("n1") // nobody can supply the right state
 		c.close("n2")
 
@@ -163,7 +163,7 @@ func TestDeletedSnapshotsAreNotReplacedByADriftedState(t *testing.T) {
 		assert.Equal(t, "raft/snapshots", faults[1].Path)
 		assert.False(t, faults[1].Repaired, "Repaired")
 		if digests := snapshotsOf(t, n); len(digests) != 0 {
-			t.Errorf("the drifted state is in the snapshots %q", digests)
+			t.Errorf("the diverged state is in the snapshots %q", digests)
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestDivergedNodeStopsServingUntilRepaired(t *testing.T) {
 	affected.Stop()
 	plantSnapshot(t, affected, archive, "Sunday", "Monday")
 	affected.Start()
-	drifted := func() bool {
+	diverged := func() bool {
 		for _, n := range c.StatusAt(healthy).Nodes {
 			if n.Name == affected.Name {
 				return n.State == "degraded" && n.Reason == "drift"
@@ -50,7 +50,7 @@ func TestDivergedNodeStopsServingUntilRepaired(t *testing.T) {
 		}
 		return false
 	}
-	poll.Until(t, live.Patience, "the node has found out", drifted)
+	poll.Until(t, live.Patience, "the node has found out", diverged)
 	c.wantNotServing(affected, healthy)
 	affected.Kill()
 	affected.Start()

@@ -41,12 +41,12 @@ type Survivor struct {
 	Faults    []string         // damage and other obstacles to a recovery from this directory
 
 	// These fields are zero for a healthy directory.
-	Sealed string         // why the cluster key cannot decrypt the state
-	Nobody string         // problem with the node's credentials that prevents it from starting
-	Drift  *cluster.Drift // set if the state was found to differ from the majority
-	Ahead  bool           // the node has stopped because its leader lacked entries that it had applied
-	Gone   string         // why the node is no longer a member, if it knows
-	Begun  uint64         // if a recovery was interrupted here, the generation that it was creating
+	Sealed     string         // why the cluster key cannot decrypt the state
+	Nobody     string         // problem with the node's credentials that prevents it from starting
+	Divergence *cluster.Drift // set if the state was found to differ from the majority
+	Ahead      bool           // the node has stopped because its leader lacked entries that it had applied
+	Gone       string         // why the node is no longer a member, if it knows
+	Begun      uint64         // if a recovery was interrupted here, the generation that it was creating
 
 	self      *nodedir.Identity
 	dir       *nodedir.Dir
@@ -97,7 +97,7 @@ func (s *Survivor) Close() error { return s.dir.Close() }
 
 // Intact reports whether the directory is intact, so that the cluster can be recovered from it.
 func (s *Survivor) Intact() bool {
-	return s.Image != nil && s.Sealed == "" && s.Begun == 0 && s.Drift == nil && s.Gone == ""
+	return s.Image != nil && s.Sealed == "" && s.Begun == 0 && s.Divergence == nil && s.Gone == ""
 }
 
 // Starts reports whether the node would start on the directory as it is.
@@ -195,14 +195,14 @@ func (s *Survivor) identify(self *nodedir.Identity) {
 
 // readDivergence reads the divergence marker. A damaged marker also counts as divergence.
 func (s *Survivor) readDivergence() (err error) {
-	s.Drift, err = check.Load(s.dir)
+	s.Divergence, err = check.Load(s.dir)
 	switch {
 	case errors.Is(err, store.ErrIntegrity):
 		s.addFault(err)
 	case err != nil:
 		return err
-	case s.Drift != nil:
-		s.Faults = append(s.Faults, fmt.Sprintf("its state differed from the majority at index %d and must not be used for recovery", s.Drift.Index))
+	case s.Divergence != nil:
+		s.Faults = append(s.Faults, fmt.Sprintf("its state differed from the majority at index %d and must not be used for recovery", s.Divergence.Index))
 	}
 
 	return nil

@@ -14,7 +14,7 @@ import (
 // missingKey returns a directory that is undamaged except for its cluster key, or nil.
 func missingKey(all []*recovery.Survivor) *recovery.Survivor {
 	for _, s := range all {
-		if s.Image != nil && s.Sealed != "" && s.Drift == nil && s.Gone == "" && s.Begun == 0 {
+		if s.Image != nil && s.Sealed != "" && s.Divergence == nil && s.Gone == "" && s.Begun == 0 {
 			return s
 		}
 	}

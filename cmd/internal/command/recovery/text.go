@@ -82,7 +82,7 @@ func planTable(e *cli.Env, o *recovery.Outlook, p *planDocument) output.Table {
 			state = "usable"
 		case s.Gone != "":
 			state = "removed"
-		case s.Image != nil && s.Drift == nil:
+		case s.Image != nil && s.Divergence == nil:
 			state = "undecryptable"
 		}
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/command/members"
+	"github.com/cpctl/cpctl/cmd/internal/command/credentials"
 	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -334,7 +334,7 @@ var topics = map[string]struct {
 }{
 	"exit-codes": {"Exit codes and their meanings", helpExitCodes},
 	"flags":      {"Global flags, such as -o and --server", helpFlags},
-	"roles":      {"Roles and their permissions", members.HelpRoles},
+	"roles":      {"Roles and their permissions", credentials.HelpRoles},
 }
 
 func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/command/members"
+	"github.com/cpctl/cpctl/cmd/internal/command/credentials"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 )
@@ -143,7 +143,7 @@ func roff(s string) string {
 func rolesManual() string {
 	var b bytes.Buffer
 	e := &cli.Env{Out: &b}
-	if err := members.HelpRoles(e); err != nil {
+	if err := credentials.HelpRoles(e); err != nil {
 		panic(err) // impossible: writing to a buffer never fails
 	}
 	section := ".SH ROLES\n"

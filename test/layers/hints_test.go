@@ -22,13 +22,13 @@ var formatVerb = regexp.MustCompile(hole + `|%[-+# 0-9.]*(?:\[(\d+)\])?[a-zA-Z%]
 // already quoted or are not meant for a shell.
 var needNoQuotes = map[string][]string{
 	// These are lists of words that are already quoted.
-	"cmd/internal/cli":              {`strings.Join(words, " ")`},
-	"cmd/internal/command/members":  {`strings.Join(holders, " ")`, "flags"},
-	"cmd/internal/command/recovery": {"dirFlags(o.All)", "unlockFlag(s)", "unlockFlag(o.Best)"},
-	"cmd/internal/writing":          {"dismissible"},
-	"internal/base/secretfile":      {"quoted"},
-	"internal/files/config":         {`strings.Join(foreign, " ")`},
-	"internal/node/prepare":         {"missing.String()", `strings.Join(changes, " ")`},
+	"cmd/internal/cli":                 {`strings.Join(words, " ")`},
+	"cmd/internal/command/credentials": {`strings.Join(holders, " ")`, "flags"},
+	"cmd/internal/command/recovery":    {"dirFlags(o.All)", "unlockFlag(s)", "unlockFlag(o.Best)"},
+	"cmd/internal/writing":             {"dismissible"},
+	"internal/base/secretfile":         {"quoted"},
+	"internal/files/config":            {`strings.Join(foreign, " ")`},
+	"internal/node/prepare":            {"missing.String()", `strings.Join(changes, " ")`},
 
 	// These are not commands.
 	"cmd/internal/command/demo":               {`strings.Join(args, " ")`},

@@ -1,6 +1,5 @@
-// Package members implements the commands that manage cluster members, and the certificates and
-// tokens that nodes and people use to authenticate. Each subcommand of "cpctl cluster" has its own
-// file.
+// Package members implements "cpctl cluster", which inspects and manages the cluster and its members. Each
+// subcommand has its own file.
 package members
 
 import (

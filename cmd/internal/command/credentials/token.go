@@ -1,4 +1,6 @@
-package members
+// Package credentials implements "cpctl token", "cpctl trust" and "cpctl cert", which manage how nodes,
+// mirrors and people authenticate to the cluster. Start reading at [NewToken], [NewTrust] or [NewCert].
+package credentials
 
 import (
 	"cmp"
@@ -196,6 +198,12 @@ func revokeToken(ctx context.Context, e *cli.Env, c cli.Cluster, id string) erro
 }
 
 // completeTokens completes the ids of tokens that can be revoked.
+// noteDismiss is called when the token or trust of mirrors or gates has been revoked, after which they can
+// no longer say goodbye.
+func noteDismiss(e *cli.Env, role string) {
+	e.Note("--wait-all fails for any %s that was still using it; if one is gone for good, run: cpctl cluster dismiss NAME", role)
+}
+
 func completeTokens(env *cli.Env) cli.Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if env.CompleteFlags(cmd) != nil {

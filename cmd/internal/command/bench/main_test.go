@@ -1,4 +1,4 @@
-package demo_test
+package bench_test
 
 import (
 	"testing"

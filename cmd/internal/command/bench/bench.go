@@ -1,4 +1,5 @@
-package demo
+// Package bench implements "cpctl bench", which measures the latency and throughput of a cluster.
+package bench
 
 import (
 	"context"

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/live"
@@ -15,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/test/support/earlier"
 )
 
-// A leader hands over only once it is ready, and it is ready only after it has raised the level. The raise
-// must therefore need no more disk space than the election.
-func TestUpgradedLeaderOnNearlyFullDiskRaisesTheLevel(t *testing.T) {
+// An upgraded node that wins an election on a nearly full disk keeps neither writes nor the new level from
+// the healthy members.
+func TestUpgradeFinishesDespiteALeaderOnANearlyFullDisk(t *testing.T) {
 	t.Parallel()
 	needMounts(t)
 	const size = 64 << 20
@@ -36,7 +35,7 @@ func TestUpgradedLeaderOnNearlyFullDiskRaisesTheLevel(t *testing.T) {
 	// Only the node with the full disk has the last entry, so it must win the election.
 	behind.Stop()
 	c.Must(old.Server(), "tenant", "create", tenant)
-	require.EqualValues(t, 1, c.Status().Level)
+	level := c.Status().Level
 	old.Kill()
 	fillBut(t, filepath.Join(full.Dir, "raft"), reserve(size)*2/5) // enough for an election, but for no other change
 	behind.Wrap = nil
@@ -45,11 +44,12 @@ func TestUpgradedLeaderOnNearlyFullDiskRaisesTheLevel(t *testing.T) {
 	poll.Until(t, live.Patience, "the cluster serves reads", func() bool {
 		return c.Cpctl(behind.Server(), nil, "tenant", "get", tenant, "--timeout", "2s").Exit == 0
 	})
-	assert.Equal(t, mutation.BaseLevel, c.StatusAt(behind).Level)
+	assert.Equal(t, level, c.StatusAt(behind).Level, "the level while a member is down")
 
 	old.Wrap = nil
 	old.Start()
 	poll.Until(t, live.Patience, "the healthy members accept writes", func() bool {
 		return c.Cpctl(old.Server(), nil, "tenant", "create", "globex", "--if-not-exists", "--timeout", "2s").Exit == 0
 	})
+	poll.Until(t, live.Patience, "the cluster has the newest level", func() bool { return c.StatusAt(old).Level == mutation.Level })
 }

@@ -112,6 +112,11 @@ func TestTokenGuide(t *testing.T) {
 			case needsSSO(b):
 				markAsRun([]block{b})
 			case b.language == "console":
+				if _, revoked, found := strings.Cut(b.text(), "$ cpctl token revoke "); found {
+					// The page says to wait for the new token, but the comparison of outputs accepts any ID.
+					id := strings.NewReplacer(w.replacements...).Replace(strings.Fields(revoked)[0])
+					w.must(waitUntil("cpctl cluster mirrors | grep -w current | grep -qv " + id))
+				}
 				w.block(b)
 			case b.language == "yaml":
 				text := strings.NewReplacer(w.replacements...).Replace(strings.Join(b.lines, "\n"))

@@ -9,7 +9,7 @@ import (
 )
 
 // releasedLevel is the highest cluster level of any release. testdata/levels.txt lists every field up to that level.
-const releasedLevel = 8
+const releasedLevel = 9
 
 // An older leader erases a field that it does not know, unless the field's level keeps it out of the cluster.
 func TestLevelOfAFieldIsRecordedOrUnreleased(t *testing.T) {

@@ -23,7 +23,11 @@ var moves = []struct {
 	{14, (*team).revertMerge},
 	{8, (*team).rename},
 	{8, (*team).retire},
+	{6, (*team).retireInGit},
+	{4, (*team).narrow},
+	{3, (*team).deleteByMistake},
 	{6, (*team).incident},
+	{4, (*team).incidentWithNewClient},
 	{8, (*team).adopt},
 	{8, func(t *team) { t.pipeline(pick(t, mainOwner, mainOwner, preview), false) }},
 	{10, func(t *team) { t.keep(t.now, t.model.clone()) }},
@@ -240,6 +244,72 @@ func (t *team) retire() {
 		t.undo(t.revisions[i], t.chance(0.5))
 	} else if t.chance(0.5) {
 		t.restore(a, target, t.chance(0.5))
+	}
+}
+
+// retireInGit restricts a client or scope by hand, and then removes its manifest. The restriction stays, because
+// the tenant's manifest has none.
+func (t *team) retireInGit() {
+	targets := slices.DeleteFunc(t.git.objects(), func(o object) bool {
+		isTarget := o.kind() == "scope" || o.logsIn()
+		return !isTarget || sets(t.git, o.tenant(), restrict) || !t.now.facts.grants(restriction(o))
+	})
+	if len(targets) == 0 {
+		return
+	}
+	target := pick(t, targets...)
+	t.toggle(restriction(target))
+	t.commit(nil, factsOf(existence(target)))
+	if t.now.facts[restriction(target)] && !t.now.facts.has(target) {
+		t.counts["Git deletes a target that was restricted by hand"]++
+	}
+}
+
+// narrow narrows one of the manifests' restrictions by hand, or removes a redirect URI, and runs the pipeline.
+func (t *team) narrow() {
+	var options []fact
+	for _, f := range t.git.list() {
+		narrowing := fact{f.object, narrowed, f.value}
+		switch {
+		case !t.now.facts[f]:
+			continue
+		case f.field == restrict && t.now.facts.grants(narrowing):
+			options = append(options, narrowing)
+		case f == redirectURI(f.object, "other"):
+			options = append(options, f)
+		}
+	}
+	if len(options) > 0 {
+		f := pick(t, options...)
+		t.toggle(f)
+		t.pipeline(f.object.owner(), false)
+	}
+}
+
+// deleteByMistake deletes a client with a secret by hand, and undoes that.
+func (t *team) deleteByMistake() {
+	client := object("tenant/acme").client(pick(t, "job", "gen"))
+	if t.now.facts.has(client) {
+		t.toggle(existence(client))
+		t.undo(t.revisions[len(t.revisions)-1], true)
+	}
+}
+
+// incidentWithNewClient restores an archive that is older than a client that was disabled by hand, and runs the
+// pipeline, which would create that client again.
+func (t *team) incidentWithNewClient() {
+	acme := object("tenant/acme")
+	unused := slices.DeleteFunc(slices.Clone(clientIDs), func(id string) bool { return t.git.has(acme.client(id)) })
+	if len(unused) == 0 || !t.git.has(acme) {
+		return
+	}
+	client, a := acme.client(pick(t, unused...)), t.keep(t.now, t.model.clone())
+	t.commit(t.newObject(client), nil)
+	if lockout := (fact{client, disabled, ""}); t.now.facts.grants(lockout) {
+		t.toggle(lockout)
+		t.restore(a, "", true)
+		t.pipeline(mainOwner, false)
+		t.counts["a restore removes a client that was disabled by hand"]++
 	}
 }
 

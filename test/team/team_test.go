@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-var seeds = flag.Int("seeds", 12, "number of teams, each with its own seed and cluster")
+var seeds = flag.Int("seeds", 16, "number of teams, each with its own seed and cluster")
 
 // steps is the number of random steps of each team.
 const steps = 100
@@ -36,7 +36,7 @@ var exercised = []string{
 	"apply stops at an omitted field", "apply stops at a revoked secret",
 
 	"Git lifts a disabled client", "Git lifts a suspension", "Git lifts a deny rule",
-	"Git lifts a restriction", "Git lifts a narrowed restriction",
+	"Git lifts a restriction", "Git lifts a narrowed restriction", "Git deletes a target that was restricted by hand",
 
 	"restore stops at a newer disabled client", "restore stops at a newer suspension", "restore stops at a newer deny rule",
 	"restore stops at a newer restriction", "restore stops at a newer narrowed restriction",
@@ -49,6 +49,7 @@ var exercised = []string{
 
 	"the cluster matches the manifests", "only changes by hand outlast the manifests", "a change by hand passes",
 	"a restore brings back what was asked for", "a restore is reverted", "a rebuild has the archive's state",
+	"a restore removes a client that was disabled by hand",
 	"an undo brings back what was asked for", "an undo brings back a secret",
 	"a revoked secret stays revoked", "a rotation without an overlap leaves one secret",
 }

@@ -26,7 +26,7 @@ func TestDocumentedPipelinesWhileAMemberIsDown(t *testing.T) {
 	c.Must(c.Nodes[0].Server(), "tenant", "create", "t00")
 	w := newCheckout(t, c)
 	w.run(t, "cpctl apply -f tenants")
-	w.env = append(w.env, "RUNNER_TEMP="+t.TempDir())
+	w.env = append(w.env, "RUNNER_TEMP="+t.TempDir(), "ACCEPT=tenant/t00")
 	impatient := &checkout{dir: w.dir, env: append(slices.Clone(w.env), "CPCTL_TIMEOUT=5s")}
 
 	github, gitlab, script := parseJobs(t, exampleWorkflow(t)), parseGitLabJob(t).Script, block(t, "In a shell script", "sh")

@@ -175,9 +175,10 @@ func (w *world) revokeReplacedSecrets() (replaced []*secret) {
 	return replaced
 }
 
-// revokeRetiringSecrets notes that the deletion of a client has revoked its retiring secret. A full restore does not.
+// revokeRetiringSecrets notes that the deletion of a client has revoked its retiring secret. A restore does not,
+// even with --replace, so that it can be reverted.
 func (w *world) revokeRetiringSecrets() {
-	if w.source.command == "restore" && w.source.isWhole {
+	if w.source.command == "restore" {
 		return
 	}
 	for ref, c := range w.before.clients {

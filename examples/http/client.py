@@ -1,5 +1,4 @@
 """Create, check, disable and delete one client: client.py unix:SOCKET, or client.py HOST:PORT PEM-FILE."""
-from __future__ import annotations
 
 import http.client
 import json

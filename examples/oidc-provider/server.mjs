@@ -1,6 +1,6 @@
 // An OpenID provider for one tenant, built on the npm package oidc-provider. It reads clients,
 // scopes and keys from a mirror's files; see docs/servers/authorization-server.md. Changes to
-// clients and keys take effect without a restart. It needs Node.js 22 or later. Copy it together with
+// clients and keys take effect without a restart. It needs Node.js 26 or later. Copy it together with
 // ../node/reader.mjs.
 //
 //   npm ci

@@ -83,8 +83,8 @@ func ManualSteps(t *testing.T, page, heading string) (steps []Step) {
 // InstallNPM copies an npm package to a temporary directory, installs its dependencies, and returns the
 // directory. It skips the test if that is impossible on this machine.
 func InstallNPM(t *testing.T, source string) string {
-	if exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run() != nil {
-		t.Skip("Node.js 20 or later is required")
+	if exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)").Run() != nil {
+		t.Skip("Node.js 26 or later is required")
 	}
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {

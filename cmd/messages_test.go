@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -156,12 +157,7 @@ func resolve(root *cobra.Command, words string) (at *cobra.Command, wrong string
 }
 
 func contains(words []string, word string) bool {
-	for _, w := range words {
-		if w == word {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(words, word)
 }
 
 func flagNamed(cmd *cobra.Command, name string) *pflag.Flag {

@@ -9,11 +9,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, build, modules, race, test, suites, daemon] # with the jobs newest and user, these are "bash .ci/run full"
-        go: [1.26.x]
-        include: # the integration suites also run with the Go of the releases
-          - {step: suites, go: 1.27.x}
-          - {step: daemon, go: 1.27.x}
+        step: [lint, build, modules, race, test, suites, daemon, vulncheck] # with the job user, these are "bash .ci/run full"
+        go: [1.27.x]
+        include: # new users have the newest Go
+          - {step: test, go: stable}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -24,17 +23,6 @@ jobs:
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
-  newest: # new users have the newest Go, and the releases are built with it
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false}
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: stable, check-latest: true}
-      - run: bash .ci/run newest
-        env:
-          CPCTL_TEST_TOOLCHAIN: local
   root: # the other jobs are not root, so they skip these tests
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -42,7 +30,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: 1.26.x, check-latest: true}
+        with: {go-version: 1.27.x, check-latest: true}
       - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH
   user: # root sets up the environment, and then runs the tests without privileges
@@ -56,7 +44,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: 1.26.x, check-latest: true}
+        with: {go-version: 1.27.x, check-latest: true}
       - run: sudo env "PATH=$PATH" "CPCTL_TEST_UMASK=$UMASK" bash .ci/run user
         env:
           UMASK: ${{ matrix.umask }}
@@ -67,7 +55,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: 1.26.x, check-latest: true}
+        with: {go-version: 1.27.x, check-latest: true}
       - run: go vet ./...
       - run: go run . demo --once
       - run: go test ./pkg/mutation ./pkg/fsm ./pkg/applier ./pkg/snapshot ./pkg/rpc ./test/portable

@@ -12,7 +12,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: 1.27.x, check-latest: true} # newer than go.mod requires, because it reads JSON faster
+        with: {go-version: 1.27.x, check-latest: true}
       - run: go tool -modfile=tools/go.mod govulncheck ./... # includes the standard library of this Go
       - run: packaging/release "$GITHUB_REF_NAME" dist
       - name: attest the binaries and packages

@@ -5,8 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -28,7 +27,7 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		id := uuid.NewString()
+		id := uuid.New().String()
 		enroll := cluster.EnrolRequest{NodeID: id, Name: "n2", CSR: csr, Voter: true, Level: mutation.Level}
 		if _, err := c.leader().Issuer.Enrol(ctx, enroll, access.Local("0")); err != nil {
 			t.Fatal(err)
@@ -50,7 +49,7 @@ func TestJoinIsRefusedForAnUnreachableAddress(t *testing.T) {
 			}
 			c.must(tenantNamed(fmt.Sprintf("still-%d", i)))
 		}
-		err = c.leader().MemberSet.Admit(ctx, cluster.AdmitRequest{NodeID: uuid.NewString(), Address: founder[0].Address})
+		err = c.leader().MemberSet.Admit(ctx, cluster.AdmitRequest{NodeID: uuid.New().String(), Address: founder[0].Address})
 		if !errors.Is(err, store.ErrDenied) {
 			t.Errorf("a node without a certificate is admitted: %v", err)
 		}

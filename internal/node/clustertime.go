@@ -33,8 +33,7 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 			return
 		}
 		problem += fmt.Sprintf("; not set back: %v", err)
-		var refusal *store.Error
-		if errors.As(err, &refusal) {
+		if refusal, ok := errors.AsType[*store.Error](err); ok {
 			result.Hint = refusal.Hint
 		}
 	}

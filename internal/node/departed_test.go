@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -113,7 +113,7 @@ func TestRemovedNodeGetsAnAccurateHint(t *testing.T) {
 		c := newTrio(t, "n1", "n2")
 		gone := c.others()[0]
 		serial := gone.ownCertificate.Credentials().ID.Serial
-		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.New().String()}); err != nil {
 			t.Fatal(err)
 		}
 		why, removed := c.leader().RejectionFor(serial, gone.ID())
@@ -155,7 +155,7 @@ func TestWipedNodeCannotReuseItsIdentity(t *testing.T) {
 				assert.ErrorIs(t, err, store.ErrExists, "%s %s, under its old ID", name, what)
 				assert.ErrorContains(t, err, "is already used by member", "%s %s, under its old ID", name, what)
 			}
-			oldName := cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true, Level: mutation.Level}
+			oldName := cluster.EnrolRequest{NodeID: uuid.New().String(), Name: name, CSR: csr, Voter: true, Level: mutation.Level}
 			_, err := leader.Issuer.Enrol(c.soon(), oldName, access.Local("0"))
 			var e *store.Error
 			assert.ErrorIs(t, err, store.ErrExists, "%s under its old name", name)

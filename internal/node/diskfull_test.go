@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -46,8 +46,8 @@ func (c *trio) removes(n *Node) {
 func changeAt(n *Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	req := tenantNamed("t-" + uuid.NewString()[:8])
-	req.ID = uuid.NewString()
+	req := tenantNamed("t-" + uuid.New().String()[:8])
+	req.ID = uuid.New().String()
 	_, err := n.Writer.Write(ctx, req, access.Local("0"))
 	return err
 }

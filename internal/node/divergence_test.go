@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -273,7 +273,7 @@ func TestDivergedNodeNeverReportsPeersAsRemoved(t *testing.T) {
 			}
 		}
 		serial := gone.ownCertificate.Credentials().ID.Serial
-		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.New().String()}); err != nil {
 			t.Fatal(err)
 		}
 		if why, removed := n.RejectionFor(serial, gone.ID()); why == nil || !removed {

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -59,7 +58,7 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 		const lower = `{"key_policy":{"jwks_max_age":"5m"}}`
 		apply := func(req cluster.ApplyRequest, wanted ...plan.Wanted) {
 			t.Helper()
-			req.RequestID = uuid.NewString()
+			req.RequestID = uuid.New().String()
 			if _, err := c.leader().Manifests.Apply(c.soon(), &req, wanted, access.Local("0")); err != nil {
 				t.Fatal(err)
 			}
@@ -80,7 +79,7 @@ func TestLoweringJWKSMaxAgeDoesNotHastenARotation(t *testing.T) {
 				if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
 					t.Fatal(err)
 				}
-				req := cluster.RestoreRequest{RequestID: uuid.NewString()}
+				req := cluster.RestoreRequest{RequestID: uuid.New().String()}
 				if _, err := c.leader().Restorer.Restore(c.soon(), &archive, req, access.Local("0")); err != nil {
 					t.Fatal(err)
 				}

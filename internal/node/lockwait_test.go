@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -34,7 +34,7 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 		serial := n.ownCertificate.Credentials().ID.Serial
 		for what, ask := range map[string]func() error{
 			"a removal": func() error {
-				_, err := n.MemberSet.Remove(briefly(t), cluster.RemoveRequest{Name: "n1", RequestID: uuid.NewString()}, access.Local("0"))
+				_, err := n.MemberSet.Remove(briefly(t), cluster.RemoveRequest{Name: "n1", RequestID: uuid.New().String()}, access.Local("0"))
 				return err
 			},
 			"a revocation": func() error {
@@ -55,7 +55,7 @@ func TestMembershipLockHonorsTheCallersDeadline(t *testing.T) {
 			}
 		}
 		n.MemberSet.Unlock()
-		_, err := n.MemberSet.Remove(c.soon(), cluster.RemoveRequest{Name: "n1", RequestID: uuid.NewString()}, access.Local("0"))
+		_, err := n.MemberSet.Remove(c.soon(), cluster.RemoveRequest{Name: "n1", RequestID: uuid.New().String()}, access.Local("0"))
 		if !errors.Is(err, store.ErrRefused) {
 			t.Errorf("after that: %v", err)
 		}
@@ -71,7 +71,7 @@ func TestRestoreLockHonorsTheCallersDeadline(t *testing.T) {
 		n := c.leader()
 		write := func(ctx context.Context) error {
 			req := tenantNamed("acme")
-			req.ID, req.Seed = uuid.NewString(), make([]byte, 32)
+			req.ID, req.Seed = uuid.New().String(), make([]byte, 32)
 			_, err := n.Writer.Write(ctx, req, access.Local("0"))
 			return err
 		}

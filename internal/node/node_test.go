@@ -9,8 +9,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -259,7 +258,7 @@ func TestRemoveShrinksTheClusterToOneVoter(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		remove := func(name string) error {
-			id := uuid.NewString()
+			id := uuid.New().String()
 			for {
 				ctx, cancel := context.WithTimeout(context.Background(), patience)
 				_, err := c.leader().MemberSet.Remove(ctx, cluster.RemoveRequest{Name: name, RequestID: id}, access.Local("0"))

@@ -4,8 +4,7 @@ import (
 	"errors"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/node/leadership"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -41,7 +40,7 @@ func TestReadIndexIsNotBlockedByARemoval(t *testing.T) {
 			return nil
 		}
 		c.mu.Unlock()
-		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.NewString()}); err != nil {
+		if _, err := c.removal(cluster.RemoveRequest{Name: gone.Name(), RequestID: uuid.New().String()}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := leader.ReadIndex(c.soon()); err != nil {

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/clusterkeys"
@@ -78,7 +77,7 @@ func (c *trio) madeKey(r *clusterkeys.Call) string {
 
 func (c *trio) begun(r *clusterkeys.Call) {
 	c.t.Helper()
-	if err := r.Begin(context.Background(), c.leader().Image(), uuid.NewString(), ""); err != nil {
+	if err := r.Begin(context.Background(), c.leader().Image(), uuid.New().String(), ""); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -89,7 +88,7 @@ func (c *trio) keyOnly(r *clusterkeys.Call) {
 	c.t.Helper()
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := r.Begin(gone, c.leader().Image(), uuid.NewString(), ""); !errors.Is(err, store.ErrUnavailable) {
+	if err := r.Begin(gone, c.leader().Image(), uuid.New().String(), ""); !errors.Is(err, store.ErrUnavailable) {
 		c.t.Fatalf("a step of a caller that is gone: %v", err)
 	}
 	if n := len(r.Keys.Ring().Keys()); n != 2 {
@@ -106,7 +105,7 @@ func (c *trio) withhold(r *clusterkeys.Call) {
 	c.withheld.Store(&id)
 	step := mutation.Rekey{
 		Step: mutation.RekeyBegin,
-		Roll: uuid.NewString(),
+		Roll: uuid.New().String(),
 		Key:  mutation.KeyName{ID: id, Check: key.Check()},
 	}
 	if err := r.Step(context.Background(), step); err != nil {

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -27,7 +27,7 @@ import (
 // rekey calls Rekey until the rollover is done, as the rpc client does.
 func (c *trio) rekey() *cluster.Rekeyed {
 	c.t.Helper()
-	r := &cluster.Rekeyed{Roll: uuid.NewString()}
+	r := &cluster.Rekeyed{Roll: uuid.New().String()}
 	c.until("end of the rollover", func() error {
 		r = c.callRekey(r.Roll)
 		if !r.Done {

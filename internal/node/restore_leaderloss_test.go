@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/node/restore"
@@ -140,7 +140,7 @@ func (c *trio) loseLeader(
 	c.agree()
 	leader := c.leader()
 	old, revision := leader.Image().DataDigest(), leader.Image().Revision()
-	id := uuid.NewString()
+	id := uuid.New().String()
 
 	begun := time.Now()
 	defer func() { t.Logf("%s at step %d took %s", how, step, time.Since(begun)) }()

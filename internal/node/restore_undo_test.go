@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -25,7 +25,7 @@ func TestFailedRestoresKeepTheArchiveThatUndoesAnEarlierOne(t *testing.T) {
 		c := newTrio(t, "n1")
 		n := c.leader()
 		restore := func(ctx context.Context, archive string) (*cluster.RestoreResult, error) {
-			return n.Restorer.Restore(ctx, strings.NewReader(archive), cluster.RestoreRequest{RequestID: uuid.NewString()}, access.Local("0"))
+			return n.Restorer.Restore(ctx, strings.NewReader(archive), cluster.RestoreRequest{RequestID: uuid.New().String()}, access.Local("0"))
 		}
 		archives := func() []string {
 			paths, err := filepath.Glob(filepath.Join(c.dirs["n1"], "before", "*"))

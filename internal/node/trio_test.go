@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
@@ -417,7 +417,7 @@ func (c *trio) until(what string, check func() error) {
 // is unavailable or unknown, as the rpc client does.
 func (c *trio) write(req *mutation.Request) (*mutation.Answer, error) {
 	if req.ID == "" {
-		req.ID = uuid.NewString()
+		req.ID = uuid.New().String()
 	}
 	if req.Seed == nil {
 		req.Seed = make([]byte, 32)

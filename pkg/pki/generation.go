@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/base/lazy"
+	"github.com/cpctl/cpctl/internal/base/uuidv7"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -26,18 +26,12 @@ import (
 var recoveryPattern = lazy.Regexp(`^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
 // NewRecovery returns a new recovery ID, which encodes the current time.
-func NewRecovery() (string, error) {
-	id, err := uuid.NewV7()
-	return id.String(), err
-}
+func NewRecovery() string { return uuid.NewV7().String() }
 
 // RecoveredAt returns the time of a recovery, or the zero time if recovery is "".
 func RecoveredAt(recovery string) time.Time {
-	id, err := uuid.Parse(recovery)
-	if err != nil || id.Version() != 7 {
-		return time.Time{}
-	}
-	return time.Unix(id.Time().UnixTime()).UTC().Truncate(time.Second)
+	t, _ := uuidv7.Time(recovery)
+	return t.UTC().Truncate(time.Second)
 }
 
 // generation formats the generation (the disaster recovery counter) as it appears in the

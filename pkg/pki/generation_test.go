@@ -87,10 +87,7 @@ func TestHandshakeChecksTheRecoveryGeneration(t *testing.T) {
 
 func TestRecoveryIDEncodesItsTime(t *testing.T) {
 	before := time.Now().Add(-time.Second)
-	id, err := NewRecovery()
-	if err != nil {
-		t.Fatal(err)
-	}
+	id := NewRecovery()
 	assert.WithinRange(t, RecoveredAt(id), before, time.Now(), "RecoveredAt(%q)", id)
 	assert.Regexp(t, recoveryPattern(), id)
 	for _, bad := range []string{"", "x", "0198f0c2-6a1e-4c3b-9a55-0d1f5b7d2f10"} {

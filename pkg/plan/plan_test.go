@@ -31,14 +31,14 @@ func (s *source) Meta() store.Meta {
 	return store.Meta{CreatedAt: s.now, UpdatedAt: s.now, UpdatedBy: "operator/ana"}
 }
 
-func (s *source) UID(ref store.Ref) (string, error) {
+func (s *source) UID(ref store.Ref) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.uids[ref] == "" {
 		s.made++
 		s.uids[ref] = fmt.Sprintf("0198f0c2-6a1e-7c3b-9a55-%012x", s.made)
 	}
-	return s.uids[ref], nil
+	return s.uids[ref]
 }
 
 func (s *source) Secret(_ store.Ref, plain string) (store.Secret, error) {
@@ -243,7 +243,7 @@ func TestApplyAdoptsAnUnmanagedObject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	made.UID, _ = w.source.UID(store.Ref{Kind: "client", Tenant: "acme", Name: "web"})
+	made.UID = w.source.UID(store.Ref{Kind: "client", Tenant: "acme", Name: "web"})
 	made.Meta = w.source.Meta()
 	w.execute(&Plan{Objects: []Object{{path: store.ClientPath("acme", "web"), payload: store.Encode(made)}}})
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -51,9 +52,7 @@ func TestParseSigningKeyReadsAnExportedKey(t *testing.T) {
 					continue
 				}
 				changed := map[string]any{}
-				for n, v := range members {
-					changed[n] = v
-				}
+				maps.Copy(changed, members)
 				changed[name] = value
 				b, err := json.Marshal(changed)
 				if err != nil {

@@ -40,8 +40,7 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		return socketRefusal(path, err)
 	}
 
-	var own *store.Error
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*store.Error](err); ok {
 		if errors.As(err, new(*pki.OtherGeneration)) {
 			return store.Errorf(store.CodeDenied, "server %s: %s", server, own.Message).WithHint("%s", own.Hint)
 		}
@@ -65,8 +64,7 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 			WithHint("use the address from the node's --listen flag; %s", c.suggestContext("check the server in use"))
 	}
 
-	var theirs *tls.CertificateVerificationError
-	if errors.As(err, &theirs) {
+	if theirs, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return c.untrustedServer(server, theirs)
 	}
 

@@ -7,8 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 	"github.com/cpctl/cpctl/internal/base/lazy"
@@ -154,7 +153,7 @@ func checkLabelsAndAnnotations(labels, annotations map[string]string, errs *fiel
 func checkUID(uid string, errs *fieldErrors) {
 	id, err := uuid.Parse(uid)
 	canonical := err == nil && id.String() == uid
-	isV7 := id.Version() == 7 && id.Variant() == uuid.RFC4122
+	isV7 := id[6]>>4 == 7 && id[8]>>6 == 0b10 // the version and the variant, RFC 9562 section 5.7
 	if !canonical || !isV7 {
 		errs.add("uid", "must be a lowercase UUIDv7")
 	}

@@ -68,7 +68,7 @@ func TestInvalidCertificatesAreRejected(t *testing.T) {
 	}
 	// The cluster has no record of issuing that certificate, so its holder can neither read nor
 	// write.
-	unknown := rpc.NewClient(rpc.Options{Servers: []string{c.at(0)}, Credentials: ptr(certify(t, c.ca, ana, now))})
+	unknown := rpc.NewClient(rpc.Options{Servers: []string{c.at(0)}, Credentials: new(certify(t, c.ca, ana, now))})
 	defer unknown.Close()
 	_, wrote := unknown.Write(t.Context(), &mutation.Request{Op: mutation.OpTenantCreate, Name: "initech"})
 	_, read := unknown.Get(t.Context(), cluster.GetRequest{Kind: "tenant", Name: "acme"})

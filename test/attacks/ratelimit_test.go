@@ -67,12 +67,10 @@ func TestWritesAreRateLimitedPerIdentity(t *testing.T) {
 	if _, err := c.client(cert, 0).Write(t.Context(), renamed("acme", 1)); err != nil {
 		t.Errorf("a client of the same identity: %v", err)
 	}
-	other := rpc.NewClient(rpc.Options{Servers: []string{c.at(1)}, Credentials: ptr(c.user(access.Operator, "bob", ""))})
+	other := rpc.NewClient(rpc.Options{Servers: []string{c.at(1)}, Credentials: new(c.user(access.Operator, "bob", ""))})
 	defer other.Close()
 	if _, err := other.Write(t.Context(), renamed("acme", 2)); err != nil && errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("another operator: %v", err)
 	}
 	b.More(t, 10)
 }
-
-func ptr[T any](v T) *T { return &v }

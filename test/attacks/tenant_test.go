@@ -18,8 +18,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -57,12 +57,12 @@ func costlyRequests(t *testing.T) (all []costlyRequest) {
 
 	call := func(roles []access.Role, conns int, method string, v any) {
 		body := args(t, v, nil)
-		next := func() []byte { return bytes.Replace(body, []byte(uuid.Nil.String()), []byte(uuid.NewString()), 1) }
+		next := func() []byte { return bytes.Replace(body, []byte(uuid.Nil().String()), []byte(uuid.New().String()), 1) }
 		all = append(all, costlyRequest{live.ProtocolRPC, "Cluster." + method, next, roles, conns})
 	}
 	write := func(conns int, r mutation.Request) {
 		r.Tenant = "acme"
-		call(operator, conns, "Write", request(uuid.Nil.String(), r))
+		call(operator, conns, "Write", request(uuid.Nil().String(), r))
 	}
 	stream := func(roles []access.Role, conns int, head map[string]any, payload []byte) {
 		b := chunk(marshal(t, head))

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -30,13 +30,7 @@ func TestRetryAfterLostResponseAppliesOnce(t *testing.T) {
 	c.Must(server, "client", "create", "old", "-t", "acme", "--redirect-uri", "https://old.acme.example/cb")
 	c.Must(server, "scope", "create", "orders:read", "-t", "acme")
 	c.Must(server, "key", "rotate", "-t", "acme", "--alg", "ES256")
-	fresh := func() string {
-		id, err := uuid.NewV7()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return id.String()
-	}
+	fresh := func() string { return uuid.NewV7().String() }
 	tests := []struct {
 		name    string
 		id      string // "" lets the command generate one

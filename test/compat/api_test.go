@@ -50,7 +50,7 @@ func TestShownGoAPICompilesInAnotherModule(t *testing.T) {
 	}
 
 	// In a workspace, the module shares the compiled packages of the other tests.
-	save("go.mod", "module example.com/user\n\ngo 1.26\n")
+	save("go.mod", "module example.com/user\n\ngo 1.27\n")
 	for _, args := range [][]string{{"work", "init", ".", root}, {"list", "-export", "-test", "./..."}} {
 		compile := exec.Command("go", args...)
 		compile.Dir = module

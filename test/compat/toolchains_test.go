@@ -22,12 +22,12 @@ const unusualManifests = `{"kind": "tenant", "slug": "SLUG", "display_name": "<M
  "settings": {"z": [1.0, 1e3, -0, 12345678901234567890, null], "a": {"<": "\u2028\u2029", "e": {}}}}
 `
 
-// Releases are built with a newer Go than go.mod requires, and Go 1.27 has a new implementation of
-// encoding/json. Members that were built by either version must agree on every byte.
+// Go releases differ in details of encoding/json. Members that were built by two of them must agree on
+// every byte.
 func TestToolchainsProduceTheSameDigestsAndFiles(t *testing.T) {
 	path := os.Getenv("CPCTL_TEST_OTHER_BUILD")
 	if path == "" {
-		t.Skip("it needs a build by another Go version, and runs with: bash .ci/run newest")
+		t.Skip("it needs a build by another Go version in CPCTL_TEST_OTHER_BUILD; see docs/releasing.md")
 	}
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -103,7 +103,7 @@ func (d *disk) cut() error {
 
 // reboot generates a new boot ID.
 func (d *disk) reboot() {
-	if err := os.WriteFile(d.boot, []byte(uuid.NewString()+"\n"), 0o444); err != nil {
+	if err := os.WriteFile(d.boot, []byte(uuid.New().String()+"\n"), 0o444); err != nil {
 		d.t.Fatal(err)
 	}
 }

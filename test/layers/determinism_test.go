@@ -32,10 +32,10 @@ var harmless = map[string][]string{
 // outside lists nondeterministic functions and variables by package, such as the
 // clock, the local time zone and random IDs.
 var outside = map[string][]string{
-	"time":                   {"Now", "Since", "Until", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker", "Sleep", "Local"},
-	"github.com/google/uuid": {"New", "NewString", "NewRandom", "NewUUID", "NewV6", "NewV7", "NewRandomFromReader", "NewV7FromReader", "Must", "SetRand"},
-	"fmt":                    {"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"},
-	"net":                    nil, // the whole package is forbidden; net/netip and net/url only parse
+	"time": {"Now", "Since", "Until", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker", "Sleep", "Local"},
+	"uuid": {"New", "NewV4", "NewV7"},
+	"fmt":  {"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"},
+	"net":  nil, // the whole package is forbidden; net/netip and net/url only parse
 }
 
 // unordered lists the functions that iterate over a map in random order.
@@ -131,7 +131,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"the time zone", `import "time"; func f(t time.Time) any { return t.Local() }`, "uses the machine's time zone"},
 		{"randomness", `import "crypto/rand"; var r = rand.Reader`, "imports crypto/rand"},
 		{"math/rand", `import "math/rand/v2"; var n = rand.Int()`, "imports math/rand/v2"},
-		{"random ids", `import "github.com/google/uuid"; var id = uuid.NewString()`, "uses uuid.NewString"},
+		{"random ids", `import "uuid"; var id = uuid.NewV7()`, "uses uuid.NewV7"},
 		{"the environment", `import "os"; var home = os.Getenv("HOME")`, "imports os"},
 		{"files", `import "os"; func f() { os.Remove("x") }`, "imports os"},
 		{"the network", `import "net"; func f() { net.Dial("tcp", "") }`, "imports net"},
@@ -144,7 +144,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"unsorted map keys", `import "maps"; var keys = maps.Keys(map[string]int{})`, "takes maps.Keys unsorted"},
 		{"the keys of a map, sorted", `import ("maps"; "slices"); var keys = slices.Sorted(maps.Keys(map[string]int{}))`, ""},
 		{"durations are allowed", `import "time"; var d = 5 * time.Minute`, ""},
-		{"parsing a UUID is allowed", `import "github.com/google/uuid"; var id, err = uuid.Parse("")`, ""},
+		{"parsing a UUID is allowed", `import "uuid"; var id, err = uuid.Parse("")`, ""},
 		{"parsing an address is allowed", `import "net/netip"; var a, err = netip.ParseAddr("")`, ""},
 	} {
 		t.Run(c.caseName, func(t *testing.T) {

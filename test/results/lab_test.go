@@ -8,9 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd"
@@ -32,7 +30,6 @@ type lab struct {
 func withLab(t *testing.T, test func(l *lab)) {
 	t.Chdir(t.TempDir())
 	simnet.Run(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Unix(uuid.Must(uuid.NewV7()).Time().UnixTime())))
 		l := &lab{t: t, root: simnet.ShortDir(t), members: map[string]*embedded.Member{}}
 		defer func() {
 			for name := range l.members {

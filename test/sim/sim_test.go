@@ -20,8 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/cpctl/cpctl/internal/base/testhook"
 	"github.com/cpctl/cpctl/internal/files/freshness"
 	"github.com/cpctl/cpctl/test/live"
@@ -233,7 +231,6 @@ func runSeed(t *testing.T, seed uint64, total *totals, run func(*mixture.Mixture
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		simnet.Run(t, func(t *testing.T) {
 			t.Log(s)
-			skipPastEarlierRounds()
 			start := time.Now()
 			sim := newSimulator(t, s, rng)
 			m := mixture.New(t, live.FoundSimulated(t, s.nodes, sim), mixture.Options{
@@ -248,13 +245,6 @@ func runSeed(t *testing.T, seed uint64, total *totals, run func(*mixture.Mixture
 			total.add(m, sim, time.Since(start))
 		})
 	})
-}
-
-// skipPastEarlierRounds advances the clock to the end of the previous round. Every bubble
-// starts at the same time, but the timestamps in request IDs never decrease within a process.
-func skipPastEarlierRounds() {
-	id := uuid.Must(uuid.NewV7())
-	time.Sleep(time.Until(time.Unix(id.Time().UnixTime())))
 }
 
 // totals are the sums over all rounds.

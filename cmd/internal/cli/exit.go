@@ -69,8 +69,7 @@ func ExitCode(err error) int {
 		return 0
 	}
 
-	var own *exitError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*exitError](err); ok {
 		return own.code
 	}
 

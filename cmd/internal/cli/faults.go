@@ -168,8 +168,7 @@ func writeFaultGroup(w io.Writer, width int, faults []Fault) {
 
 // faultsOf returns the field errors of err for JSON output.
 func faultsOf(err error) []Fault {
-	var list *FaultList
-	if errors.As(err, &list) {
+	if list, ok := errors.AsType[*FaultList](err); ok {
 		return list.Faults
 	}
 

@@ -132,8 +132,7 @@ func ReadExisting(path string, most int64) ([]byte, error) {
 // FileReason returns the path and the reason of an error, without the name of the
 // system call.
 func FileReason(path string, err error) string {
-	var at *os.PathError
-	if errors.As(err, &at) {
+	if at, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Sprintf("%s: %v", path, at.Err)
 	}
 	return fmt.Sprintf("%s: %v", path, err)

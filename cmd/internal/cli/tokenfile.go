@@ -40,8 +40,7 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 
 	t, err := pki.ParseToken(bytes.TrimSpace(b))
 	clear(b)
-	var refusal *store.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*store.Error](err); ok {
 		return t, store.Errorf(refusal.Code, "%s: %s", InputName(path), refusal.Message).WithHint("%s", refusal.Hint)
 	}
 

@@ -44,8 +44,7 @@ func Join(errs ...error) error {
 
 	var faults []cli.Fault
 	for _, err := range errs {
-		var input *inputError
-		if errors.As(err, &input) {
+		if input, ok := errors.AsType[*inputError](err); ok {
 			faults = append(faults, input.faults...)
 		}
 	}

@@ -192,8 +192,7 @@ func readPrivate(path string) ([]byte, error) {
 
 // accessError returns the error for a file or directory that this user cannot use.
 func accessError(verb, path string, err error) error {
-	var pathErr *os.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 		err = pathErr.Err
 	}
 	return store.Errorf(store.CodeInvalid, "cannot %s %s: %v", verb, path, err).WithHint("use another config file: --config FILE")

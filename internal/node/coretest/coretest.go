@@ -8,8 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/core"
@@ -127,7 +126,7 @@ func (l *Leader) PutRecord(kind mutation.Kind, value any) {
 func (l *Leader) Write(req mutation.Request) {
 	l.t.Helper()
 	if req.ID == "" {
-		req.ID = uuid.NewString()
+		req.ID = uuid.New().String()
 	}
 	completer := prepare.Completer{Keys: l.CompleterKeys(), Clock: func() store.Time { return store.TimeOf(l.Clock()) }}
 	pending, err := completer.Begin(l.Image(), l.Now(), &req, access.Local("0").String())

@@ -17,8 +17,7 @@ var ErrLog = errors.New("the Raft log cannot be written")
 // Explain wraps err, which occurred in dir, in a class such as [ErrLog] and adds a hint for the
 // operator. A [*store.Error], such as one for corruption, keeps its own code and hint.
 func Explain(class, err error, dir string) error {
-	var damage *store.Error
-	if errors.As(err, &damage) {
+	if _, ok := errors.AsType[*store.Error](err); ok {
 		return fmt.Errorf("%w: %w", class, err)
 	}
 

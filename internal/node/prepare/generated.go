@@ -5,8 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/base/secrethash"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -41,8 +40,7 @@ const MaxImportedSecret = 256
 // uid returns the i-th UID generated for the request. UIDs are UUIDv7, so that they sort by time.
 func (g *generated) uid(i int) string {
 	for len(g.uids) <= i {
-		id := uuid.Must(uuid.NewV7()) // never fails
-		g.uids = append(g.uids, id.String())
+		g.uids = append(g.uids, uuid.NewV7().String())
 	}
 	return g.uids[i]
 }

@@ -240,15 +240,13 @@ func (p *Proposer) Run() {
 			pr.discard()
 		}
 		wait := p.options.Append(entry)
-		p.pending.Add(1)
-		go func() {
-			defer p.pending.Done()
+		p.pending.Go(func() {
 			answer(batch, wait)
 			end()
 			p.release(batch...)
 			<-inFlight
 			p.answered(len(batch))
-		}()
+		})
 	}
 
 	p.refuse(p.suspend(), NotProposed("this node is stopping"))

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/node/clusterkeys"
@@ -35,7 +35,7 @@ func TestGuardAccessSeesARestrictionAddedAfterThePlan(t *testing.T) {
 
 	apply := func(audience string, planned func([]plan.Object)) error {
 		manifest := `{"token_endpoint_auth_method": "none", "redirect_uris": ["https://a.example/cb"], "audience": ["` + audience + `"]}`
-		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}, GuardAccess: true, Planned: planned}
+		req := &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}, GuardAccess: true, Planned: planned}
 		_, err := rc.Apply(t.Context(), req, []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "web", Manifest: json.RawMessage(manifest)}}, access.Local("0"))
 		return err
 	}
@@ -67,7 +67,7 @@ func TestGuardedApplyWaitsOnlyForWritersOfItsTenants(t *testing.T) {
 		apply := func(slug string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}, GuardAccess: true}
+			req := &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}, GuardAccess: true}
 			_, err := rc.Apply(ctx, req, []plan.Wanted{{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage("{}")}}, access.Local("0"))
 			return err
 		}

@@ -8,8 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/node/clusterkeys"
 	"github.com/cpctl/cpctl/internal/node/coretest"
@@ -34,7 +33,7 @@ func TestApplyKeepsIssuerURLsUnique(t *testing.T) {
 		for slug, issuer := range issuers {
 			wanted = append(wanted, plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: manifest(issuer)})
 		}
-		req.RequestID = uuid.NewString()
+		req.RequestID = uuid.New().String()
 		if req.Undo == 0 {
 			req.Owner = "default"
 		}
@@ -69,7 +68,7 @@ func TestApplyKeepsIssuerURLsUnique(t *testing.T) {
 	reader := access.Actor{Role: access.Reader, Name: "eve", Tenant: "a"}
 	for _, issuer := range []string{"https://d.example", "https://d.example/"} {
 		for _, req := range []cluster.ApplyRequest{{DryRun: true}, {DryRun: true, Check: true}} {
-			req.RequestID, req.Owner = uuid.NewString(), "default"
+			req.RequestID, req.Owner = uuid.New().String(), "default"
 			answer, err := rc.Apply(t.Context(), &req, []plan.Wanted{{Kind: "tenant", Tenant: "a", Manifest: manifest(issuer)}}, reader)
 			result, _ := json.Marshal([]any{answer, err})
 			if bytes.Contains(result, []byte("hidden")) || !bytes.Contains(result, []byte("used by another tenant")) {

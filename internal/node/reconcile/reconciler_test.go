@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -36,7 +36,7 @@ func TestDryRunWithASecretIsDeniedToReaders(t *testing.T) {
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)},
 		{Kind: "client", Tenant: "acme", Name: "api", Manifest: json.RawMessage(`{"grant_types":["client_credentials"]}`)}}
 	ask := func() error {
-		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: true, Options: plan.Options{Owner: "default"}}
+		req := &cluster.ApplyRequest{RequestID: uuid.New().String(), DryRun: true, Options: plan.Options{Owner: "default"}}
 		_, err := rc.Apply(t.Context(), req, wanted, access.Actor{Role: access.Reader, Name: "ci"})
 		return err
 	}
@@ -75,7 +75,7 @@ func TestApplyHashesEachSecretOnce(t *testing.T) {
 		wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: "acme", Name: fmt.Sprint("app-", i), Secret: &secret, Manifest: json.RawMessage(`{"grant_types":["client_credentials"]}`)})
 	}
 	apply := func(ctx context.Context) (*cluster.Applied, error) {
-		return rc.Apply(ctx, &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		return rc.Apply(ctx, &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 	}
 
 	// 1. Hashing does not start if the disks are full, and stops if the caller cancels.
@@ -142,7 +142,7 @@ func TestApplyRejectsAnOversizedClientUpFront(t *testing.T) {
 	}
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}, {Kind: "client", Tenant: "acme", Name: "big", Manifest: manifest}}
 	for _, dry := range []bool{true, false} {
-		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dry, Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.New().String(), DryRun: dry, Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 		var refusal *store.Error
 		if !assert.ErrorAs(t, err, &refusal, "dry run %t", dry) {
 			continue
@@ -168,7 +168,7 @@ func TestApplyRemembersTheSecretsItRevokes(t *testing.T) {
 	secret := "a-secret-of-more-than-sixteen-bytes"
 	apply := func(secret *string, client string) error {
 		wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}, {Kind: "client", Tenant: "acme", Name: "web", Secret: secret, Manifest: json.RawMessage(client)}}
-		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.NewString(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
+		_, err := rc.Apply(t.Context(), &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}}, wanted, access.Local("0"))
 		return err
 	}
 	confidential := `{"grant_types":["client_credentials"]}`
@@ -188,7 +188,7 @@ func TestPartialRestoreReportsForgottenRevocations(t *testing.T) {
 	leader.PutSystem("system/revoked.json", map[string]int{"evicted": 7})
 	img := leader.Image()
 	wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: img.Get(store.TenantPath("acme")).Bytes, Archived: &plan.Archived{TenantUID: img.TenantUID("acme")}}}
-	req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: true, Restore: true, Options: plan.Options{Owner: "restore"}}
+	req := &cluster.ApplyRequest{RequestID: uuid.New().String(), DryRun: true, Restore: true, Options: plan.Options{Owner: "restore"}}
 	if got, err := rc.Apply(t.Context(), req, wanted, access.Local("0")); err != nil || got.RevocationsEvicted != 7 {
 		t.Errorf("got %+v, %v; want 7 evicted revocations", got, err)
 	}
@@ -197,7 +197,7 @@ func TestPartialRestoreReportsForgottenRevocations(t *testing.T) {
 func TestEmptyApplyIsDeniedToReaders(t *testing.T) {
 	rc, _ := newRacingReconciler(t)
 	for dryRun, want := range map[bool]error{true: nil, false: store.ErrDenied} {
-		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), DryRun: dryRun, Options: plan.Options{Owner: "default"}}
+		req := &cluster.ApplyRequest{RequestID: uuid.New().String(), DryRun: dryRun, Options: plan.Options{Owner: "default"}}
 		if _, err := rc.Apply(t.Context(), req, nil, access.Actor{Role: access.Reader, Name: "ci", Tenant: "acme"}); !errors.Is(err, want) {
 			t.Errorf("dry run %t: got %v, want %v", dryRun, err, want)
 		}

@@ -115,11 +115,7 @@ func (s *Survivor) checkRecoverable() error {
 // plan returns the recovery plan and the record of the node's new certificate.
 func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificate, error) {
 	// 1. Create the node's identity in the next generation.
-	recovery, err := pki.NewRecovery()
-	if err != nil {
-		return nil, mutation.Certificate{}, err
-	}
-
+	recovery := pki.NewRecovery()
 	self := *s.self
 	self.Generation = s.Generation + 1
 	self.Recovery = recovery

@@ -5,8 +5,7 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/base/parallel"
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
@@ -56,7 +55,7 @@ func Open(ctx context.Context, node core.Node, actor string) (*Stage, error) {
 		Abort(node, actor, open.ID)
 	}
 
-	s := &Stage{ID: uuid.NewString(), node: node, actor: actor, slots: make(chan struct{}, putsInFlight)}
+	s := &Stage{ID: uuid.New().String(), node: node, actor: actor, slots: make(chan struct{}, putsInFlight)}
 	return s, s.send(ctx, mutation.SysStageBegin, mutation.StageBegin{Stage: s.ID})
 }
 

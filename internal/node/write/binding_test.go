@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/node/coretest"
 	"github.com/cpctl/cpctl/internal/node/propose"
@@ -28,7 +27,7 @@ func TestTenantOperatorCannotWriteToARecreatedTenant(t *testing.T) {
 	c.must(tenantNamed("acme"))
 	c.Node = replacingLeader{c.leader}
 
-	req := &mutation.Request{ID: uuid.NewString(), Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"}
+	req := &mutation.Request{ID: uuid.New().String(), Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"}
 	_, err := c.Write(t.Context(), req, access.Actor{Role: access.Operator, Name: "ana", Tenant: "acme"})
 	if !errors.Is(err, store.ErrDenied) || c.leader.Image().Get(store.ScopePath("acme", "orders")) != nil {
 		t.Errorf("write: %v, want denied and no scope in the new tenant", err)

@@ -3,8 +3,7 @@ package write
 import (
 	"context"
 	"crypto/sha256"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/node/core"
@@ -41,7 +40,7 @@ func (w *Writer) ExpireSessionRevocations() (removed bool) {
 			if img.Get(doc.Path) != doc { // a restore can repeat the revision
 				return nil, errNothingLeft
 			}
-			return &mutation.Command{ID: uuid.NewString(), Digest: sha256.Sum256(m.Payload), Op: opSessionExpire, Actor: core.System,
+			return &mutation.Command{ID: uuid.New().String(), Digest: sha256.Sum256(m.Payload), Op: opSessionExpire, Actor: core.System,
 				Time: now, Level: prepare.Level(img), Mutations: []mutation.Mutation{m}}, nil
 		})
 		cancel()

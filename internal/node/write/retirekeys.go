@@ -3,8 +3,7 @@ package write
 import (
 	"context"
 	"crypto/sha256"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/activity/audit"
 	"github.com/cpctl/cpctl/internal/node/core"
@@ -55,7 +54,7 @@ func (w *Writer) retireKeysOf(ctx context.Context, img *store.Image, owner strin
 		keyset.Meta = store.Meta{CreatedAt: keyset.CreatedAt, UpdatedAt: max(keyset.CreatedAt, w.Clock.AtMost(now)), UpdatedBy: core.System}
 		payload := store.Encode(keyset)
 		return &mutation.Command{
-			ID:        uuid.NewString(),
+			ID:        uuid.New().String(),
 			Digest:    sha256.Sum256(payload),
 			Op:        string(diskspace.OpRetire),
 			Actor:     core.System,

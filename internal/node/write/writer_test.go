@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -59,7 +59,7 @@ func newWorld(t *testing.T) *world {
 // write sends a request, filling in a missing ID and seed.
 func (c *world) write(req *mutation.Request) (*mutation.Answer, error) {
 	if req.ID == "" {
-		req.ID = uuid.NewString()
+		req.ID = uuid.New().String()
 	}
 	if req.Seed == nil {
 		req.Seed = make([]byte, 32)
@@ -88,7 +88,7 @@ func clientNamed(tenant, id string) *mutation.Request {
 
 // newTenant returns a request to create a tenant, with its ID and seed set.
 func newTenant(slug string) *mutation.Request {
-	return &mutation.Request{ID: uuid.NewString(), Op: mutation.OpTenantCreate, Name: slug, Seed: make([]byte, 32)}
+	return &mutation.Request{ID: uuid.New().String(), Op: mutation.OpTenantCreate, Name: slug, Seed: make([]byte, 32)}
 }
 
 func TestRequestTakesEffectOnce(t *testing.T) {

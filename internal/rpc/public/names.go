@@ -2,6 +2,7 @@ package public
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -56,9 +57,7 @@ func replacementPatch(patch jsonObject, client *store.Client) jsonObject {
 	for _, name := range sharedFields {
 		all[name] = null
 	}
-	for name, value := range patch {
-		all[name] = value
-	}
+	maps.Copy(all, patch)
 
 	localized := jsonObject{}
 	for name := range client.Localized {

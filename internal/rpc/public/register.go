@@ -9,8 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/base/limit"
@@ -263,7 +262,7 @@ func (h *Handler) write(ctx context.Context, by registrar, req mutation.Request)
 	}
 
 	req.Tenant = by.Tenant
-	req.ID = uuid.Must(uuid.NewV7()).String() // never fails
+	req.ID = uuid.NewV7().String()
 	req.Seed = make([]byte, secretBytes)
 	rand.Read(req.Seed) // crypto/rand never fails
 	for pause := 50 * time.Millisecond; ; pause *= 2 {

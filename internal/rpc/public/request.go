@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -185,9 +186,7 @@ func (reg *registration) usesClientCredentials() bool {
 // registrations therefore map to the same client on every node and at any time.
 func (reg *registration) id(tenant string) string {
 	sent := jsonObject{}
-	for name, value := range reg.sent {
-		sent[name] = value
-	}
+	maps.Copy(sent, reg.sent)
 	sent["redirect_uris"] = reg.patch["redirect_uris"]
 	sum := sha256.Sum256(append([]byte(tenant+"\n"), encode(sent)...))
 	return "reg-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:20]))

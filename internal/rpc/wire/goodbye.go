@@ -39,8 +39,7 @@ func (g *Goodbye) reason() string {
 
 // Refusal converts an error to the Err and Gone fields of a [Reply].
 func Refusal(err error) (e *store.Error, gone string) {
-	var goodbye *Goodbye
-	if errors.As(err, &goodbye) {
+	if goodbye, ok := errors.AsType[*Goodbye](err); ok {
 		gone = goodbye.reason()
 	}
 	return ErrorOf(err), gone

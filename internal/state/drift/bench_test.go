@@ -13,7 +13,7 @@ type source struct{ plan.Source }
 
 func (source) Meta() store.Meta { return store.Meta{CreatedAt: 1, UpdatedAt: 1, UpdatedBy: "unix/0"} }
 
-func (source) UID(store.Ref) (string, error) { return "0198f0c2-6a1e-7c3b-9a55-000000000001", nil }
+func (source) UID(store.Ref) string { return "0198f0c2-6a1e-7c3b-9a55-000000000001" }
 
 // BenchmarkDiff measures both halves of a diff of 1,000 unchanged clients.
 func BenchmarkDiff(b *testing.B) {

@@ -3,9 +3,9 @@ package leader
 import (
 	"crypto/rand"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/cpctl/cpctl/internal/base/uuidv7"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
@@ -17,14 +17,14 @@ func identify(req *mutation.Request) {
 		rand.Read(req.Seed) // crypto/rand never fails
 	}
 	if req.ID == "" {
-		req.ID = uuid.Must(uuid.NewV7()).String() // fails only if crypto/rand does
+		req.ID = uuid.NewV7().String()
 		return
 	}
 
 	req.Again = true
-	id, err := uuid.Parse(req.ID)
-	req.NoTime = err != nil || id.Version() != 7
-	if !req.NoTime {
-		req.AgeUS = max(time.Since(time.Unix(id.Time().UnixTime())).Microseconds(), 0)
+	createdAt, hasTime := uuidv7.Time(req.ID)
+	req.NoTime = !hasTime
+	if hasTime {
+		req.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 	}
 }

@@ -3,6 +3,7 @@ package dataset
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -54,12 +55,7 @@ func newTenant(n int) *tenant {
 }
 
 func (t *tenant) allows(grant string) bool {
-	for _, g := range t.grants {
-		if g == grant {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(t.grants, grant)
 }
 
 // document returns the input for "tenant create". Most tenants keep most

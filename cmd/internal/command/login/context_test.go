@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"reflect"
 	"strings"
@@ -50,9 +51,7 @@ func TestSettingsPreferFlagThenEnvironmentThenContext(t *testing.T) {
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			w := clitest.NewWorld().At(t, prod, stage)
-			for k, v := range c.env {
-				w.Env[k] = v
-			}
+			maps.Copy(w.Env, c.env)
 			w.Docs["tenant/globex"] = w.Docs["tenant/acme"]
 			r := w.Run(strings.Fields(c.args)...)
 			require.Equal(t, 0, r.Code, r.Err)

@@ -20,6 +20,10 @@ jobs:
         with: {fetch-depth: 0} # some tests build the previous release
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "${{ matrix.go }}", check-latest: true} # the newest patch, which go.mod does not name
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: {node-version: 26.x}
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with: {python-version-file: .python-version}
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}

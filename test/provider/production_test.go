@@ -192,8 +192,8 @@ func TestCheckTriesRedis(t *testing.T) {
 	}
 	for setting, want := range map[string]string{
 		"replicaof " + strings.Replace(live.ReserveAddress(t), ":", " ", 1): "READONLY",
-		"maxmemory 1":                                 "OOM",
-		`rename-command GETDEL ""`:                    "GETDEL",
+		"maxmemory 1":              "OOM",
+		`rename-command GETDEL ""`: "GETDEL",
 		"user default on nopass ~* +@all -@scripting": "EVAL: NOPERM",
 	} {
 		check(redistest.Start(t, setting).URL).want(exitFindings, "Redis is unreachable or unusable", want)

@@ -21,11 +21,11 @@ var routineLines = map[string]bool{
 	"pre-vote successful, starting election":                 true,
 	"pre-vote campaign failed, waiting for election timeout": true,
 	"Election timeout reached, restarting election":          true,
-	"election won":                              true,
-	"new leader elected, stepping down":         true,
-	"duplicate requestVote for same term":       true,
-	"duplicate requestVote from":                true,
-	"peer has newer term, stopping replication": true,
+	"election won":                                           true,
+	"new leader elected, stepping down":                      true,
+	"duplicate requestVote for same term":                    true,
+	"duplicate requestVote from":                             true,
+	"peer has newer term, stopping replication":              true,
 
 	// Votes that the protocol requires a node to reject.
 	"rejecting vote request since we have a leader":                                                                  true,

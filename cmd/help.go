@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,12 +148,8 @@ func ownFlags(cmd *cobra.Command) *pflag.FlagSet {
 }
 
 // flagsText formats the help for flags. On a terminal, a long flag name gets its own line, which
-// leaves more room for descriptions than pflag's wrapping does.
+// leaves more room for descriptions. In a pipe, width is 0, and each flag has one line.
 func flagsText(flags *pflag.FlagSet, width int) string {
-	if width == 0 {
-		return flags.FlagUsages()
-	}
-
 	const widest = 30
 	room := 0
 	var lines []output.Pair
@@ -169,6 +166,9 @@ func flagsText(flags *pflag.FlagSet, width int) string {
 		lines = append(lines, output.Pair{name, usage + shownDefault(f)})
 		room = max(room, len(name))
 	})
+	if width == 0 {
+		return output.Columns(lines, room, math.MaxInt, nil)
+	}
 	return output.Columns(lines, min(room, widest), width, nil)
 }
 

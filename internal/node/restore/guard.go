@@ -39,13 +39,12 @@ func (l lockouts) fingerprint() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", lines)))
 }
 
-// checkConcurrent refuses the restore if it would lift a lockout that was made during the upload. changed has the
-// paths that other writers have changed.
-func (u *upload) checkConcurrent(live *store.Image, changed []string) error {
+// checkConcurrent refuses the restore if it would lift a lockout that was made during the upload. change reverts
+// what other writers have done since.
+func (u *upload) checkConcurrent(change loginreview.Change) error {
 	if u.guard == nil {
 		return nil
 	}
-	change := changeTo(u.target, live, changed)
 	findings, err := loginreview.Compare(change)
 	if err != nil {
 		return err

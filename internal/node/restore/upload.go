@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/internal/node/diskspace"
 	"github.com/cpctl/cpctl/internal/node/propose"
 	"github.com/cpctl/cpctl/internal/node/staging"
+	"github.com/cpctl/cpctl/internal/state/byhand"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -40,6 +41,9 @@ type upload struct {
 
 	guard     *loginreview.Guard // nil unless the caller asks for it
 	confirmed lockouts           // those that the caller has agreed to lift
+
+	// records are the records of changes by hand that are added just before the commit.
+	records map[string]byhand.Record
 
 	whole int64         // total bytes of documents to stage
 	held  time.Duration // how long writers were blocked
@@ -132,6 +136,9 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 		if _, err := u.stageChanges(ctx, was, live); err != nil {
 			return none, err
 		}
+		if err := AddRecords(ctx, node, u.command.Actor, u.records, live.Revision()+1); err != nil {
+			return none, err
+		}
 
 		outcome, err := u.commit(ctx, live)
 		if err != nil {
@@ -216,9 +223,11 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 	if err := u.update(); err != nil {
 		return 0, err
 	}
-	if err := u.checkConcurrent(live, changed); err != nil {
+	reverted := changeTo(u.target, live, changed)
+	if err := u.checkConcurrent(reverted); err != nil {
 		return 0, err
 	}
+	u.records = NeededRecords(live, u.records, reverted.Docs)
 	if u.target != before {
 		for change := range snapshot.Diff(before, u.target) {
 			if err := u.put(ctx, change.Path); err != nil {

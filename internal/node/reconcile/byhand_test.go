@@ -1,0 +1,180 @@
+package reconcile
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+	"uuid"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cpctl/cpctl/internal/node/clusterkeys"
+	"github.com/cpctl/cpctl/internal/node/coretest"
+	"github.com/cpctl/cpctl/internal/node/diskspace"
+	"github.com/cpctl/cpctl/internal/node/propose"
+	"github.com/cpctl/cpctl/internal/node/restore"
+	"github.com/cpctl/cpctl/internal/node/staging"
+	"github.com/cpctl/cpctl/internal/state/byhand"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// interruptedLeader calls interrupt before each proposal.
+type interruptedLeader struct {
+	*coretest.Leader
+	interrupt func()
+}
+
+func (l *interruptedLeader) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
+	l.interrupt()
+	return l.Leader.Propose(ctx, build)
+}
+
+func (l *interruptedLeader) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+	l.interrupt()
+	return l.Leader.ProposeOwn(ctx, id, actor, changes...)
+}
+
+// pipeline is a cluster whose manifests have the client acme/web with two redirect URIs.
+type pipeline struct {
+	*coretest.Leader
+	t        *testing.T
+	applies  *Reconciler
+	partial  *Reconciler       // restores selected objects
+	restorer *restore.Restorer // restores everything
+
+	// duringRestore runs before each step of a restore.
+	duringRestore func()
+}
+
+func newPipeline(t *testing.T) *pipeline {
+	p := &pipeline{Leader: coretest.NewLeader(t), t: t}
+	log := slog.New(slog.DiscardHandler)
+	keys := clusterkeys.New(clusterkeys.Options{Node: p.Leader, Log: log})
+	keys.Use(p.Keys)
+	interrupted := &interruptedLeader{p.Leader, func() { p.duringRestore() }}
+	p.restorer = restore.New(restore.Options{
+		Node:        interrupted,
+		Keys:        keys,
+		StagingLock: new(staging.Lock),
+		HasRoom:     func() error { return nil },
+		LeastRoom:   func() (diskspace.Voter, bool) { return diskspace.Voter{}, false },
+		Save:        func(*store.Image) (*cluster.Saved, error) { return nil, nil },
+		Release:     func(*cluster.Saved, error) {},
+		Clock:       p.Clock,
+		Log:         log,
+	})
+	options := Options{
+		Node:        p.Leader,
+		Keys:        keys,
+		Gate:        &p.restorer.Writers,
+		StagingLock: p.restorer.StagingLock,
+		Clock:       p.Now,
+		HasRoom:     p.restorer.HasRoom,
+		Save:        p.restorer.Save,
+		Log:         log,
+	}
+	p.applies = New(options)
+	options.Node = interrupted
+	p.partial = New(options)
+
+	p.PutRecord(mutation.SysLevel, mutation.Raise{Level: mutation.Level})
+	p.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+	return p
+}
+
+func (p *pipeline) apply(accept ...string) error {
+	const manifest = `{"token_endpoint_auth_method": "none", "redirect_uris": ["https://a.example/cb", "https://b.example/cb"]}`
+	req := &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}, GuardAccess: true, Accept: accept}
+	wanted := []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "web", Manifest: json.RawMessage(manifest)}}
+	_, err := p.applies.Apply(p.t.Context(), req, wanted, access.Local("0"))
+	return err
+}
+
+func (p *pipeline) updateWeb(patch string) {
+	p.Write(mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: json.RawMessage(patch)})
+}
+
+// tryWrite executes a request unless a restore is blocking writers.
+func (p *pipeline) tryWrite(req mutation.Request) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
+	defer cancel()
+	p.restorer.Writers.Pass(ctx, propose.Claim{}, func(context.Context) propose.Outcome {
+		p.Write(req)
+		return propose.Outcome{}
+	})
+}
+
+func (p *pipeline) restoreAll(archive *store.Image) error {
+	var b bytes.Buffer
+	require.NoError(p.t, snapshot.Write(&b, archive, p.Identity.ClusterID))
+	_, err := p.restorer.Restore(p.t.Context(), &b, cluster.RestoreRequest{RequestID: "restore"}, access.Local("0"))
+	return err
+}
+
+func (p *pipeline) restoreWeb(archive *store.Image) error {
+	wanted := []plan.Wanted{{
+		Kind: "client", Tenant: "acme", Name: "web",
+		Manifest: archive.Get(store.ClientPath("acme", "web")).Bytes,
+		Archived: &plan.Archived{TenantUID: archive.TenantUID("acme"), Records: byhand.In(archive)},
+	}}
+	req := &cluster.ApplyRequest{RequestID: "restore", Restore: true, Options: plan.Options{Owner: "default"}}
+	_, err := p.partial.Apply(p.t.Context(), req, wanted, access.Local("0"))
+	return err
+}
+
+// An apply that runs during a restore has not seen the restored objects, so it must not settle their records.
+func TestRestoreKeepsItsRecordsDespiteAConcurrentApply(t *testing.T) {
+	for name, restoreFrom := range map[string]func(*pipeline, *store.Image) error{
+		"full":    (*pipeline).restoreAll,
+		"partial": (*pipeline).restoreWeb,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPipeline(t)
+				require.NoError(t, p.apply())
+				p.updateWeb(`{"redirect_uris": ["https://a.example/cb"]}`)
+				archive := p.Image()
+				require.NoError(t, p.apply("client/acme/web"))
+
+				steps := 0
+				p.duringRestore = func() {
+					steps++
+					p.tryWrite(mutation.Request{Op: mutation.OpTenantCreate, Name: "other" + strconv.Itoa(steps)})
+					require.NoError(t, p.apply(), "the apply during the restore")
+				}
+				require.NoError(t, restoreFrom(p, archive))
+				require.NotZero(t, steps, "interrupted steps")
+
+				require.ErrorIs(t, p.apply(), store.ErrRefused, "the apply that brings back the second URI")
+				require.NoError(t, p.apply("client/acme/web"))
+			})
+		})
+	}
+}
+
+// A restore removes a client that is newer than its archive, together with a lockout from during the upload.
+func TestRestoreRecordsALockoutFromDuringItsUpload(t *testing.T) {
+	p := newPipeline(t)
+	archive := p.Image()
+	require.NoError(t, p.apply())
+
+	p.duringRestore = func() {
+		p.duringRestore = func() {}
+		p.updateWeb(`{"enabled": false}`)
+		require.NoError(t, p.apply(), "the apply during the restore")
+	}
+	require.NoError(t, p.restoreAll(archive))
+
+	require.ErrorIs(t, p.apply(), store.ErrRefused, "the apply that creates the client again")
+}

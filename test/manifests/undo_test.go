@@ -75,3 +75,47 @@ func TestUndoStopsAtAnAPIWithoutItsRestriction(t *testing.T) {
 		})
 	}
 }
+
+// Reverting the revision that added login removes all of it, so a rule that was added later is a conflict.
+func TestUndoOfANewLoginKeepsLaterRules(t *testing.T) {
+	t.Parallel()
+	cluster := live.Found(t, 1)
+	server := cluster.Servers(0)
+	const (
+		create = `login={"upstream":"corp","allow":[{"groups":"eng"}]}`
+		deny   = `login.deny=[{"sub":"corp|7f3a9c"}]`
+	)
+
+	for _, tt := range []struct {
+		slug     string
+		changes  []string // the second to last is undone
+		exit     int
+		hasLogin bool
+		denied   int
+	}{
+		{slug: "later-rule", changes: []string{create, deny}, exit: 5, hasLogin: true, denied: 1},
+		{slug: "later-name", changes: []string{create, "display_name=Acme"}},
+		{slug: "older-login", changes: []string{create, "login.max_session=8h", deny}, hasLogin: true, denied: 1},
+	} {
+		t.Run(tt.slug, func(t *testing.T) {
+			c := cluster.As(t)
+			c.Must(server, "tenant", "create", tt.slug, "--issuer", "https://"+tt.slug+".example")
+			var revisions []int
+			for _, change := range tt.changes {
+				updated := c.Must(server, "tenant", "update", tt.slug, "--set", change, "-o", "json")
+				revisions = append(revisions, live.Decode[struct{ Revision int }](t, updated).Revision)
+			}
+
+			r := c.Cpctl(server, nil, "undo", strconv.Itoa(revisions[len(revisions)-2]), "--yes")
+			require.Equal(t, tt.exit, r.Exit, r.Stderr)
+			if tt.exit != 0 {
+				require.Contains(t, r.Stderr, "login.deny of tenant/"+tt.slug+" was later changed")
+			}
+			login := live.Decode[struct{ Login *struct{ Deny []any } }](t, c.Must(server, "tenant", "get", tt.slug, "-o", "json")).Login
+			require.Equal(t, tt.hasLogin, login != nil, "the tenant has a login")
+			if tt.hasLogin {
+				require.Len(t, login.Deny, tt.denied)
+			}
+		})
+	}
+}

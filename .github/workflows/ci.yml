@@ -35,6 +35,8 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.27.x, check-latest: true}
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: {node-version: 26.x}
       - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH
   user: # root sets up the environment, and then runs the tests without privileges
@@ -49,6 +51,8 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.27.x, check-latest: true}
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with: {node-version: 26.x}
       - run: sudo env "PATH=$PATH" "CPCTL_TEST_UMASK=$UMASK" bash .ci/run user
         env:
           UMASK: ${{ matrix.umask }}

@@ -105,14 +105,15 @@ func (p *pipeline) updateWeb(patch string) {
 	p.Write(mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: json.RawMessage(patch)})
 }
 
-// tryWrite executes a request unless a restore is blocking writers.
-func (p *pipeline) tryWrite(req mutation.Request) {
+// tryWrite executes a request unless a restore is blocking writers, and reports whether it did.
+func (p *pipeline) tryWrite(req mutation.Request) bool {
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
 	defer cancel()
-	p.restorer.Writers.Pass(ctx, propose.Claim{}, func(context.Context) propose.Outcome {
+	outcome := p.restorer.Writers.Pass(ctx, propose.Claim{}, func(context.Context) propose.Outcome {
 		p.Write(req)
 		return propose.Outcome{}
 	})
+	return outcome.Err == nil
 }
 
 func (p *pipeline) restoreAll(archive *store.Image) error {
@@ -147,20 +148,44 @@ func TestRestoreKeepsItsRecordsDespiteAConcurrentApply(t *testing.T) {
 				archive := p.Image()
 				require.NoError(t, p.apply("client/acme/web"))
 
-				steps := 0
+				steps, wroteLate := 0, false
 				p.duringRestore = func() {
 					steps++
-					p.tryWrite(mutation.Request{Op: mutation.OpTenantCreate, Name: "other" + strconv.Itoa(steps)})
+					write := mutation.Request{Op: mutation.OpTenantCreate, Name: "other" + strconv.Itoa(steps)}
+					if !p.tryWrite(write) && !wroteLate {
+						p.Write(write) // its caller has timed out, so the restore did not wait for it
+						wroteLate = true
+					}
 					require.NoError(t, p.apply(), "the apply during the restore")
 				}
 				require.NoError(t, restoreFrom(p, archive))
-				require.NotZero(t, steps, "interrupted steps")
 
 				require.ErrorIs(t, p.apply(), store.ErrRefused, "the apply that brings back the second URI")
+				require.True(t, wroteLate, "a write arrived while writers were blocked")
 				require.NoError(t, p.apply("client/acme/web"))
 			})
 		})
 	}
+}
+
+// Records with a revision that the cluster has not reached could not be settled.
+func TestRestoreAddsNoRecordsForAnOverlappingRetry(t *testing.T) {
+	p := newPipeline(t)
+	require.NoError(t, p.apply())
+	p.updateWeb(`{"client_name": "Web"}`)
+	archive := p.Image()
+	p.updateWeb(`{"client_name": "Shop"}`)
+
+	p.duringRestore = func() {}
+	p.partial.Save = func(*store.Image) (*cluster.Saved, error) { // after the plan, and before the upload
+		p.partial.Save = p.restorer.Save
+		return nil, p.restoreWeb(archive)
+	}
+	require.NoError(t, p.restoreWeb(archive))
+	require.NotEmpty(t, byhand.In(p.Image()))
+
+	require.NoError(t, p.apply())
+	require.Empty(t, byhand.In(p.Image()))
 }
 
 // A restore removes a client that is newer than its archive, together with a lockout from during the upload.

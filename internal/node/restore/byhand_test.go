@@ -1,15 +1,43 @@
 package restore
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cpctl/cpctl/internal/node/propose"
 	"github.com/cpctl/cpctl/internal/state/byhand"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
+
+// busyLeader fails to enqueue its first proposal.
+type busyLeader struct {
+	*world
+	refused bool
+}
+
+func (l *busyLeader) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+	if !l.refused {
+		l.refused = true
+		return applier.Result{}, 0, propose.ErrNotTaken
+	}
+	return l.world.ProposeOwn(ctx, id, actor, changes...)
+}
+
+// A failure would discard the whole upload.
+func TestAddRecordsRetriesWhileRaftIsBusy(t *testing.T) {
+	t.Parallel()
+	leader := &busyLeader{world: newWorldAt(t, mutation.Level)}
+	records := map[string]byhand.Record{byhand.ObjectPath(store.ClientPath("acme", "batch")): {Owner: "default", Deleted: true}}
+
+	require.NoError(t, AddRecords(t.Context(), leader, "unix/0", records, 1))
+	require.True(t, leader.refused)
+	require.Len(t, byhand.In(leader.Image()), 1)
+}
 
 // Writers wait while the records are added, but each command must stay within its size limit.
 func TestAddRecordsUsesFewCommands(t *testing.T) {

@@ -39,8 +39,8 @@ func (l lockouts) fingerprint() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", lines)))
 }
 
-// checkConcurrent refuses the restore if it would lift a lockout that was made during the upload. change reverts
-// what other writers have done since.
+// checkConcurrent refuses the restore if it would lift a lockout that was made during the upload. The parameter
+// change reverts the concurrent writes.
 func (u *upload) checkConcurrent(change loginreview.Change) error {
 	if u.guard == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 
 // Caller identifies the request that is using the staging area.
 type Caller struct {
-	What    string // the operation: "restore" or "apply"
+	What    string // the operation: "restore", "apply" or "undo"
 	Request string // request ID
 	Actor   string
 	Since   store.Time

@@ -51,8 +51,8 @@ func (b *bench) crowd() error {
 			if err := run(new([]span), "tenant", "create", "crowd", "--set", fmt.Sprintf("quotas.max_clients=%d", crowded)); err != nil {
 				return err
 			}
-			for _, path := range apply {
-				if err := run(&applies, "apply", "-f", path); err != nil {
+			for _, path := range apply { // the previous round has deleted the tenant by hand
+				if err := run(&applies, "apply", "-f", path, "--accept", "tenant/crowd"); err != nil {
 					return err
 				}
 			}

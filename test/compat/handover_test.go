@@ -25,4 +25,5 @@ func TestRemovedLeaderHandsOverItsMirrorsToThePreviousVersion(t *testing.T) {
 
 	p.must(0, "cluster", "remove", leader.Name, "--yes")
 	assert.Contains(t, string(p.must(1, "cluster", "mirrors").Stdout), "crashed")
+	leader.Ends(1)
 }

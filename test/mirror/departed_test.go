@@ -237,16 +237,14 @@ func TestMirrorOfARemovedMemberStillCounts(t *testing.T) {
 func TestRemovingAnUnreachableMemberWarnsAboutItsFiles(t *testing.T) {
 	t.Parallel()
 	w := populate(t, live.Found(t, 4))
-	for i, lost := range []bool{true, false} {
-		n := w.Nodes[3-i]
-		if lost {
-			n.Kill()
-		}
-		r := w.try("cluster remove --yes", n.Name, "-s", w.Nodes[0].Server())
-		if warns := strings.Contains(r.Stderr, "stop the servers that read the files"); r.Exit != 0 || warns != lost {
-			t.Errorf("removing %s (lost: %t) exits %d:\n%s", n.Name, lost, r.Exit, r.Stderr)
-		}
-	}
+	const warning = "stop the servers that read the files"
+	at, running, lost := w.Nodes[0].Server(), w.Nodes[2], w.Nodes[3]
+
+	lost.Kill()
+	assert.Contains(t, w.Must(at, "cluster", "remove", lost.Name, "--yes").Stderr, warning)
+
+	assert.NotContains(t, w.Must(at, "cluster", "remove", running.Name, "--yes").Stderr, warning)
+	running.Ends(1)
 }
 
 func TestWithdrawOnStopLeavesNothingToServe(t *testing.T) {

@@ -45,8 +45,9 @@ func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (
 		done := l.done
 		l.mu.Unlock()
 
+		isRetry := other.Request == by.Request
 		tooLong := timer.C
-		if other.Request == by.Request {
+		if isRetry {
 			tooLong = nil
 		}
 		select {
@@ -55,7 +56,10 @@ func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (
 			return nil, store.Errorf(store.CodeConflict, "another %s is in progress: request %s by %s, since %s", other.What, other.Request, other.Actor, other.Since).
 				WithHint("wait for it to finish, then check the state and try again")
 		case <-ctx.Done():
-			return nil, propose.UnknownOutcome("the " + other.What + " is still in progress")
+			if isRetry {
+				return nil, propose.UnknownOutcome("the " + other.What + " is still in progress")
+			}
+			return nil, propose.NotProposed("another " + other.What + " is in progress")
 		}
 	}
 }

@@ -4,6 +4,7 @@ package faults
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -208,18 +209,24 @@ func TestFullLogDiskLosesNoWrites(t *testing.T) {
 	c.Found()
 	makeTenant(c, n)
 	ended := 0
-	for range 3 {
+	for round := range 3 {
 		b := write(t, c, 4, fast, soon)
 		b.More(t, 20)
 		fill(t, raft)
 		b.More(t, 20)
+		unfill(t, raft)
+
+		// A node whose write has failed may still be shutting down, but it publishes nothing more.
+		later := fmt.Sprint("later", round)
+		addTenant(t, c, b, c.Nodes[0].Server(), later)
+		poll.Until(t, live.Patience, "the node has caught up or exited", func() bool {
+			_, err := os.Stat(filepath.Join(n.Data(), "tenants", later))
+			return err == nil || !n.Running()
+		})
 		if !n.Running() {
 			ended++
 			n.Ends(13)
 			wantLastError(t, n, filepath.Join(raft, "raft.db"), "no space left on device", "free some space")
-		}
-		unfill(t, raft)
-		if !n.Running() {
 			n.Start()
 		}
 		c.Await(n)

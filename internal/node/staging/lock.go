@@ -32,6 +32,7 @@ func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 
+	isRetry := false
 	for {
 		l.mu.Lock()
 		if l.done == nil {
@@ -45,10 +46,9 @@ func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (
 		done := l.done
 		l.mu.Unlock()
 
-		isRetry := other.Request == by.Request
 		tooLong := timer.C
-		if isRetry {
-			tooLong = nil
+		if other.Request == by.Request {
+			isRetry, tooLong = true, nil
 		}
 		select {
 		case <-done:

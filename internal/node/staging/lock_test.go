@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Only a retry of the holder's request can have taken effect while it waited.
+// A waiting request has proposed nothing, but the holder may be its earlier attempt.
 func TestLockReportsWhatIsKnownAboutAWaitingRequest(t *testing.T) {
 	const timeout = 30 * time.Second
 	for _, tt := range []struct {

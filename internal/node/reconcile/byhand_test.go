@@ -94,10 +94,14 @@ func newPipeline(t *testing.T) *pipeline {
 }
 
 func (p *pipeline) apply(accept ...string) error {
+	return p.applyWith(p.applies, &cluster.ApplyRequest{Accept: accept})
+}
+
+func (p *pipeline) applyWith(rc *Reconciler, req *cluster.ApplyRequest) error {
 	const manifest = `{"token_endpoint_auth_method": "none", "redirect_uris": ["https://a.example/cb", "https://b.example/cb"]}`
-	req := &cluster.ApplyRequest{RequestID: uuid.New().String(), Options: plan.Options{Owner: "default"}, GuardAccess: true, Accept: accept}
+	req.RequestID, req.Owner, req.GuardAccess = uuid.New().String(), "default", true
 	wanted := []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "web", Manifest: json.RawMessage(manifest)}}
-	_, err := p.applies.Apply(p.t.Context(), req, wanted, access.Local("0"))
+	_, err := rc.Apply(p.t.Context(), req, wanted, access.Local("0"))
 	return err
 }
 
@@ -134,12 +138,14 @@ func (p *pipeline) restoreWeb(archive *store.Image) error {
 	return err
 }
 
+var restores = map[string]func(*pipeline, *store.Image) error{
+	"full":    (*pipeline).restoreAll,
+	"partial": (*pipeline).restoreWeb,
+}
+
 // An apply that runs during a restore has not seen the restored objects, so it must not settle their records.
 func TestRestoreKeepsItsRecordsDespiteAConcurrentApply(t *testing.T) {
-	for name, restoreFrom := range map[string]func(*pipeline, *store.Image) error{
-		"full":    (*pipeline).restoreAll,
-		"partial": (*pipeline).restoreWeb,
-	} {
+	for name, restoreFrom := range restores {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newPipeline(t)
@@ -166,6 +172,65 @@ func TestRestoreKeepsItsRecordsDespiteAConcurrentApply(t *testing.T) {
 			})
 		})
 	}
+}
+
+// archiveWithOnlyARecord removes the second URI by hand, and returns an archive that differs from the
+// state only in its record of that change.
+func (p *pipeline) archiveWithOnlyARecord() *store.Image {
+	require.NoError(p.t, p.apply())
+	p.updateWeb(`{"redirect_uris": ["https://a.example/cb"]}`)
+	archive := p.Image()
+	record := byhand.ObjectPath(store.ClientPath("acme", "web"))
+	require.NoError(p.t, restore.Settle(p.t.Context(), p.Leader, "unix/0", []string{record}, archive.Revision()))
+	return archive
+}
+
+func TestRestoreOfOnlyRecordsStopsAnApplyThatIsAlreadyPlanned(t *testing.T) {
+	for name, restoreFrom := range restores {
+		t.Run(name, func(t *testing.T) {
+			p := newPipeline(t)
+			archive := p.archiveWithOnlyARecord()
+
+			p.duringRestore = func() {}
+			req := new(cluster.ApplyRequest)
+			req.Planned = func([]plan.Object) { require.NoError(t, restoreFrom(p, archive)) }
+			require.ErrorIs(t, p.applyWith(p.applies, req), store.ErrRefused)
+		})
+	}
+}
+
+// The apply has passed the guard, so the restore must not report that the objects match its archive.
+func TestRestoreOfOnlyRecordsNoticesAnApplyThatIsCommitting(t *testing.T) {
+	for name, restoreFrom := range restores {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPipeline(t)
+				archive := p.archiveWithOnlyARecord()
+
+				restored := make(chan error, 1)
+				p.duringRestore = func() { // runs first before the apply's proposal
+					p.duringRestore = func() {}
+					go func() { restored <- restoreFrom(p, archive) }()
+					synctest.Wait()
+				}
+				require.NoError(t, p.applyWith(p.partial, new(cluster.ApplyRequest)))
+				require.ErrorIs(t, <-restored, store.ErrUnavailable)
+
+				require.NoError(t, restoreFrom(p, archive), "the retry")
+				require.ErrorIs(t, p.apply(), store.ErrRefused, "the apply that brings back the second URI")
+			})
+		})
+	}
+}
+
+func TestRestoreOfOnlyRecordsIgnoresWritesToOtherObjects(t *testing.T) {
+	p := newPipeline(t)
+	records := byhand.In(p.archiveWithOnlyARecord())
+	compared := p.Image()
+	p.Write(mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
+
+	require.NoError(t, restore.AddOnlyRecords(t.Context(), p.Leader, &p.restorer.Writers, "unix/0", records, compared))
+	require.ErrorIs(t, p.apply(), store.ErrRefused)
 }
 
 // Records with a revision that the cluster has not reached could not be settled.

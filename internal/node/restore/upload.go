@@ -42,7 +42,7 @@ type upload struct {
 	guard     *loginreview.Guard // nil unless the caller asks for it
 	confirmed lockouts           // those that the caller has agreed to lift
 
-	// records describes the changes by hand that the restore must protect. They are added just before the commit.
+	// records holds what the restore adds to the records of changes by hand, just before its commit.
 	records map[string]byhand.Record
 
 	whole int64         // total bytes of documents to stage

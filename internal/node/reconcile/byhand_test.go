@@ -122,7 +122,9 @@ func (p *pipeline) tryWrite(req mutation.Request) bool {
 
 func (p *pipeline) restoreAll(archive *store.Image) error {
 	var b bytes.Buffer
-	require.NoError(p.t, snapshot.Write(&b, archive, p.Identity.ClusterID))
+	if err := snapshot.Write(&b, archive, p.Identity.ClusterID); err != nil {
+		return err
+	}
 	_, err := p.restorer.Restore(p.t.Context(), &b, cluster.RestoreRequest{RequestID: "restore"}, access.Local("0"))
 	return err
 }
@@ -207,8 +209,9 @@ func TestRestoreOfOnlyRecordsNoticesAnApplyThatIsCommitting(t *testing.T) {
 				p := newPipeline(t)
 				archive := p.archiveWithOnlyARecord()
 
+				// The apply uses p.partial, so duringRestore runs between its guard and its proposal.
 				restored := make(chan error, 1)
-				p.duringRestore = func() { // runs first before the apply's proposal
+				p.duringRestore = func() {
 					p.duringRestore = func() {}
 					go func() { restored <- restoreFrom(p, archive) }()
 					synctest.Wait()
@@ -223,14 +226,34 @@ func TestRestoreOfOnlyRecordsNoticesAnApplyThatIsCommitting(t *testing.T) {
 	}
 }
 
-func TestRestoreOfOnlyRecordsIgnoresWritesToOtherObjects(t *testing.T) {
-	p := newPipeline(t)
-	records := byhand.In(p.archiveWithOnlyARecord())
-	compared := p.Image()
-	p.Write(mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
+// The records of a tenant also guard the objects that an apply creates in it. Other writes do not matter.
+func TestRestoreOfOnlyRecordsAfterAConcurrentWrite(t *testing.T) {
+	apply := func(p *pipeline) { require.NoError(p.t, p.apply()) }
+	createScope := func(p *pipeline) {
+		p.Write(mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
+	}
+	for _, tt := range []struct {
+		name   string
+		record string
+		write  func(*pipeline)
+		want   error
+	}{
+		{"an apply and a blanket record", byhand.BlanketPath("acme", "default"), apply, store.ErrUnavailable},
+		{"an apply and the tenant's record", byhand.ObjectPath(store.TenantPath("acme")), apply, store.ErrUnavailable},
+		{"an apply to another tenant", byhand.BlanketPath("globex", "default"), apply, nil},
+		{"a write without a manifest", byhand.BlanketPath("acme", "default"), createScope, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := newPipeline(t)
+			compared := p.Image()
+			tt.write(p)
 
-	require.NoError(t, restore.AddOnlyRecords(t.Context(), p.Leader, &p.restorer.Writers, "unix/0", records, compared))
-	require.ErrorIs(t, p.apply(), store.ErrRefused)
+			records := map[string]byhand.Record{tt.record: {Owner: "default"}}
+			err := restore.AddOnlyRecords(t.Context(), p.Leader, &p.restorer.Writers, "unix/0", records, compared)
+			require.ErrorIs(t, err, tt.want)
+			require.Equal(t, tt.want == nil, p.Image().Get(tt.record) != nil, "the record was added")
+		})
+	}
 }
 
 // Records with a revision that the cluster has not reached could not be settled.

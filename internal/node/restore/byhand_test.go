@@ -17,10 +17,12 @@ import (
 // busyLeader fails to enqueue its first proposal.
 type busyLeader struct {
 	*world
-	refused bool
+	refused  bool
+	canceled bool // a proposal's context had ended
 }
 
 func (l *busyLeader) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
+	l.canceled = l.canceled || ctx.Err() != nil
 	if !l.refused {
 		l.refused = true
 		return applier.Result{}, 0, propose.ErrNotTaken
@@ -37,6 +39,18 @@ func TestAddRecordsRetriesWhileRaftIsBusy(t *testing.T) {
 	require.NoError(t, AddRecords(t.Context(), leader, "unix/0", records, 1))
 	require.True(t, leader.refused)
 	require.Len(t, byhand.In(leader.Image()), 1)
+}
+
+// Writers resume when AddRecords returns, so it must neither abandon a proposal nor keep retrying.
+func TestAddRecordsStopsBetweenProposalsWhenCanceled(t *testing.T) {
+	t.Parallel()
+	leader := &busyLeader{world: newWorldAt(t, mutation.Level)}
+	records := map[string]byhand.Record{byhand.ObjectPath(store.ClientPath("acme", "batch")): {Owner: "default", Deleted: true}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	require.ErrorIs(t, AddRecords(ctx, leader, "unix/0", records, 1), store.ErrUnavailable)
+	require.False(t, leader.canceled, "the proposal could be canceled")
 }
 
 // Writers wait while the records are added, but each command must stay within its size limit.

@@ -57,7 +57,7 @@ func (l *Lock) Acquire(ctx context.Context, by Caller, patience time.Duration) (
 				WithHint("wait for it to finish, then check the state and try again")
 		case <-ctx.Done():
 			if isRetry {
-				return nil, propose.UnknownOutcome("the " + other.What + " is still in progress")
+				return nil, propose.UnknownOutcome("the " + by.What + " may still be in progress")
 			}
 			return nil, propose.NotProposed("another " + other.What + " is in progress")
 		}

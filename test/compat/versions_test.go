@@ -42,6 +42,7 @@ var levels = map[string]uint32{
 	"8964b011": 8,
 	"103ccc4c": 8, atLevel1: 1,
 	"e639f49f": 8,
+	"81f15dbc": 9,
 }
 
 // A release that is recorded, but not marked as the previous one, would never run beside this version.

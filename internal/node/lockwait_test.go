@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 	"uuid"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/node/propose"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -75,25 +77,22 @@ func TestRestoreLockHonorsTheCallersDeadline(t *testing.T) {
 			_, err := n.Writer.Write(ctx, req, access.Local("0"))
 			return err
 		}
-		if err := n.Restorer.Writers.Enter(c.soon()); err != nil {
-			t.Fatal(err)
-		}
+		leave := make(chan struct{})
+		go n.Restorer.Writers.Pass(c.soon(), propose.Claim{}, func(context.Context) propose.Outcome {
+			<-leave
+			return propose.Outcome{}
+		})
+		synctest.Wait()
 		if err := n.Restorer.Writers.Close(briefly(t)); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("a restore while a writer is inside: %v", err)
 		}
 		shut := make(chan error, 1)
 		go func() { shut <- n.Restorer.Writers.Close(c.soon()) }()
-		c.until("the gate is shut", func() error {
-			if n.Restorer.Writers.Enter(briefly(t)) != nil {
-				return nil
-			}
-			n.Restorer.Writers.Leave()
-			return errors.New("it is open")
-		})
+		synctest.Wait()
 		if err := write(briefly(t)); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("a write at a gate that is shut: %v", err)
 		}
-		n.Restorer.Writers.Leave()
+		close(leave)
 		if err := <-shut; err != nil {
 			t.Errorf("a restore when all are out: %v", err)
 		}

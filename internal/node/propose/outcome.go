@@ -41,6 +41,22 @@ type Outcome struct {
 	Index  uint64 // log index
 	Result applier.Result
 	Err    error // from NotProposed or UnknownOutcome; a rejection is in Result
+
+	// resolved is set if the caller has left while the command was in flight. It is closed once the command
+	// has been applied or has failed.
+	resolved <-chan struct{}
+}
+
+// WhenResolved calls release once the command is no longer in flight. It does not wait for that.
+func (o Outcome) WhenResolved(release func()) {
+	if o.resolved == nil {
+		release()
+		return
+	}
+	go func() {
+		<-o.resolved
+		release()
+	}()
 }
 
 // answer waits for an entry to be applied and sends each of its proposals the outcome.

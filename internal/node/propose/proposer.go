@@ -125,7 +125,7 @@ func (p *Proposer) Propose(ctx context.Context, build func(now store.Time) (*mut
 	case outcome := <-pr.done:
 		return outcome
 	case <-ctx.Done():
-		return Outcome{Err: UnknownOutcome("the command was proposed, but its outcome is not known yet")}
+		return p.abandon(pr)
 	case <-p.ended:
 	}
 
@@ -135,6 +135,19 @@ func (p *Proposer) Propose(ctx context.Context, build func(now store.Time) (*mut
 	default: // it is still in the queue
 		return Outcome{Err: NotProposed("this node is stopping")}
 	}
+}
+
+// abandon returns the outcome for a caller that leaves while its command is queued or in flight.
+func (p *Proposer) abandon(pr *proposal) Outcome {
+	resolved := make(chan struct{})
+	go func() {
+		defer close(resolved)
+		select {
+		case <-pr.done:
+		case <-p.ended:
+		}
+	}()
+	return Outcome{Err: UnknownOutcome("the command was proposed, but its outcome is not known yet"), resolved: resolved}
 }
 
 // enqueue builds a command and adds it to the queue.

@@ -36,14 +36,12 @@ type sharers struct {
 	gone  chan struct{} // closed when the last one leaves
 }
 
-// Enter waits until the gate is open. If it succeeds, the caller must call Leave.
-func (g *WriterGate) Enter(ctx context.Context) error {
+// lockOpen waits until the gate is open. If it succeeds, the caller holds mu.
+func (g *WriterGate) lockOpen(ctx context.Context) error {
 	for {
 		g.mu.Lock()
 		shut := g.shut
 		if shut == nil {
-			g.inside++
-			g.mu.Unlock()
 			return nil
 		}
 
@@ -56,8 +54,17 @@ func (g *WriterGate) Enter(ctx context.Context) error {
 	}
 }
 
-// Leave releases the gate after a successful Enter.
-func (g *WriterGate) Leave() {
+// enter waits until the gate is open. If it succeeds, the caller must call leave.
+func (g *WriterGate) enter(ctx context.Context) error {
+	if err := g.lockOpen(ctx); err != nil {
+		return err
+	}
+	defer g.mu.Unlock()
+	g.inside++
+	return nil
+}
+
+func (g *WriterGate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inside--
@@ -71,14 +78,15 @@ func (g *WriterGate) Leave() {
 // at a time, so propose can validate its command against a state in which all conflicting commands
 // have been applied.
 //
-// If the claim has exclusive keys, the context passed to propose is never canceled. Otherwise the keys could
-// be released while the command is still in flight. The wait is bounded, because Raft resolves
-// every proposal, at the latest when this node loses leadership.
-func (g *WriterGate) Pass(ctx context.Context, claim Claim, propose func(context.Context) Outcome) Outcome {
-	if err := g.Enter(ctx); err != nil {
+// A writer stays inside, with its keys, until its command is no longer in flight, even if its caller has
+// left by then. For that, propose must return the outcome of its last [Proposer.Propose]. If the claim has
+// exclusive keys, propose may commit several commands, so the context that it gets is never canceled.
+// The wait is bounded, because Raft resolves every proposal, at the latest when this node loses leadership.
+func (g *WriterGate) Pass(ctx context.Context, claim Claim, propose func(context.Context) Outcome) (outcome Outcome) {
+	if err := g.enter(ctx); err != nil {
 		return Outcome{Err: err}
 	}
-	defer g.Leave()
+	defer func() { outcome.WhenResolved(g.leave) }()
 
 	for released := g.reserve(claim); released != nil; released = g.reserve(claim) {
 		select {
@@ -87,7 +95,7 @@ func (g *WriterGate) Pass(ctx context.Context, claim Claim, propose func(context
 			return Outcome{Err: NotProposed(CallerGone)}
 		}
 	}
-	defer g.release(claim)
+	defer func() { outcome.WhenResolved(func() { g.release(claim) }) }()
 	if len(claim.Exclusive) == 0 {
 		return propose(ctx)
 	}
@@ -163,10 +171,12 @@ func (g *WriterGate) release(claim Claim) {
 	}
 }
 
-// Close shuts the gate and returns when no writer is inside. Only one caller at a time
-// may close it.
+// Close shuts the gate and returns when no writer is inside. If it succeeds, the caller must call Open, but
+// not while a command of its own is in flight; see [Outcome.WhenResolved].
 func (g *WriterGate) Close(ctx context.Context) error {
-	g.mu.Lock()
+	if err := g.lockOpen(ctx); err != nil {
+		return err
+	}
 	g.shut = make(chan struct{})
 	if g.inside == 0 {
 		g.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 )
 
 // changeTo returns the change that gives the documents at paths their content in target.
-func changeTo(target, live *store.Image, paths []string) loginreview.Change {
-	change := loginreview.Change{Before: live, Restore: true}
+func changeTo(target, live *store.Image, paths []string, now store.Time) loginreview.Change {
+	change := loginreview.Change{Before: live, Restore: true, Now: now}
 	for _, path := range paths {
 		doc := mutation.StageDoc{Path: path}
 		if is := target.Get(path); is != nil {

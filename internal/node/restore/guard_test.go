@@ -3,7 +3,9 @@ package restore
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -52,4 +54,62 @@ func TestGuardLiftsOnlyTheConfirmedLockouts(t *testing.T) {
 			assert.Equal(t, c.want == nil, client.Enabled, "enabled")
 		})
 	}
+}
+
+func TestGuardStopsAtReturningCredentialsOnceRevocationsWereEvicted(t *testing.T) {
+	t.Parallel()
+	deleteClient := func(w *world) { w.Write(mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "batch"}) }
+	deleteTenant := func(w *world) { w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"}) }
+	for name, c := range map[string]struct {
+		change  func(*world)
+		evicted int
+		request cluster.RestoreRequest
+		want    []string // the objects in the refusal
+	}{
+		"a secret":               {change: deleteClient, evicted: 1, want: []string{"client/acme/batch"}},
+		"a secret and two keys":  {change: deleteTenant, evicted: 1, want: []string{"client/acme/batch", "keyset/acme", "keyset/acme"}},
+		"nothing was evicted":    {change: deleteTenant},
+		"one object is accepted": {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme"}}, want: []string{"client/acme/batch"}},
+		"all are accepted":       {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme", "client/acme/batch"}}},
+		"an exact restore":       {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{ReinstateRevoked: true}},
+		"a recorded revocation":  {change: func(w *world) { w.rotateSecret(0) }, evicted: 1},
+		"the same credentials": {evicted: 1, change: func(w *world) {
+			w.Write(mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "batch", Patch: json.RawMessage(`{"client_name": "Batch"}`)})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldAt(t, mutation.Level)
+			archive := w.archive(t)
+			c.change(w)
+			w.PutSystem("system/revoked.json", map[string]int{"evicted": c.evicted})
+
+			c.request.RequestID, c.request.GuardAccess = "r", true
+			_, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), c.request, admin)
+			if c.want == nil {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, store.ErrRefused)
+			var named []string
+			for _, f := range err.(*store.Error).Fields {
+				named = append(named, f.Object)
+			}
+			assert.Equal(t, c.want, named)
+		})
+	}
+}
+
+func TestGuardIgnoresAnExpiredSecretOnceRevocationsWereEvicted(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, mutation.Level)
+	w.rotateSecret(time.Second)
+	archive := w.archive(t)
+	w.ClockOffset.Store(int64(2 * time.Second))
+	w.Write(mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "batch", Secret: new(goodSecret + "2")})
+	w.PutSystem("system/revoked.json", map[string]int{"evicted": 1})
+
+	request := cluster.RestoreRequest{RequestID: "r", GuardAccess: true, DryRun: true}
+	preview, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), request, admin)
+	require.NoError(t, err)
+	assert.NotContains(t, fmt.Sprint(preview.Refused, preview.Warnings), "may have been revoked")
 }

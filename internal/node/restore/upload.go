@@ -91,7 +91,7 @@ func (u *upload) explain(ctx context.Context, err error) error {
 }
 
 // stageAndCommit returns the outcome of the commit, or an error if it failed before the commit.
-func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
+func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (outcome propose.Outcome, err error) {
 	var none propose.Outcome
 	node := u.restorer.Node
 
@@ -124,12 +124,12 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 
 	closed := time.Now()
 	defer func() {
-		u.restorer.Writers.Open()
+		outcome.WhenResolved(u.restorer.Writers.Open)
 		u.held = time.Since(closed)
 	}()
 
-	// 3. Stage the last changes and commit. Earlier proposals have been applied by now, unless their
-	// callers timed out. Such a late change makes the commit stale, so stage it and retry.
+	// 3. Stage the last changes and commit. Earlier proposals have been applied by now, unless this
+	// node has lost its leadership meanwhile. Such a late change makes the commit stale, so stage it and retry.
 	for range maxComparisons {
 		was := live
 		live = node.Image()
@@ -140,7 +140,7 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 			return none, err
 		}
 
-		outcome, err := u.commit(ctx, live)
+		outcome, err = u.commit(ctx, live)
 		if err != nil {
 			return none, err
 		}
@@ -223,7 +223,7 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 	if err := u.update(); err != nil {
 		return 0, err
 	}
-	reverted := changeTo(u.target, live, changed)
+	reverted := changeTo(u.target, live, changed, u.revoked.now)
 	if err := u.checkConcurrent(reverted); err != nil {
 		return 0, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/internal/node/propose"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -192,6 +193,52 @@ func TestPartialRestoreReportsForgottenRevocations(t *testing.T) {
 	if got, err := rc.Apply(t.Context(), req, wanted, access.Local("0")); err != nil || got.RevocationsEvicted != 7 {
 		t.Errorf("got %+v, %v; want 7 evicted revocations", got, err)
 	}
+}
+
+func TestPartialRestoreStopsAtASecretOnceRevocationsWereEvicted(t *testing.T) {
+	rc, leader := newRacingReconciler(t)
+	leader.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "job", Seed: make([]byte, 32), Patch: json.RawMessage(`{"grant_types": ["client_credentials"]}`)})
+	img := leader.Image()
+	wanted := []plan.Wanted{{Kind: "client", Tenant: "acme", Name: "job", Manifest: img.Get(store.ClientPath("acme", "job")).Bytes, Archived: &plan.Archived{TenantUID: img.TenantUID("acme")}}}
+	leader.Write(mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "job"})
+	check := func(accept ...string) *store.Error {
+		req := &cluster.ApplyRequest{RequestID: "r", DryRun: true, Check: true, Restore: true, GuardAccess: true, Accept: accept, Options: plan.Options{Owner: "restore"}}
+		preview, err := rc.Apply(t.Context(), req, wanted, access.Local("0"))
+		require.NoError(t, err)
+		return preview.Refused
+	}
+
+	assert.Nil(t, check(), "before the first eviction")
+	leader.PutSystem("system/revoked.json", map[string]int{"evicted": 7})
+	require.NotNil(t, check())
+	assert.Contains(t, check().Hint, "--accept client/acme/job")
+	assert.Nil(t, check("client/acme/job"))
+}
+
+func TestPruneAdvisesDetachingOnlyForSelfRegisteredClients(t *testing.T) {
+	rc, leader := newRacingReconciler(t)
+	tenant := plan.Wanted{Kind: "tenant", Tenant: "acme", Manifest: json.RawMessage(`{}`)}
+	apply := func(wanted ...plan.Wanted) error {
+		req := &cluster.ApplyRequest{RequestID: uuid.New().String(), MaxDeletes: -1, Options: plan.Options{Owner: "default", Prune: true}}
+		_, err := rc.Apply(t.Context(), req, wanted, access.Local("0"))
+		return err
+	}
+	hint := func() string {
+		err := apply(tenant)
+		require.ErrorIs(t, err, store.ErrRefused)
+		return err.(*store.Error).Hint
+	}
+	require.NoError(t, apply(tenant, ordersScope(`{}`)[0]))
+	leader.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Seed: make([]byte, 32),
+		Patch: json.RawMessage(`{"redirect_uris": ["https://web.example/cb"], "scopes": ["orders"]}`)})
+	assert.Empty(t, hint(), "for an operator's client")
+
+	path := store.ClientPath("acme", "web")
+	client, err := store.Stored[store.Client](leader.Image().Get(path))
+	require.NoError(t, err)
+	client.Registered = true
+	leader.Put(mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: "acme", Name: "web", Base: client.Revision, Payload: store.Encode(client)})
+	assert.Contains(t, hint(), "cpctl scope delete scope/acme/orders --mode detach")
 }
 
 func TestEmptyApplyIsDeniedToReaders(t *testing.T) {

@@ -106,7 +106,11 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 			after = mainAlgs{active: after.next, next: cmp.Or(ks.Rotation.Alg, policy.Alg)}
 		}
 		r.AlgChange = describeAlgChange(owner, policy, before, after)
-		c.addNote(r.AlgChange)
+		if r.Request.Op == mutation.OpKeyRevoke && r.AlgChange != "" { // whoever revokes a key does not expect that
+			c.warnings = append(c.warnings, r.AlgChange)
+		} else {
+			c.addNote(r.AlgChange)
+		}
 	}
 	return r.update(c, doc, ks, &ks.Meta, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: owner}, now)
 }

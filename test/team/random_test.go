@@ -29,6 +29,7 @@ var moves = []struct {
 	{6, (*team).incident},
 	{4, (*team).incidentWithNewClient},
 	{8, (*team).adopt},
+	{5, func(t *team) { t.forgetClients(t.randomFact().object.tenant()) }},
 	{8, func(t *team) { t.pipeline(pick(t, mainOwner, mainOwner, preview), false) }},
 	{10, func(t *team) { t.keep(t.now, t.model.clone()) }},
 	{4, func(t *team) { t.previewClosed = !t.previewClosed; t.pipeline(preview, false) }},

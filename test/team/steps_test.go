@@ -72,8 +72,45 @@ func (t *team) pipeline(owner string, accept bool) {
 	t.noteRevision(old, known)
 }
 
+// applyArgs returns the command of an owner's pipeline. It names a tenant's last clients, as their author would.
 func (t *team) applyArgs(owner string) []string {
 	git := t.manifests(owner)
+	args := t.pruneArgs(owner, git)
+	for _, client := range t.lastClients(owner, git) {
+		args = append(args, "--accept", string(client))
+	}
+	return args
+}
+
+// lastClients returns the clients that an apply deletes from the tenants which it leaves without any, if a tenant
+// has several.
+func (t *team) lastClients(owner string, git facts) (last []object) {
+	clientsOf := func(s facts, tenant object) []object {
+		return slices.DeleteFunc(s.objects(), func(o object) bool { return o.kind() != "client" || o.tenant() != tenant })
+	}
+	for _, tenant := range git.objects() {
+		if clients := clientsOf(t.now.facts, tenant); len(clients) > 1 && len(clientsOf(git, tenant)) == 0 && tenant.owner() == owner {
+			last = append(last, clients...)
+		}
+	}
+	return last
+}
+
+// forgetClients runs a pipeline without the directory that has a tenant's clients.
+func (t *team) forgetClients(tenant object) {
+	owner := tenant.owner()
+	git := t.manifests(owner).where(func(f fact) bool { return f.object.kind() != "client" || f.object.tenant() != tenant })
+	if len(t.lastClients(owner, git)) == 0 {
+		return
+	}
+	r := t.attempt(t.pruneArgs(owner, git))
+	t.check("apply stops at a forgotten directory", r.code != 0, tenant)
+	if strings.HasPrefix(t.refusalIn(r).Message, "--prune deletes") {
+		t.counts["only the prune's own check notices a forgotten directory"]++
+	}
+}
+
+func (t *team) pruneArgs(owner string, git facts) []string {
 	args := []string{"apply", "-f", t.checkOut(owner, git), "--owner", owner, "--prune", "--prune-tenants", "--yes"}
 	args = append(args, "--secrets-out", t.path("secrets-of-"+t.node.Name))
 	if deleted := t.now.facts.minus(afterApply(t.now, git, owner)).objects(); len(deleted) > maxDeletes {

@@ -34,6 +34,7 @@ var exercised = []string{
 	"apply stops at a restriction", "apply stops at a narrowed restriction", "apply stops at a rule that goes with its login",
 	"apply stops at a renamed client", "apply stops at a renamed scope", "apply stops at new subjects",
 	"apply stops at an omitted field", "apply stops at a revoked secret",
+	"apply stops at a forgotten directory", "only the prune's own check notices a forgotten directory",
 
 	"Git lifts a disabled client", "Git lifts a suspension", "Git lifts a deny rule",
 	"Git lifts a restriction", "Git lifts a narrowed restriction", "Git deletes a target that was restricted by hand",

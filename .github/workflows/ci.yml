@@ -27,6 +27,13 @@ jobs:
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
+      - name: compare with a build by the oldest supported Go # clusters mix both
+        if: matrix.go == 'stable'
+        run: |
+          oldest=go$(go list -m -f '{{.GoVersion}}')
+          case $(go env GOVERSION) in "${oldest%.*}".*) echo "skipped, because there is no newer Go"; exit 0 ;; esac
+          GOTOOLCHAIN=$oldest go build -o "$RUNNER_TEMP/cpctl" .
+          CPCTL_TEST_OTHER_BUILD=$RUNNER_TEMP/cpctl go test -tags integration ./test/compat -run Toolchains
   root: # the other jobs are not root, so they skip these tests
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -3,36 +3,23 @@
 package manifests
 
 import (
-	"encoding/json"
+	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/rpc"
-	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/support/earlier"
-	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// previousRelease starts a node of the previous release. upgrade restarts it with this version.
-func previousRelease(t *testing.T) (c *live.Cluster, upgrade func()) {
-	t.Helper()
-	c = live.New(t)
-	n := c.Add()
-	n.Wrap = earlier.Wrap(earlier.Cpctl(t))
-	n.Start()
-	c.Await(n)
-	return c, func() {
-		n.Stop()
-		n.Wrap = nil
-		n.Start()
-		c.Await(n)
-	}
-}
 
 // The command line stops first, so only other callers meet the leader's check.
 func TestUnresolvedSecretIsRejectedByTheLeader(t *testing.T) {
@@ -64,42 +51,47 @@ func TestUnresolvedSecretIsRejectedByTheLeader(t *testing.T) {
 	}
 }
 
+// Earlier versions have stored such rules. An edited archive stands in for them.
 func TestWildcardThatIsStoredBlocksNothing(t *testing.T) {
-	long.Test(t) // it builds the previous release
 	t.Parallel()
-	c, upgrade := previousRelease(t)
-	w := newCheckout(t, c)
+	w := newCheckout(t, singleNode(t))
 	w.run(t, `set -e
-		echo '{kind: tenant, slug: acme, login: {upstream: corp, allow: [{groups: eng}], deny: [{email: "*@a.example"}]}}' >acme.yaml
-		cpctl apply -f acme.yaml --stop-on-warning=false
-		cpctl snapshot save old.tgz`)
-	upgrade()
+		echo '{kind: tenant, slug: acme, login: {upstream: corp, allow: [{groups: eng}], deny: [{email: "x@a.example"}]}}' >acme.yaml
+		cpctl apply -f acme.yaml
+		cpctl snapshot save old.tgz
+		sed -i 's/x@/*@/' acme.yaml`)
+	saved, err := os.ReadFile(filepath.Join(w.dir, "old.tgz"))
+	require.NoError(t, err)
+	contents, err := snapshot.Read(bytes.NewReader(saved), snapshot.Limits{})
+	require.NoError(t, err)
+	tx, path := contents.Image.Begin(), store.TenantPath("acme")
+	require.NoError(t, tx.Load(path, bytes.Replace(contents.Image.Get(path).Bytes, []byte("x@"), []byte("*@"), 1)))
+	img, _ := tx.Freeze(contents.Image.Index, contents.Image.Term)
+	var edited bytes.Buffer
+	require.NoError(t, snapshot.Write(&edited, img, contents.Manifest.ClusterID))
+	require.NoError(t, os.WriteFile(filepath.Join(w.dir, "old.tgz"), edited.Bytes(), 0o600))
+	w.run(t, "cpctl restore old.tgz --yes --require-authentic=false --accept tenant/acme")
 
 	w.run(t, `set -e
 		sed 's/slug: acme/&, display_name: Acme/' acme.yaml | cpctl apply -f -
 		cpctl tenant update acme --add 'login.deny={"email": "ana@a.example"}'
-		cpctl tenant update acme --set 'login.deny=[]'
-		cpctl undo 4 --yes
+		cpctl undo "$(cpctl tenant update acme --set 'login.deny=[]' -o json | sed -n 's/^  "revision": \([0-9]*\).*/\1/p')" --yes
 		cpctl tenant delete acme --yes
-		cpctl restore old.tgz -t acme --yes
+		cpctl restore old.tgz -t acme --yes --require-authentic=false
 		cpctl apply -f acme.yaml`)
 	assert.Contains(t, w.run(t, "cpctl tenant get acme -o json"), "*@a.example")
 }
 
-// The previous release's leader has stored references as secrets. Commands that send one again store nothing new,
-// so they only warn.
+// Earlier versions have stored references as secrets. Commands that send one again store nothing new, so they only warn.
 func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
-	long.Test(t) // it builds the previous release
 	t.Parallel()
-	c, upgrade := previousRelease(t)
-	w := newCheckout(t, c)
+	w := newCheckout(t, singleNode(t))
 	reference := "$(BATCH_SECRET)"
 	w.env = append(w.env, "CPCTL_TENANT=acme", "S="+reference)
 	w.run(t, `set -e
 		echo '{kind: client, client_id: job, grant_types: [client_credentials], client_secret: {env: S}}' >job.yaml
 		echo '{kind: client, client_id: other, grant_types: [client_credentials]}' >other.yaml
-		cpctl tenant create acme
-		S=a-real-secret-0123456789 cpctl diff -f job.yaml --out plan.json`)
+		cpctl tenant create acme`)
 	wantWarning := func(command string) {
 		t.Helper()
 		if out := w.run(t, command+" --quiet"); !strings.Contains(out, "looks like an unresolved reference") || strings.Contains(out, reference) {
@@ -107,26 +99,10 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 		}
 	}
 
-	// 1. Store the reference with the requests that the commands would send.
-	var saved struct {
-		Wanted  []plan.Wanted
-		Options plan.Options
-	}
-	if err := json.Unmarshal([]byte(w.run(t, "cat plan.json")), &saved); err != nil {
-		t.Fatal(err)
-	}
-	saved.Wanted[0].Secret = &reference
-	client := rpc.NewClient(rpc.Options{Servers: []string{c.Nodes[0].Server()}})
-	defer client.Close()
-	if _, err := client.Apply(t.Context(), saved.Wanted, cluster.ApplyRequest{RequestID: "apply", Options: saved.Options}); err != nil {
-		t.Fatal(err)
-	}
-	rotation := &mutation.Request{ID: "rotate", Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "job", Secret: &reference, Differ: true}
-	if _, err := client.Write(t.Context(), rotation); err != nil {
-		t.Fatal(err)
-	}
-
-	upgrade()
+	// 1. Store the reference as a hash, which the leader cannot check.
+	hash, err := bcrypt.GenerateFromPassword([]byte(reference), bcrypt.MinCost)
+	require.NoError(t, err)
+	w.run(t, `sed "s|env: S|hashes: ['$1']|" job.yaml | cpctl apply -f -`, string(hash))
 
 	// 2. It blocks no change while it is active, but cannot become active again.
 	const rotate = `echo "$S" | cpctl client secret rotate job --secret-file -`
@@ -143,6 +119,5 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 
 	// 3. A replay succeeds even if the secret is gone.
 	w.run(t, "cpctl client delete job --yes")
-	wantWarning("cpctl apply -f job.yaml --request-id apply")
-	wantWarning(rotate + " --request-id rotate")
+	wantWarning("cpctl apply -f job.yaml -f other.yaml --secrets-out out --request-id both")
 }

@@ -236,8 +236,9 @@ func TestPruneAdvisesDetachingOnlyForSelfRegisteredClients(t *testing.T) {
 	path := store.ClientPath("acme", "web")
 	client, err := store.Stored[store.Client](leader.Image().Get(path))
 	require.NoError(t, err)
-	client.Registered = true
-	leader.Put(mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: "acme", Name: "web", Base: client.Revision, Payload: store.Encode(client)})
+	base := client.Revision
+	client.Registered, client.CreateRevision, client.Revision = true, 0, 0
+	leader.Put(mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: "acme", Name: "web", Base: base, Payload: store.Encode(client)})
 	assert.Contains(t, hint(), "cpctl scope delete scope/acme/orders --mode detach")
 }
 

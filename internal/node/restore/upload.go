@@ -26,7 +26,7 @@ const (
 	fewChanges = 64
 
 	// maxComparisons limits the commit attempts. The state can change even while writers are
-	// blocked, through commands whose callers have already timed out.
+	// blocked, through commands from before a change of leadership.
 	maxComparisons = 8
 )
 

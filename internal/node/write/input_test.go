@@ -146,3 +146,14 @@ func TestLegacyScopeWithADotsOnlyNameCanBeChanged(t *testing.T) {
 	c.must(&mutation.Request{ID: "update", Op: mutation.OpScopeUpdate, Tenant: "acme", Name: "..", Patch: []byte(`{"description": "Dots"}`)})
 	c.must(&mutation.Request{ID: "delete", Op: mutation.OpScopeDelete, Tenant: "acme", Name: ".."})
 }
+
+func TestDryRunOfASecretRotationNeedsDiskSpace(t *testing.T) {
+	c := newWorld(t)
+	c.must(&mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+	c.must(&mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "job", Patch: json.RawMessage(`{"grant_types": ["client_credentials"]}`)})
+	c.HasRoom = func() error { return store.Errorf(store.CodeUnavailable, "the disk is full") }
+
+	_, err := c.write(&mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "job", DryRun: true})
+	assert.ErrorIs(t, err, store.ErrUnavailable)
+	c.must(&mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "job", DryRun: true})
+}

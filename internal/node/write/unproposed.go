@@ -52,6 +52,11 @@ func (w *Writer) answerFromState(ctx context.Context, pending *prepare.PendingRe
 	if !pending.Request.DryRun { // the request would succeed in the current state, so the caller must retry
 		return nil, propose.NotProposed("the state changed while the request was being validated")
 	}
+	if pending.Request.Op == mutation.OpClientSecretRotate { // after this check, --secrets-exec overwrites the stored secret
+		if err := w.HasRoom(); err != nil {
+			return nil, err
+		}
+	}
 
 	answer, err := completed.Answer(img, img.Index, result)
 	if err != nil {

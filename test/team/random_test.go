@@ -29,7 +29,6 @@ var moves = []struct {
 	{6, (*team).incident},
 	{4, (*team).incidentWithNewClient},
 	{8, (*team).adopt},
-	{5, func(t *team) { t.forgetClients(t.randomFact().object.tenant()) }},
 	{8, func(t *team) { t.pipeline(pick(t, mainOwner, mainOwner, preview), false) }},
 	{10, func(t *team) { t.keep(t.now, t.model.clone()) }},
 	{4, func(t *team) { t.previewClosed = !t.previewClosed; t.pipeline(preview, false) }},
@@ -38,6 +37,9 @@ var moves = []struct {
 
 // play makes one random step.
 func (t *team) play() {
+	if tenants := []object{"tenant/acme", "tenant/globex", "tenant/" + preview}; t.step%10 == 0 { // it must change nothing, so it is no move
+		t.forgetClients(tenants[t.step/10%len(tenants)])
+	}
 	for _, owner := range []string{mainOwner, preview} {
 		if t.blocked[owner] && t.chance(0.4) {
 			if t.chance(0.5) {

@@ -103,10 +103,9 @@ func (o *Object) findAuth0Limits() {
 			o.limits.userAudience = append(o.limits.userAudience, textOf(api["identifier"]))
 		}
 	}
-	isThisClient := func(item any) bool { return textOf(item) == o.Ref.Name || textOf(item) == textOf(o.get("name")) }
 	var excluded []string
 	for _, connection := range slices.Concat(objects(o.tenant.get("connections")), objects(o.tenant.get("databases"))) {
-		if enabled, _ := connection["enabled_clients"].([]any); len(enabled) > 0 && !slices.ContainsFunc(enabled, isThisClient) {
+		if enabled, _ := connection["enabled_clients"].([]any); len(enabled) > 0 && !o.isEnabledForAuth0(connection) {
 			excluded = append(excluded, textOf(connection["name"]))
 		}
 	}
@@ -114,6 +113,12 @@ func (o *Object) findAuth0Limits() {
 		o.limits.logins = true
 		o.note("connections", NotImported, rules.Decision, "the users of %s could not log in; list those who may in `login.restrict`", strings.Join(excluded, ", "))
 	}
+}
+
+// isEnabledForAuth0 reports whether a connection lists the client, by its ID or its name.
+func (o *Object) isEnabledForAuth0(connection map[string]any) bool {
+	enabled, _ := connection["enabled_clients"].([]any)
+	return slices.ContainsFunc(enabled, func(item any) bool { return textOf(item) == o.Ref.Name || textOf(item) == textOf(o.get("name")) })
 }
 
 // auth0Grants returns a tenant's clientGrants by their client_id.

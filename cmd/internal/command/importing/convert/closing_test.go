@@ -38,6 +38,7 @@ const (
 		"redirect-uri":"https://a.example/cb"%s}}}}`
 )
 
+// convertClientA returns the client a of an export. It also checks that no placeholder in that export would open anything.
 func convertClientA(t *testing.T, export string, restrictions ...store.Restriction) *Object {
 	t.Helper()
 	options := Options{Tenant: "acme", Now: now, Restrictions: func(string) []store.Restriction { return restrictions }}
@@ -45,6 +46,7 @@ func convertClientA(t *testing.T, export string, restrictions ...store.Restricti
 	require.NoError(t, err)
 	a := r.byName["client/acme/a"]
 	require.Empty(t, a.Rejected)
+	checkPlaceholders(t, export, options, r)
 	return a
 }
 

@@ -12,7 +12,8 @@
 //  4. client.go, redirect.go and tenant.go resolve what depends on several fields.
 //  5. validate.go removes whatever "cpctl apply" would reject, and provider.go reports what
 //     cpctl-provider would.
-//  6. closing.go closes what the other server did not give to everyone.
+//  6. closing.go closes what the other server did not give to everyone, and undecided.go adds the
+//     clients for which a placeholder may hide such a limit.
 //
 // Each step records notes on the [Object], and report.go turns them into the report.
 package convert

@@ -93,6 +93,9 @@ func uaaConfigs(document map[string]any) (configs []map[string]any) {
 			setValueAt(config, "oauth.clients", block["clients"])
 			delete(config, "user")
 			setValueAt(config, "oauth.user.authorities", cmp.Or(valueAt(block, "user.authorities"), any(rules.UAAGroupsInBOSH)))
+			if placeholder, isText := block["user"].(string); isText {
+				setValueAt(config, "oauth.user", placeholder)
+			}
 			config["jwt"] = map[string]any{"token": block["jwt"]}
 			configs = append(configs, config)
 		}

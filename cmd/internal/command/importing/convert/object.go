@@ -61,6 +61,8 @@ type Object struct {
 	rejectedScopes map[string]bool
 	// grantsByClient caches the result of [Object.auth0Grants].
 	grantsByClient map[string][]map[string]any
+	// placeholders caches the results of [Object.placeholdersAt] and [Object.undecidedRoleHolders].
+	placeholders map[string][]string
 	// realm caches the result of [Object.keycloakRealm].
 	realm *realm
 }
@@ -72,7 +74,7 @@ func newObject(kind string, tenant *Object, set *ruleSet, source any) *Object {
 	o := &Object{
 		Ref: ref, Name: ref.String(), Notes: []Note{},
 		options: tenant.options, format: tenant.format, tenant: tenant,
-		source: map[string]sourceField{}, unlimited: map[string]bool{},
+		source: map[string]sourceField{}, unlimited: map[string]bool{}, placeholders: map[string][]string{},
 		target: map[string]any{"kind": kind, "tenant": slug, "slug": slug, "localized": map[string]any{}},
 	}
 	o.readSource(set, source)

@@ -98,7 +98,7 @@ func oktaClient() []Rule {
 			When: []Condition{IsNot("network.connection", "ANYWHERE")},
 			Text: "only these networks could use the client; the authorization server must enforce that", Source: "resource_okta_app_oauth.go"},
 		{Field: "network.connection", Action: Consult, Text: "`ANYWHERE` means that there is no limit", Source: "resource_okta_app_oauth.go"},
-		{Field: "implicit_assignment", Default: "false", Action: Drop, Severity: Minor,
+		{Field: "implicit_assignment", Type: Bool, Default: "false", Action: Drop, Severity: Minor,
 			Text: "all users could log in, as they can in cpctl", Source: "resource_okta_app_oauth.go"},
 		{Field: "participate_slo", Default: "false", Action: Drop, Severity: Minor,
 			Text: "implied by the logout URL", Source: "resource_okta_app_oauth.go"},

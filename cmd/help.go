@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/credentials"
+	"github.com/cpctl/cpctl/cmd/internal/flaghelp"
 	"github.com/cpctl/cpctl/cmd/internal/misuse"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -151,21 +152,11 @@ func ownFlags(cmd *cobra.Command) *pflag.FlagSet {
 // leaves more room for descriptions. In a pipe, width is 0, and each flag has one line.
 func flagsText(flags *pflag.FlagSet, width int) string {
 	const widest = 30
-	room := 0
+	rows, room := flaghelp.Rows(flags)
 	var lines []output.Pair
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Deprecated != "" {
-			return
-		}
-		name := "      --" + f.Name
-		if f.Shorthand != "" {
-			name = "  -" + f.Shorthand + ", --" + f.Name
-		}
-		value, usage := pflag.UnquoteUsage(f)
-		name = strings.TrimRight(name+" "+value, " ")
-		lines = append(lines, output.Pair{name, usage + shownDefault(f)})
-		room = max(room, len(name))
-	})
+	for _, row := range rows {
+		lines = append(lines, output.Pair{row.Name, row.Description})
+	}
 	if width == 0 {
 		return output.Columns(lines, room, math.MaxInt, nil)
 	}

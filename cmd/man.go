@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/credentials"
+	"github.com/cpctl/cpctl/cmd/internal/flaghelp"
 	"github.com/cpctl/cpctl/cmd/internal/manpage"
 	"github.com/cpctl/cpctl/internal/base/lazy"
 )
@@ -88,7 +89,7 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 	// mention the default in the description instead.
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		placeholder, usage := pflag.UnquoteUsage(f)
-		f.Usage = manpage.Escape(usage + shownDefault(f))
+		f.Usage = manpage.Escape(usage + flaghelp.Default(f))
 		if placeholder != "" {
 			f.DefValue = placeholder // unescaped, because cobra/doc would double the backslashes
 		}
@@ -109,15 +110,6 @@ func definitionList(table string) string {
 		}
 	}
 	return strings.TrimSpace(b.String())
-}
-
-// shownDefault returns the " (default X)" suffix for a flag's help, or "" for a zero default.
-func shownDefault(f *pflag.Flag) string {
-	switch f.DefValue {
-	case "", "0", "0s", "false", "[]":
-		return ""
-	}
-	return " (default " + f.DefValue + ")"
 }
 
 // roffLines escapes each line of s for a manual page.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/flaghelp"
 )
 
 // cobra/doc reads help texts as Markdown, which can silently drop characters such as * and <.
@@ -33,7 +34,7 @@ func TestManPagesKeepAllHelpText(t *testing.T) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden && f.Deprecated == "" {
 				placeholder, usage := pflag.UnquoteUsage(f)
-				texts = append(texts, "--"+f.Name+" "+placeholder+" "+usage+shownDefault(f))
+				texts = append(texts, "--"+f.Name+" "+placeholder+" "+usage+flaghelp.Default(f))
 			}
 		})
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
+	"github.com/cpctl/cpctl/cmd/internal/flaghelp"
 	"github.com/cpctl/cpctl/cmd/internal/settings"
 	"github.com/cpctl/cpctl/internal/base/ballast"
 	"github.com/cpctl/cpctl/internal/base/buildinfo"
@@ -132,12 +133,23 @@ read the mirror's files, 20 --check found problems.`,
 		},
 	}
 	c.define(command.Flags())
-	command.SetUsageTemplate(command.UsageTemplate() + `
+	command.SetUsageFunc(printUsage)
+	return command
+}
+
+// printUsage prints the part of the help that follows the description.
+func printUsage(command *cobra.Command) error {
+	command.Printf("Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n", command.UseLine(), command.Example)
+	rows, longest := flaghelp.Rows(command.Flags())
+	for _, row := range rows {
+		command.Printf("%-*s   %s\n", longest, row.Name, row.Description)
+	}
+	command.Print(`
 Learn more in the guide, and in provider.md next to it:
   /usr/share/doc/cpctl/docs/tokens/README.md (in the package)
   docs/tokens/README.md (in a clone of the repository)
 `)
-	return command
+	return nil
 }
 
 // buildVersion returns the text for --version, with the commit unless the version identifies it.

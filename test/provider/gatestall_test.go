@@ -6,11 +6,13 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -192,4 +194,43 @@ func TestGateRespondsDuringAPausedUpload(t *testing.T) {
 	send("Content-Length: 100000\r\n\r\n"+strings.Repeat("x", 10000), http.StatusTooManyRequests)
 	w.api.Close()
 	send("Content-Length: 5\r\nExpect: 100-continue\r\n\r\n", http.StatusBadGateway)
+}
+
+// If the API dies during its response, the gate closes the connection without waiting for the rest of the upload.
+func TestGateClosesAnUploadWhoseAPIHasDied(t *testing.T) {
+	t.Parallel()
+	w := newGateWorld(t)
+	die := make(chan struct{})
+	w.api = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nfirst\r\n")
+		select {
+		case <-die:
+		case <-t.Context().Done():
+		}
+	}))
+	t.Cleanup(w.api.Close)
+	g, ana := w.startProxy("gate"), w.personToken("", person("ana"))
+
+	r := g.request("POST", "/", ana)
+	conn, err := net.Dial("tcp", r.URL.Host)
+	must(t, err)
+	defer conn.Close()
+	must(t, conn.SetDeadline(time.Now().Add(live.Patience)))
+	// The server would wait for the rest of a body of this length every time, but for a chunked one only in a race.
+	fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Length: 100000\r\n\r\n%s", r.Host, ana, strings.Repeat("x", 10000))
+	response, err := http.ReadResponse(bufio.NewReader(conn), r)
+	must(t, err)
+	_, err = io.ReadFull(response.Body, make([]byte, len("first")))
+	must(t, err)
+
+	close(die)
+	if _, err := io.ReadAll(response.Body); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("reading the rest of the response: got %v, want a broken connection", err)
+	}
 }

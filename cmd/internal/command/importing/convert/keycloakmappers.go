@@ -118,8 +118,7 @@ func (m mapper) isForServices() bool { return strings.HasPrefix(m.get("user.sess
 
 // changesRoles reports whether m gives tokens other roles than those that their subject has.
 func (m mapper) changesRoles() bool {
-	prefix := m.get("usermodel.realmRoleMapping.rolePrefix") + m.get("usermodel.clientRoleMapping.rolePrefix")
-	overwrites := loginrules.IsKeycloakRoleClaim(m.claim()) && (prefix != "" || !m.listsRoles())
+	overwrites := loginrules.IsKeycloakRoleClaim(m.claim()) && (m.hasRolePrefix() || !m.listsRoles())
 	return m.kind == roleNameMapper || m.kind == hardcodedRoleMapper || overwrites
 }
 
@@ -133,18 +132,32 @@ func (m mapper) listsRoles() bool {
 
 func (m mapper) isRoleMapper() bool { return m.kind == realmRoleMapper || m.kind == clientRoleMapper }
 
+func (m mapper) hasRolePrefix() bool {
+	return m.get("usermodel.realmRoleMapping.rolePrefix") != "" || m.get("usermodel.clientRoleMapping.rolePrefix") != ""
+}
+
+// roleSource returns the standard claim with the roles that a role mapper reads.
+func (m mapper) roleSource() string {
+	api := m.get("usermodel.clientRoleMapping.clientId")
+	if m.kind == clientRoleMapper && api == "" {
+		return "resource_access"
+	}
+	return loginrules.RoleClaim(api)
+}
+
+// copiesRoles reports whether a role mapper keeps the names and the structure of its source. Keycloak puts the roles of
+// all clients in one list, unless the claim's name has ${client_id}.
+func (m mapper) copiesRoles() bool {
+	isFlat := m.roleSource() == "resource_access" && !strings.HasSuffix(m.get("claim.name"), ".${client_id}.roles")
+	return !isFlat && !m.hasRolePrefix()
+}
+
 // repeatedRoleClaims returns the [loginrules.RoleScope.Claims] for the mappers that put roles in claims of their own.
 func repeatedRoleClaims(mappers []mapper) map[string]string {
 	repeats := map[string]string{}
 	for _, m := range mappers {
-		if !m.isRoleMapper() || m.listsRoles() || m.claim() == "" {
-			continue
-		}
-		api := m.get("usermodel.clientRoleMapping.clientId")
-		if m.kind == clientRoleMapper && api == "" {
-			repeats[m.claim()] = "resource_access"
-		} else {
-			repeats[m.claim()] = loginrules.RoleClaim(api)
+		if m.isRoleMapper() && !m.listsRoles() && m.claim() != "" {
+			repeats[m.claim()] = m.roleSource()
 		}
 	}
 	return repeats
@@ -164,12 +177,14 @@ func (o *Object) isHandledElsewhere(m mapper) bool {
 func (o *Object) noteKeycloakMappers() {
 	for _, m := range o.keycloakMappers(slices.Concat(o.list("scopes"), o.internalScopes())) {
 		if m.changesRoles() {
-			advice := "check what those allow"
-			if o.options.KeycloakMode && o.hasGrant(store.GrantClientCredentials) {
-				advice += ", and edit the service's `realm_roles` and `client_roles`"
+			text := "it renamed or added roles, which the provider does not do"
+			if o.actsForOthers() {
+				text += "; now people have the roles that the SSO sends, so check what those allow"
 			}
-			o.note("mapper "+m.name, NotImported, rules.Decision,
-				"it renamed or added roles, but tokens now have the roles as they are assigned; %s", advice)
+			if o.options.KeycloakMode && o.hasGrant(store.GrantClientCredentials) {
+				text += "; now the service has its roles as they are assigned, so edit its `realm_roles` and `client_roles`"
+			}
+			o.note("mapper "+m.name, NotImported, rules.Decision, "%s", text)
 		}
 		if m.kind == audienceMapper && isOn(m.get("id.token.claim")) && m.audience() != o.Ref.Name && o.logsInUsers() {
 			o.note("audience "+m.audience(), NotImported, rules.Breaking, "ID tokens no longer have it; send that API an access token")

@@ -28,8 +28,19 @@ func (o *Object) noteKeycloakRealm(clients []*Object) {
 			o.noteKeycloakOmissions(name, scope)
 		}
 	}
+	o.noteMissingKeycloakScopes()
 	o.noteKeycloakSharedClaims(clients)
 	o.omitUnusedOfflineRestriction(clients)
+}
+
+// noteMissingKeycloakScopes reports the built-in scopes that clientScopes lacks. The import drops them, as Keycloak's
+// own does, but the file may be meant for a tool that keeps them.
+func (o *Object) noteMissingKeycloakScopes() {
+	missing := loginrules.Without([]string{"profile", "email", "roles"}, sortedKeys(o.keycloakRealm().mappers))
+	if len(missing) > 0 {
+		o.note("clientScopes", NotImported, rules.Breaking, "it lacks the built-in scopes `%s`, so tokens can lack their claims; "+
+			"if the running realm has them, as it does with keycloak-config-cli, import an export of that realm instead", strings.Join(missing, " "))
+	}
 }
 
 // omitUnusedOfflineRestriction withdraws the advice to restrict offline_access if no client has that scope. The

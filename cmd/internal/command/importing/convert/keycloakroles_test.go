@@ -137,3 +137,75 @@ func TestMetadataCannotGiveAClientRoles(t *testing.T) {
 	const client = `{"client_id":"a","client_secret":"s","grant_types":["client_credentials"],"metadata":{"team":"x","cpctl/role-audiences":true,"cpctl/service-claims":{"a":1},"cpctl/keycloak":{"realm_roles":["admin"]}}}`
 	wantParts(t, client, describe(convert("hydra", client)), `"settings":{"team":"x"}`, "reserved")
 }
+
+func TestKeycloakClientIsClosedIfItsRolesCannotBeFiltered(t *testing.T) {
+	roleMapper := func(kind, claim, config string) string {
+		return fmt.Sprintf(`{"protocolMapper":%q,"config":{"claim.name":%q%s}}`, kind, claim, config)
+	}
+	const (
+		realm = `{"realm":"r","roles":{"realm":[{"name":"admin"}],"client":{"a":[{"name":"editor"}]}},
+			"clientScopes":[{"name":"app","protocolMappers":[%s]},{"name":"microprofile-jwt","protocolMappers":[%s]}],
+			"clients":[{"clientId":"a","redirectUris":["https://a.example/cb"],"fullScopeAllowed":%t,
+				"defaultClientScopes":["app"],"optionalClientScopes":["microprofile-jwt"],"protocolMappers":[%s]}]}`
+		ofA, prefix = `,"usermodel.clientRoleMapping.clientId":"a"`, `,"usermodel.realmRoleMapping.rolePrefix":"ROLE_"`
+		standard    = "realm_access.roles"
+	)
+	ofRealm, ofClient := roleMapper(realmRoleMapper, "roles", ""), roleMapper(clientRoleMapper, "roles", ofA)
+	builtIn := roleMapper(realmRoleMapper, standard, "") + "," + roleMapper(clientRoleMapper, "resource_access.${client_id}.roles", "")
+	for name, c := range map[string]struct{ ofScope, own, closedBy string }{
+		"the built-in mappers":            {builtIn, roleMapper(clientRoleMapper, "resource_access.a.roles", ofA), ""},
+		"a plain copy":                    {ofRealm, "", ""},
+		"a plain copy, twice":             {ofRealm, ofRealm, ""},
+		"a list for each client":          {roleMapper(clientRoleMapper, "apps.${client_id}.roles", ""), "", ""},
+		"a claim for each mapper":         {ofRealm + "," + roleMapper(clientRoleMapper, "roles2", ofA), "", ""},
+		"the claim of microprofile-jwt":   {roleMapper(clientRoleMapper, "groups", ofA), "", ""},
+		"a claim that no scope passes on": {builtIn, ofRealm + "," + ofClient, ""},
+		"realm roles, then client roles":  {ofRealm + "," + ofClient, "", "roles"},
+		"client roles, then realm roles":  {ofClient + "," + ofRealm, "", "roles"},
+		"the roles of all clients":        {roleMapper(clientRoleMapper, "roles", ""), "", "roles"},
+		"a prefix":                        {roleMapper(realmRoleMapper, "roles", prefix), "", "roles"},
+		"the client's own mapper":         {ofRealm, ofClient, "roles"},
+		"its own mapper for realm roles":  {ofClient, ofRealm, "roles"},
+		"client roles among realm roles":  {builtIn + "," + roleMapper(clientRoleMapper, standard, ofA), "", standard},
+		"the same, by its own mapper":     {builtIn, roleMapper(clientRoleMapper, standard, ofA), standard},
+		"realm roles among client roles":  {builtIn, roleMapper(realmRoleMapper, "resource_access.a.roles", ""), "resource_access.a.roles"},
+		"a prefix in the standard claim":  {roleMapper(realmRoleMapper, standard, prefix), "", standard},
+		"that prefix, by its own mapper":  {builtIn, roleMapper(realmRoleMapper, standard, prefix), ""},
+	} {
+		export := func(fullScope bool) string {
+			return fmt.Sprintf(realm, c.ofScope, roleMapper(realmRoleMapper, "groups", ""), fullScope, c.own)
+		}
+		want := []string{`!"enabled":false`}
+		if c.closedBy != "" {
+			want = []string{`"enabled":false`, "decision client/acme/a: fullScopeAllowed: ", "roles in `" + c.closedBy + "`", "give each mapper its own claim"}
+		}
+		wantParts(t, name, describeInKeycloakMode(export(false)), want...)
+		wantParts(t, name+", with full scope", describeInKeycloakMode(export(true)), `!"enabled":false`)
+	}
+
+	// A placeholder may turn a separate claim into a shared one.
+	separate := fmt.Sprintf(realm, ofRealm, "", false, roleMapper(clientRoleMapper, "own", ofA))
+	for _, value := range []string{`"own"`, `"roles"}`, `"` + clientRoleMapper, `"` + realmRoleMapper} {
+		export := strings.Replace(separate, value, `"##X##`+value[1:], 1)
+		wantParts(t, value, describeInKeycloakMode(export), `"enabled":false`, "the import cannot tell who had access")
+	}
+}
+
+func TestKeycloakReportSaysWhereRenamedRolesComeFrom(t *testing.T) {
+	scope := `,"clientScopes":[{"name":"roles"` + withMapper(realmRoleMapper, `"claim.name":"realm_access.roles","usermodel.realmRoleMapping.rolePrefix":"x"`) + `}]`
+	const scopes, ofPeople, ofService = `,"defaultClientScopes":["roles"]`, "people have the roles that the SSO sends", "the service has its roles as they are assigned"
+	wantParts(t, "people", describeInKeycloakMode(realmWith(asApplication+scopes, "", scope)), ofPeople, "!"+ofService)
+	wantParts(t, "a service", describeInKeycloakMode(realmWith(asService+scopes, "", scope)), ofService, "!"+ofPeople)
+}
+
+func TestKeycloakReportNamesMissingBuiltInScopes(t *testing.T) {
+	const note = "action tenant/acme: clientScopes: "
+	for scopes, want := range map[string][]string{
+		``:                                    {"!" + note},
+		`,"clientScopes":[{"name":"orders"}]`: {note + "it lacks the built-in scopes `profile email roles`", "keycloak-config-cli"},
+		`,"clientScopes":[{"name":"profile"},{"name":"email"}]`:                  {note + "it lacks the built-in scopes `roles`"},
+		`,"clientScopes":[{"name":"profile"},{"name":"email"},{"name":"roles"}]`: {"!" + note},
+	} {
+		wantParts(t, scopes, describeInKeycloakMode(realmWith(asApplication, "", scopes)), want...)
+	}
+}

@@ -115,11 +115,15 @@ func TestOldJWKSMaxAgeOfACallerThatHasLeftIsNotOverwritten(t *testing.T) {
 			c.setKeyPolicy(mutation.OpTenantCreate, slug, `"jwks_max_age":"10m"`)
 			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug})
 		}
+		n := c.leader()
 		c.slowCommits()
 
-		lower := &mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: json.RawMessage(`{"key_policy": {"jwks_max_age": "1m"}}`)}
-		require.ErrorIs(t, c.abandon(lower), store.ErrUnavailable)
-		c.setKeyPolicy(mutation.OpTenantUpdate, "globex", `"jwks_max_age":"1m"`)
-		assert.Len(t, prepare.CachedKeySetsOf(c.leader().Image()), 2)
+		lower := func(slug string) *mutation.Request {
+			return &mutation.Request{ID: slug, Op: mutation.OpTenantUpdate, Name: slug, Patch: json.RawMessage(`{"key_policy": {"jwks_max_age": "1m"}}`)}
+		}
+		require.ErrorIs(t, c.abandon(lower("acme")), store.ErrUnavailable)
+		_, err := n.Writer.Write(c.soon(), lower("globex"), access.Local("0"))
+		require.NoError(t, err)
+		assert.Len(t, prepare.CachedKeySetsOf(n.Image()), 2)
 	})
 }

@@ -107,6 +107,8 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 	// 2. It blocks no change while it is active, but cannot become active again.
 	const rotate = `echo "$S" | cpctl client secret rotate job --secret-file -`
 	wantWarning(rotate)
+	w.run(t, "sed -i 's/client_id: job/&, description: edited/' job.yaml")
+	wantWarning("cpctl apply -f job.yaml --request-id edit")
 	for range 2 {
 		wantWarning("cpctl apply -f job.yaml -f other.yaml --secrets-out out --request-id both")
 	}
@@ -119,5 +121,5 @@ func TestUnresolvedSecretThatIsStoredOnlyWarns(t *testing.T) {
 
 	// 3. A replay succeeds even if the secret is gone.
 	w.run(t, "cpctl client delete job --yes")
-	wantWarning("cpctl apply -f job.yaml -f other.yaml --secrets-out out --request-id both")
+	wantWarning("cpctl apply -f job.yaml --request-id edit")
 }

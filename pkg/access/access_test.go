@@ -62,6 +62,8 @@ func TestCheckPermissionsByRole(t *testing.T) {
 		{Export, "acme", admins},
 		{Inspect, "acme", admins},
 		{Members, "", admins},
+		{Review, "", admins + ", auditor"},
+		{Review, "acme", admins + ", auditor"},
 		{Tokens, "", admins},
 		{Trusts, "", admins},
 		{Grant, "", admins},
@@ -87,8 +89,8 @@ func TestCheckPermissionsByRole(t *testing.T) {
 			}
 		}
 	}
-	if rows := len(Table()); rows != 20 {
-		t.Errorf("the table has %d rows; the test above knows 20", rows)
+	if rows := len(Table()); rows != 21 {
+		t.Errorf("the table has %d rows; the test above knows 21", rows)
 	}
 }
 

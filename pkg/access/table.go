@@ -24,12 +24,13 @@ const (
 	Export   Action = "export"   // export private keys
 	Inspect  Action = "inspect"  // check and repair the members' files
 	Members  Action = "members"  // add, remove and promote members, transfer leadership, and dismiss mirrors
-	Tokens   Action = "tokens"   // create, list and revoke tokens
-	Certs    Action = "certs"    // list and revoke certificates
+	Tokens   Action = "tokens"   // create and revoke tokens
+	Certs    Action = "certs"    // revoke certificates
 	Rotate   Action = "rotate"   // rotate the cluster key or the CA
 	Auditing Action = "auditing" // read the audit log
 	Policy   Action = "policy"   // set cluster-wide restrictions for operators
-	Trusts   Action = "trusts"   // list, test and delete trusts
+	Trusts   Action = "trusts"   // test and delete trusts
+	Review   Action = "review"   // list trusts, tokens and certificates
 	Grant    Action = "grant"    // create tokens and trusts, and admit nodes
 )
 
@@ -65,10 +66,11 @@ var table = []Row{
 	{Inspect, "check or repair the members' files", []Role{Admin}, false, nil},
 	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
 	{Members, "add, remove or promote members, transfer leadership, or dismiss mirrors", []Role{Admin}, false, nil},
-	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
-	{Trusts, "list, test or delete trusts", []Role{Admin}, false, nil},
+	{Review, "list trusts, tokens or certificates", []Role{Admin, Auditor}, false, nil},
+	{Tokens, "create or revoke tokens", []Role{Admin}, false, nil},
+	{Trusts, "test or delete trusts", []Role{Admin}, false, nil},
 	{Grant, "create tokens or trusts, or admit nodes", []Role{Admin}, false, nil},
-	{Certs, "list or revoke certificates", []Role{Admin}, false, nil},
+	{Certs, "revoke certificates", []Role{Admin}, false, nil},
 	{Rotate, "rotate the cluster key or the CA", []Role{Admin}, false, nil},
 	{Policy, "change the cluster policy", []Role{Admin}, false, nil},
 	{Auditing, "read the audit log", []Role{Admin, Auditor}, true, []Role{Operator, Reader, Verifier}},

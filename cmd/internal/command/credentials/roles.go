@@ -55,13 +55,19 @@ A login token can bind an operator, verifier or reader to one tenant with
 them, and can read that tenant's audit records. They have no access to other tenants, the
 platform's own keys (--global) or the cluster.
 
+A trust can bind an operator to an owner with "cpctl trust create --role operator --owner NAME".
+Such a login is a reader everywhere, and an operator in the tenants that belong to that owner or
+to one below it, such as NAME/pr/7. It adds tenants by applying them. It can neither take a tenant
+nor give one away.
+
 The verifier role is for authorization servers that cannot check secret hashes themselves and
 ask a node whether a client secret is valid.
 
 The backup role is for backup jobs. It can save archives, in which private keys are encrypted,
-and check their origin. The auditor role is for audit collectors. It can read and verify the
-audit log, or read one tenant's records if it is bound to that tenant. Both can also check the
-cluster's health and renew their certificate, and nothing else.
+and check their origin. The auditor role is for audit collectors and reviews. It can read and
+verify the audit log, and list trusts, tokens and certificates. If it is bound to a tenant, it can
+only read that tenant's records. Both roles can also check the cluster's health and renew their
+certificate, and nothing else.
 
 A node's unix socket requires no certificate. Anyone who can open it (root and the user that
 runs the node) is an admin. Private keys can be exported only through the socket.

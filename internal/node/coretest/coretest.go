@@ -181,9 +181,9 @@ func (l *Leader) Lead(context.Context) (over <-chan struct{}, err error) { retur
 // ConfirmLeadership succeeds unless ctx is done.
 func (l *Leader) ConfirmLeadership(ctx context.Context) error { return ctx.Err() }
 
-// Authorize checks only the actor's role and tenant, not its certificate.
+// Authorize checks only the actor's role, tenant and owner, not its certificate.
 func (l *Leader) Authorize(by access.Actor, do access.Action, tenant string) error {
-	return access.Check(by, do, tenant)
+	return access.CheckIn(l.Image(), by, do, tenant)
 }
 
 // Propose applies a command.

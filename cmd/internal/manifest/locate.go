@@ -169,9 +169,34 @@ func (d *Document) findNode(f store.Field) (nearest, n *yaml.Node) {
 			nearest = n
 		}
 	} else {
-		nearest, n = d.part.walkPath(n, pathSteps(f.Path))
+		nearest, n = d.part.walkPath(n, d.writtenPath(pathSteps(f.Path)))
 	}
 	return nearest, n
+}
+
+// writtenPath converts a path in the filled document to one in the file, where one placeholder may stand for any
+// number of list items.
+func (d *Document) writtenPath(path []step) []step {
+	last := len(path) - 1 // a list value has no items with fields
+	if d.source.values == nil || last < 0 || path[last].index < 0 {
+		return path
+	}
+	_, list := d.part.walkPath(d.node(), path[:last])
+	if list == nil || list.Kind != yaml.SequenceNode {
+		return path[:last]
+	}
+
+	rest := path[last].index
+	for i, item := range list.Content {
+		count := 1
+		if v := d.source.values.whole(resolved(item).Value); v != nil && v.items != nil {
+			count = len(v.items)
+		}
+		if rest -= count; rest < 0 {
+			return append(path[:last], step{index: i})
+		}
+	}
+	return path
 }
 
 // walkPath follows path through the YAML tree. nearest is the deepest node on the path that exists,
@@ -210,12 +235,23 @@ func (d *Document) unfilled(e fillError) cli.Fault {
 func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
 	if list := d.part.member(doc, "scopes"); list != nil {
 		for _, item := range list.Content {
-			if strings.Contains(message, strconv.Quote(d.source.values.text(resolved(item).Value))) {
+			if d.source.values.isQuotedIn(message, resolved(item).Value) {
 				return item
 			}
 		}
+		if list.Kind == yaml.ScalarNode && d.source.values.isQuotedIn(message, list.Value) { // a placeholder for the whole list
+			return list
+		}
 	}
 	return d.part.member(doc, "scope") // the manifest may use RFC 7591's "scope" string instead of a list
+}
+
+// isQuotedIn reports whether a message quotes s with its placeholders filled in, or an item of the list that s stands for.
+func (v *Values) isQuotedIn(message, s string) bool {
+	if list := v.whole(s); list != nil && list.items != nil {
+		return slices.ContainsFunc(list.items, func(item *value) bool { return strings.Contains(message, strconv.Quote(item.text)) })
+	}
+	return strings.Contains(message, strconv.Quote(v.text(s)))
 }
 
 // step is one element of a path: a field name or a list index.

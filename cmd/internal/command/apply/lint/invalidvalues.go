@@ -97,6 +97,7 @@ func invalidManifests(c *check) {
 	}
 	for _, p := range c.Placeholders {
 		reported[[2]string{p.Object.String(), p.Path}] = true
+		reported[[2]string{p.Object.String(), p.Path + "[0]"}] = true // it stands for a whole list
 	}
 
 	for object, fields := range c.Invalid {

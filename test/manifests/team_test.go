@@ -1,0 +1,110 @@
+//go:build integration
+
+package manifests
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/issuer"
+)
+
+// A teamCluster is a node at which the team shop has logged in. The tenant bank belongs to the owner pay.
+type teamCluster struct {
+	*live.Cluster
+	t    *testing.T
+	home string // of the team's job
+}
+
+func newTeamCluster(t *testing.T) *teamCluster {
+	c, ci := &teamCluster{singleNode(t), t, t.TempDir()}, issuer.New(t)
+	c.admin(0, "{kind: tenant, slug: bank}", "apply -f - --owner pay")
+	c.admin(0, "", "trust create shop-ci --claim sub=shop --audience cpctl --role operator --owner shop --issuer "+ci.URL+" --issuer-ca-file "+ci.CAFile)
+	c.team(0, ci.Sign(map[string]any{"aud": "cpctl", "sub": "shop"}),
+		fmt.Sprintf("login %s --trust shop-ci --ca-fingerprint %s --token-file - --name prod", c.Address(c.Nodes[0]), c.CAFingerprint(c.Nodes[0])))
+	return c
+}
+
+func (c *teamCluster) admin(code int, stdin, line string) *live.Result {
+	c.t.Helper()
+	r := c.Cpctl(c.Servers(0), []byte(stdin), strings.Fields(line)...)
+	require.Equal(c.t, code, r.Exit, "the admin's %s: %s", line, r.Stderr)
+	return r
+}
+
+func (c *teamCluster) team(code int, stdin, line string) *live.Result {
+	c.t.Helper()
+	r, err := live.Run(c.home, []byte(stdin), append(strings.Fields(line), "--timeout", live.Patience.String())...)
+	require.NoError(c.t, err)
+	require.Equal(c.t, code, r.Exit, "the team's %s: %s", line, r.Stderr)
+	return r
+}
+
+func TestTeamSeesItsRoleAndIsFoundByItsTrust(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	who := live.Decode[struct{ Identity struct{ Role, Owner string } }](t, c.team(0, "", "whoami -o json"))
+	assert.Equal(t, "operator", who.Identity.Role)
+	assert.Equal(t, "shop", who.Identity.Owner)
+	assert.Contains(t, c.team(7, "{kind: tenant, slug: acme}", "apply -f -").Stderr, "pass --owner shop")
+	c.team(0, "{kind: tenant, slug: acme}", "apply -f - --owner shop")
+
+	// A person with the trust's name is someone else.
+	token := c.admin(0, "", "token create --role operator --name shop-ci").Stdout
+	c.team(0, string(token), "login "+c.Address(c.Nodes[0])+" --token-file - --name person")
+	c.team(0, "", "tenant create globex --context person")
+
+	listed := strings.TrimSpace(string(c.admin(0, "", "trust list -o name").Stdout))
+	for _, command := range []string{"history", "audit"} {
+		found := string(c.admin(0, "", command+" --by "+listed).Stdout)
+		assert.Contains(t, found, "operator/shop-ci (shop)", command)
+		assert.Contains(t, found, "tenant/acme", command)
+		assert.NotContains(t, found, "globex", command)
+		assert.Empty(t, string(c.admin(0, "", command+" --by trust/shop").Stdout), "%s of another trust", command)
+	}
+}
+
+// A team's diff sends secrets only under its own owner, because it previews other manifests as a reader.
+func TestTeamComparesOnlyItsOwnSecrets(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	manifests := func(slug, secret string) string {
+		file := filepath.Join(t.TempDir(), "secret")
+		require.NoError(t, os.WriteFile(file, []byte(secret), 0o600))
+		return fmt.Sprintf("[{kind: tenant, slug: %s}, {kind: client, tenant: %[1]s, client_id: job, grant_types: [client_credentials], client_secret: {file: %q}}]", slug, file)
+	}
+	const first, second = "the first secret of a test", "the second secret of a test"
+	c.admin(0, manifests("bank", first), "apply -f - --owner pay")
+	c.team(0, manifests("acme", first), "apply -f - --owner shop")
+
+	c.team(20, manifests("acme", second), "diff -f - --owner shop --exit-code")
+	c.team(0, manifests("bank", second), "diff -f - --owner pay --exit-code")
+	c.team(7, manifests("bank", first), "diff -f - --owner shop --take-over")
+	c.team(0, first, "client verify-secret acme/job")
+	c.team(7, first, "client verify-secret bank/job")
+
+	// By taking a free slug, it learns nothing about the secrets of the tenant that had it.
+	c.admin(0, "", "client secret rotate bank/job --overlap 0s")
+	c.admin(0, "", "tenant delete bank --yes")
+	c.team(0, "{kind: tenant, slug: bank}", "apply -f - --owner shop --accept tenant/bank")
+	assert.Contains(t, string(c.admin(0, first, "client secret identify -t bank").Stdout), "job", "for an admin")
+	assert.Empty(t, string(c.team(3, first, "client secret identify -t bank").Stdout), "for the team")
+	assert.Contains(t, string(c.team(0, first, "client secret identify -t acme").Stdout), "job", "in the team's first tenant")
+}
+
+// A step without the owner would exit 2 or 7 for a team, and so would every later merge.
+func TestWorkflowPassesItsOwnerToEveryDiffAndApply(t *testing.T) {
+	commands := regexp.MustCompile(`cpctl (?:diff|apply) -f .*`).FindAllString(exampleWorkflow(t), -1)
+	require.NotEmpty(t, commands)
+	for _, command := range commands {
+		assert.Contains(t, command, `--owner "$OWNER"`)
+	}
+}

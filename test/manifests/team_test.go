@@ -108,3 +108,29 @@ func TestWorkflowPassesItsOwnerToEveryDiffAndApply(t *testing.T) {
 		assert.Contains(t, command, `--owner "$OWNER"`)
 	}
 }
+
+func TestRestoreStopsBeforeATeamRegainsATenant(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	restore := "restore --yes " + filepath.Join(c.Dir, "a.tgz")
+	c.admin(0, "{kind: tenant, slug: acme}", "apply -f - --owner shop")
+	c.admin(0, "", "snapshot save "+filepath.Join(c.Dir, "a.tgz"))
+
+	// No trust is bound to the owner pay.
+	c.admin(0, "{kind: tenant, slug: bank}", "apply -f - --owner data --take-over")
+	c.admin(0, "", restore)
+
+	for name, takeAway := range map[string]func(){
+		"a handover": func() { c.admin(0, "{kind: tenant, slug: acme}", "apply -f - --owner pay --take-over") },
+		"a new tenant without an owner": func() {
+			c.admin(0, "", "tenant delete acme --yes")
+			c.admin(0, "", "tenant create acme")
+		},
+	} {
+		takeAway()
+		assert.Contains(t, c.admin(8, "", restore).Stderr, `returns to owner "shop"`, name)
+		c.team(7, "", "scope create acme/orders")
+		c.admin(0, "", restore+" --accept tenant/acme")
+		c.team(0, "", "scope create acme/orders")
+	}
+}

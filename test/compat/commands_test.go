@@ -153,7 +153,7 @@ func commandLines(t *testing.T, command string) []string {
 // withValue completes a line with a value that its flag accepts.
 func withValue(t *testing.T, line, standard string) string {
 	t.Helper()
-	for _, v := range []string{"x", "1", "1h", "tenant/x", standard} {
+	for _, v := range []string{"x", "1", "1h", "tenant/x", "detach", standard} {
 		if _, err := parse(line + v); err == "" {
 			return line + v
 		}

@@ -46,15 +46,16 @@ func TestTeamWriteIsAuthorizedAgainAtItsCommit(t *testing.T) {
 	}
 
 	// createScope lets shop write to a tenant while acme is handed over.
-	createScope := func(slug string) error {
+	createScope := func(slug string, dryRun bool) error {
 		handOver("acme", "shop")
 		handOver("mall", "shop")
 		w.Node = &afterAuthorization{leader, func() { handOver("acme", "pay") }}
-		req := &mutation.Request{ID: uuid.New().String(), Op: mutation.OpScopeCreate, Tenant: slug, Name: "orders"}
+		req := &mutation.Request{ID: uuid.New().String(), Op: mutation.OpScopeCreate, Tenant: slug, Name: "orders", DryRun: dryRun}
 		_, err := w.Write(t.Context(), req, access.Actor{Role: access.Reader, Name: "shop-ci", Owner: "shop"})
 		return err
 	}
-	assert.ErrorIs(t, createScope("acme"), store.ErrDenied)
+	assert.ErrorIs(t, createScope("acme", false), store.ErrDenied)
+	assert.ErrorIs(t, createScope("acme", true), store.ErrDenied, "a dry run")
 	assert.Nil(t, leader.Image().Get(store.ScopePath("acme", "orders")))
-	assert.NoError(t, createScope("mall"), "a write to another tenant")
+	assert.NoError(t, createScope("mall", false), "a write to another tenant")
 }

@@ -36,6 +36,9 @@ func (w *Writer) answerFromState(ctx context.Context, pending *prepare.PendingRe
 	if known := applier.Remembered(img, pending.Command(now)); known != nil {
 		return w.answerRepeated(img, pending, known)
 	}
+	if err := pending.CheckTeam(img); err != nil && pending.Denied == nil { // Complete decides about a denied request
+		return nil, err
+	}
 
 	completed, err := pending.Complete(img, now)
 	if err != nil {

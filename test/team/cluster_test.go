@@ -70,6 +70,7 @@ var system = &cmd.Env{Dial: cmd.System().Dial}
 func (t *team) run(args ...string) result {
 	var stdout, stderr bytes.Buffer
 	env := *system
+	env.Dial = t.dial
 	env.In, env.Out, env.Err, env.System = strings.NewReader(""), &stdout, &stderr, t.cluster.Dir
 	env.Getenv = func(name string) string { return map[string]string{"HOME": t.cluster.Dir}[name] }
 	code := cmd.Main(&env, slices.Concat(args, []string{"--data-dir", t.node.Dir, "--timeout", live.Patience.String()}))

@@ -107,7 +107,11 @@ func FuzzFile(f *testing.F) {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			return // the name is too long for the file system
 		}
-		if _, err := PageIn(context.Background(), dir, Query{}); err != nil {
+		fetch, err := PagesIn(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fetch(context.Background(), Query{}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -29,7 +29,11 @@ type folder struct {
 	others []string        // files and hidden directories skipped because of their names, sorted
 	empty  []string        // directories without entries, such as submodules that were not checked out
 	seen   map[string]bool // visited directories and files, by resolved path
+
+	isListed map[string]bool // the paths in files
 }
+
+func newFolder() *folder { return &folder{seen: map[string]bool{}, isListed: map[string]bool{}} }
 
 // read adds the manifests in a directory.
 func (f *folder) read(dir string) error {
@@ -80,7 +84,7 @@ func (f *folder) read(dir string) error {
 			return cli.Usagef("%s is not a regular file", path)
 		case !f.seen[target]:
 			f.seen[target] = true
-			f.files = append(f.files, path)
+			f.files, f.isListed[path] = append(f.files, path), true
 		}
 	}
 
@@ -91,22 +95,27 @@ func (f *folder) read(dir string) error {
 // web.yaml.bak and .web.yaml.swp are backups of web.yaml.
 func (f *folder) isCopy(path string) bool {
 	path = filepath.Join(filepath.Dir(path), strings.TrimPrefix(filepath.Base(path), "."))
-	return slices.ContainsFunc(f.files, func(read string) bool {
-		rest, found := strings.CutPrefix(path, read)
-		return found && rest != "" && !os.IsPathSeparator(rest[0])
-	})
+	for end := range len(path) {
+		if !os.IsPathSeparator(path[end]) && f.isListed[path[:end]] {
+			return true
+		}
+	}
+	return false
 }
 
 // skipped returns the skipped files that look like manifests, and the hidden directories that
 // contain such files. It omits backup copies.
 func (f *folder) skipped() []string {
 	return slices.DeleteFunc(slices.Clone(f.others), func(path string) bool {
+		if f.isCopy(path) {
+			return true
+		}
 		isManifest := false
 		filesOf(path, func(file string, err error) bool {
 			isManifest = err != nil || mayBeManifest(file)
 			return !isManifest
 		})
-		return !isManifest || f.isCopy(path)
+		return !isManifest
 	})
 }
 

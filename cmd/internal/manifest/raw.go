@@ -14,7 +14,7 @@ const MaxInput = defaultBytes
 
 // ListFiles returns the JSON and YAML files in a directory tree, and the names that it has skipped.
 func ListFiles(dir string) (files, others []string, err error) {
-	f := &folder{seen: map[string]bool{}}
+	f := newFolder()
 	err = f.read(dir)
 	return f.files, f.others, err
 }

@@ -26,6 +26,9 @@ const (
 	opExport     = "export"
 	opDiff       = "diff, none changed"
 	opApply      = "apply, all changed"
+
+	opDiffDirectory  = "diff of a directory, repeated"
+	opApplyDirectory = "apply of a directory, 1 changed"
 )
 
 // The operations that only -only output measures.
@@ -42,7 +45,7 @@ const (
 var bulkOperations = []string{
 	opSave, opInspect, opRestoreFew, opRestoreAll, opRebuild, opRestart, opJoin,
 	opList, opListJSON, opListYAML, opExport, opExportJSON, opExportNew, opExportSame, opSnapshotDiff,
-	opDiff, opApply,
+	opDiff, opDiffDirectory, opApplyDirectory, opApply,
 }
 
 // cost is what one operation took.

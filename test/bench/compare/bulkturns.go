@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha512"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -89,10 +90,11 @@ func (s *bulkState) create(binary string, size int) error {
 		}
 	}
 
-	for version, step := range []struct {
+	versions := []struct {
 		archive string
 		changed int
-	}{{original, size}, {fewChanged, clientsPerTenant}, {allChanged, size}} {
+	}{{original, size}, {fewChanged, clientsPerTenant}, {allChanged, size}}
+	for version, step := range versions {
 		for first := 0; first < step.changed; first += clientsPerApply {
 			var clients []byte
 			for i := first; i < min(first+clientsPerApply, step.changed); i++ {
@@ -103,6 +105,14 @@ func (s *bulkState) create(binary string, size int) error {
 			}
 		}
 		if _, err := nodes.Save(binary, c.Nodes[0].Server(), s.path(step.archive)); err != nil {
+			return err
+		}
+	}
+
+	for i := range size { // the last manifests again, in one file for each client
+		dir := s.path(fmt.Sprintf("%s-%d.d/%s", allChanged, i/clientsPerApply*clientsPerApply, slug(i)))
+		file := filepath.Join(dir, fmt.Sprintf("c%07d.yaml", i))
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(file, appendClient(nil, slug(i), i, len(versions)-1), 0o600)); err != nil {
 			return err
 		}
 	}
@@ -216,13 +226,14 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 		r.ctl("n1", "restore", s.path(archive), "--yes")
 		r.awaitFiles("n1", archive)
 	}
-	withManifests := func(archive string, args ...string) {
-		files, err := filepath.Glob(s.path(archive + "-*.yaml"))
-		if err != nil || len(files) == 0 {
-			m.do(func() error { return fmt.Errorf("%s has no manifests of %s", s.dir, archive) })
+	const files, directories = "-*.yaml", "-*.d"
+	withManifests := func(pattern string, args ...string) {
+		paths, err := filepath.Glob(s.path(pattern))
+		if err != nil || len(paths) == 0 {
+			m.do(func() error { return fmt.Errorf("%s has no manifests named %s", s.dir, pattern) })
 		}
-		for _, file := range files {
-			r.ctl("n1", append(args, "-f", file)...)
+		for _, path := range paths {
+			r.ctl("n1", append(args, "-f", path)...)
 		}
 	}
 
@@ -240,9 +251,12 @@ func (s *bulkState) cpctlTurn(m *meter, binary string) {
 	m.measure(opList, func() { r.ctl("n1", "client", "list", "-A") })
 	m.measure(opExport, func() { r.ctl("n1", "export") })
 	m.measure(opRestoreAll, func() { restore(allChanged) })
-	m.measure(opDiff, func() { withManifests(allChanged, "diff", "--exit-code") })
-	m.measure(opApply, func() { withManifests(original, "apply", "--wait") })
-	withManifests(original, "diff", "--exit-code") // new revisions change the digest, so compare with the manifests
+	m.measure(opDiff, func() { withManifests(allChanged+files, "diff", "--exit-code") })
+	m.measure(opDiffDirectory, func() { withManifests(allChanged+directories, "diff", "--exit-code") })
+	r.ctl("n1", "client", "update", "c0000000", "-t", "t0000", "--set", "description=changed")
+	m.measure(opApplyDirectory, func() { withManifests(allChanged+directories, "apply", "--wait") })
+	m.measure(opApply, func() { withManifests(original+files, "apply", "--wait") })
+	withManifests(original+files, "diff", "--exit-code") // new revisions change the digest, so compare with the manifests
 	m.stop(os.Kill)
 	m.measure(opInspect, func() { r.ctl("n1", "snapshot", "inspect", m.path("saved.tgz")) })
 }

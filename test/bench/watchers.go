@@ -55,16 +55,20 @@ func (b *bench) watchedWrites() error {
 	})
 }
 
-// watch opens a stream of a tenant's changes, and discards them until ctx is done.
-func watch(ctx context.Context, n *nodes.Node, tenant string) error {
-	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+// httpClient returns a client of the HTTP API at a node's socket.
+func httpClient(n *nodes.Node) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", strings.TrimPrefix(n.Server(), "unix:"))
 	}}}
+}
+
+// watch opens a stream of a tenant's changes, and discards them until ctx is done.
+func watch(ctx context.Context, n *nodes.Node, tenant string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/v1/changes?cursor=now&tenant="+tenant, nil)
 	if err != nil {
 		return err
 	}
-	r, err := client.Do(req)
+	r, err := httpClient(n).Do(req)
 	if err != nil {
 		return err
 	}

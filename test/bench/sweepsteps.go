@@ -126,7 +126,7 @@ func sweepSteps() []sweepStep {
 		{name: "Go: Write, which changes each client by hand", run: (*sweeper).changeEach},
 		writes("client disable $MANY -t big", ""),
 		fails(exitConflict, "undo $FIRST --yes", aged),
-		reads("diff -f v2.jsonl", aged),
+		fails(exitRefused, "diff -f v2.jsonl", aged),
 		fails(exitRefused, "apply -f v2.jsonl", aged),
 		reads("lint", aged),
 	}, readsOfHistory(aged), []sweepStep{
@@ -386,7 +386,7 @@ func (s *sweeper) changeEach() error {
 }
 
 func (s *sweeper) readFiles() error {
-	files, err := reader.Open(s.path("n1/data"))
+	files, err := reader.Open(s.path("n1"))
 	for i := 0; i < s.clients && err == nil; i++ {
 		_, err = files.Client(s.tenantOf(i), nodes.ClientID(i))
 	}

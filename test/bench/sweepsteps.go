@@ -121,7 +121,7 @@ func sweepSteps() []sweepStep {
 		writes("restore v1.tgz -t big --yes", ", all changed"),
 		writes("restore v1.tgz --yes", ", half changed"),
 		undo(", of that restore"),
-		{name: "HTTP: /v1/apply of a tenth", run: func(s *sweeper) error { return s.post("/v1/apply?owner=default", "few.jsonl") }},
+		{name: "HTTP: /v1/apply of a tenth", run: func(s *sweeper) error { return s.post("/v1/apply?owner=default&guard_access=false", "few.jsonl") }},
 	}, readsOfHistory(""), []sweepStep{
 		{name: "Go: Write, which changes each client by hand", run: (*sweeper).changeEach},
 		writes("client disable $MANY -t big", ""),

@@ -168,7 +168,7 @@ func helpFlags(e *cli.Env) error {
 	e.Skimmable = true
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(cli.GlobalFlags).Add(flags)
+	new(cli.Env).AddFlags(flags)
 	details := fmt.Sprintf(globalFlagsDetails,
 		commandsWith(misuse.TenantLimits), commandsWith(misuse.TenantDefaults),
 		commandsWith(misuse.TenantIgnored), commandsWith(misuse.TenantIgnoredInView))

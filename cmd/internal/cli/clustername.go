@@ -112,7 +112,7 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 
 	wait := countNodesTimeout
 	if e.Flags.Timeout > 0 {
-		wait = min(wait, time.Duration(e.Flags.Timeout)/4) // leave most of --timeout for the command itself
+		wait = min(wait, e.Flags.Timeout/4) // leave most of --timeout for the command itself
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -126,7 +126,7 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 // NoteCluster prints a note with the name of the cluster. It is for commands whose output does not
 // identify the cluster.
 func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
-	if e.Flags.quiet {
+	if e.Flags.Quiet {
 		return nil // also avoids the request for the cluster size
 	}
 	name, err := e.ClusterName(ctx, c)
@@ -148,7 +148,7 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 // test node. Even read-only commands print the note. It is omitted with --context and with
 // machine-readable output.
 func (e *Env) noteUnusedLocalNode() {
-	if e.clusterNoted || e.Flags.quiet || (e.Flags.Output != FormatTable && e.Flags.Output != FormatWide) {
+	if e.clusterNoted || e.Flags.Quiet || (e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide) {
 		return
 	}
 	e.clusterNoted = true

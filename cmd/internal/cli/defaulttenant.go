@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -20,7 +21,7 @@ func AddAllTenants(cmd *cobra.Command) {
 // DefaultTenant returns the tenant that CPCTL_TENANT or the context sets, and names that source. The slug is
 // empty if there is none.
 func DefaultTenant(e *Env) (slug, source string) {
-	if slug := tenantSlug(e.getenv(EnvVariable("tenant"))); slug != "" { // e.Flags lacks it for export, which has its own flag
+	if slug := tenantSlug(e.Variable(EnvVariable("tenant"))); slug != "" { // e.Flags lacks it for export, which has its own flag
 		return slug, EnvVariable("tenant")
 	}
 	if c, _ := e.CurrentContext(); c != nil { // a command that needs the context reports the error
@@ -34,7 +35,7 @@ func DefaultTenant(e *Env) (slug, source string) {
 // A login that is bound to a tenant cannot reach the others, so it is exempt. The login is known only after
 // [Env.ClientOptions].
 func WarnOfDefaultTenant(e *Env) error {
-	if e.Flags.TenantGiven || IsSet(e.command, AllTenantsFlag) || e.BoundTo() != "" {
+	if e.Flags.TenantGiven || console.IsSet(e.Command, AllTenantsFlag) || e.BoundTo() != "" {
 		return nil
 	}
 	slug, source := DefaultTenant(e)
@@ -42,5 +43,5 @@ func WarnOfDefaultTenant(e *Env) error {
 		return nil
 	}
 	return WarnOrStop(e, StopAfterPreview, UnlessQuiet, "%s sets the default tenant %q, which does not limit %q\npass -t %s, or -A for all tenants",
-		source, slug, CommandName(e.command), store.ShellWord(slug))
+		source, slug, CommandName(e.Command), store.ShellWord(slug))
 }

@@ -28,13 +28,7 @@ func Describe(e *Env, doc json.RawMessage) error {
 		}
 	}
 
-	e.documents++
-	if e.documents > 1 {
-		if err := e.Line(""); err != nil {
-			return err
-		}
-	}
-	return e.exactPairs(lines)
+	return e.Description(lines)
 }
 
 // InDays rewrites the value of a field if it is a duration of whole days, such as 720h to 30d. Labels and other
@@ -58,7 +52,7 @@ func flatten(e *Env, lines *[]output.Pair, path string, doc json.RawMessage) err
 	}
 
 	for _, m := range all {
-		if path == "" && (m.Name == "format_version" || m.Name == "kind") && e.Flags.Output != FormatWide {
+		if path == "" && (m.Name == "format_version" || m.Name == "kind") && e.Flags.Output != output.FormatWide {
 			continue
 		}
 
@@ -74,7 +68,7 @@ func flatten(e *Env, lines *[]output.Pair, path string, doc json.RawMessage) err
 		if err != nil {
 			return err
 		}
-		if len(values) == 0 && e.Flags.Output == FormatWide {
+		if len(values) == 0 && e.Flags.Output == output.FormatWide {
 			values = []string{""}
 		}
 		for i, v := range values {
@@ -100,7 +94,7 @@ func fieldValues(e *Env, name string, raw json.RawMessage) ([]string, error) {
 		if strings.HasSuffix(name, "_at") {
 			var t store.Time
 			if json.Unmarshal(raw, &t) == nil {
-				return []string{Ago(e, t)}, nil
+				return []string{e.Ago(t)}, nil
 			}
 		}
 
@@ -155,16 +149,6 @@ func inlineObject(e *Env, doc json.RawMessage) string {
 	}
 
 	return strings.Join(words, "  ")
-}
-
-// Ago returns a relative time, such as "3h ago" or "in 5d", or the timestamp in the wide
-// format.
-func Ago(e *Env, t store.Time) string {
-	s := e.When(t)
-	if e.Flags.Output == FormatWide || strings.HasPrefix(s, "in ") {
-		return s
-	}
-	return s + " ago"
 }
 
 // ObjectName returns the full name of an object: tenant/acme, client/acme/web.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -38,11 +39,11 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 		}
 
 		isRepeat := false
-		if plain, ok := err.(*store.Error); ok && plain.Code == CodeUsage { // a wrapper may add details
+		if plain, ok := err.(*store.Error); ok && plain.Code == console.CodeUsage { // a wrapper may add details
 			isRepeat = usageErrors[err.Error()]
 			usageErrors[err.Error()] = true
 		}
-		if err != nil && !isRepeat && !e.stoppedByReader(err) {
+		if err != nil && !isRepeat && !e.StoppedByReader(err) {
 			e.ReportError(err, false)
 			first = cmp.Or(first, ExitCode(err))
 		}

@@ -52,7 +52,7 @@ func EditFile(ctx context.Context, e *Env, path string) error {
 
 // editorCommand returns the user's editor, and the command line that opens path in it.
 func (e *Env) editorCommand(path string) (editor string, words []string) {
-	editor = cmp.Or(e.getenv("VISUAL"), e.getenv("EDITOR"))
+	editor = cmp.Or(e.Variable("VISUAL"), e.Variable("EDITOR"))
 	if runtime.GOOS == "windows" {
 		editor = cmp.Or(editor, "notepad")
 		return editor, append(strings.Fields(editor), path)

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// CodeUsage is the code of errors in the command line itself.
-const CodeUsage store.Code = "usage"
 
 const exitInterrupted = 130
 
@@ -21,7 +19,7 @@ var ExitCodes = []struct {
 }{
 	{"", 0, "success, or nothing to do"},
 	{store.CodeInternal, 1, "any other failure"},
-	{CodeUsage, 2, "invalid usage or input; nothing was changed, except for the other objects of a command that was given several"},
+	{console.CodeUsage, 2, "invalid usage or input; nothing was changed, except for the other objects of a command that was given several"},
 	{store.CodeInvalid, 2, ""},
 	{store.CodeNotFound, 3, "not found"},
 	{store.CodeExists, 4, "already exists"},
@@ -98,7 +96,7 @@ func CodeOf(err error) store.Code {
 // Usagef returns a usage error. Such an error has exit code 2, which guarantees that the object
 // in question was not changed.
 func Usagef(format string, args ...any) *store.Error {
-	return store.Errorf(CodeUsage, format, args...)
+	return store.Errorf(console.CodeUsage, format, args...)
 }
 
 // ExitDifferent is the exit code of diff --exit-code when something differs.

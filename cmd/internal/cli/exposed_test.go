@@ -19,7 +19,7 @@ func TestPrivateFileThatOthersCouldReadStopsOrCausesOneWarning(t *testing.T) {
 		for _, stops := range []bool{true, false} {
 			var stderr strings.Builder
 			e := &Env{Err: &stderr}
-			e.Flags.quiet, e.Flags.stopOnWarning = true, stops
+			e.Flags.Quiet, e.Flags.StopOnWarning = true, stops
 			for range 2 {
 				p, err := BeginFile(e, filepath.Join(t.TempDir(), "key"), nil)
 				require.NoError(t, err)

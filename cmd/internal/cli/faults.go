@@ -137,7 +137,7 @@ func writeFaults(w io.Writer, width int, faults []Fault) {
 		messages++
 		if len(equal) < minGroupSize {
 			printed++
-			writeLine(w, width, 0, f.String())
+			output.WriteLine(w, width, 0, f.String())
 			io.WriteString(w, f.excerpt())
 		} else {
 			printed += len(equal)
@@ -154,11 +154,11 @@ func writeFaults(w io.Writer, width int, faults []Fault) {
 // writeFaultGroup prints identical errors as one message with up to maxFaults positions.
 func writeFaultGroup(w io.Writer, width int, faults []Fault) {
 	what := Fault{Path: faults[0].Path, Message: faults[0].Message}
-	writeLine(w, width, 0, fmt.Sprintf("%s (%d times)", what, len(faults)))
+	output.WriteLine(w, width, 0, fmt.Sprintf("%s (%d times)", what, len(faults)))
 	for _, f := range faults[:min(len(faults), maxFaults)] {
 		f.Path, f.Message = "", ""
 		if where := f.String(); where != "" {
-			writeLine(w, width, 2, where)
+			output.WriteLine(w, width, 2, where)
 		}
 	}
 	if more := len(faults) - maxFaults; more > 0 {

@@ -50,9 +50,9 @@ func (e *Env) Ask(ctx context.Context, yes bool, q Question) error {
 	}
 
 	for line := range strings.Lines(RepeatSelection(e, q.Warning)) {
-		writeLine(e.Err, e.errWidth(), 0, strings.TrimSuffix(line, "\n"))
+		output.WriteLine(e.Err, e.ErrWidth(), 0, strings.TrimSuffix(line, "\n"))
 	}
-	fmt.Fprint(e.Err, output.Indented(output.Clean(question), e.errWidth(), 2))
+	fmt.Fprint(e.Err, output.Indented(output.Clean(question), e.ErrWidth(), 2))
 	answer, err := e.readLine(ctx)
 	if err != nil {
 		fmt.Fprintln(e.Err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -24,7 +25,7 @@ func AddForce(cmd *cobra.Command, outFlag string) {
 	if outFlag != "" {
 		usage = "with --" + outFlag + ": " + usage
 		cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-			if IsSet(cmd, forceFlag) && !cmd.Flags().Changed(outFlag) {
+			if console.IsSet(cmd, forceFlag) && !cmd.Flags().Changed(outFlag) {
 				return Usagef("--force requires --%s", outFlag)
 			}
 			return nil
@@ -43,7 +44,7 @@ const recognizedSize = 64 << 10
 
 // CheckReplace returns an error unless an output may replace the file at path. [BeginFile] calls it.
 func CheckReplace(e *Env, path string, recognize Recognizer) error {
-	if IsSet(e.command, forceFlag) || IsStream(path) {
+	if console.IsSet(e.Command, forceFlag) || IsStream(path) {
 		return nil
 	}
 	// Commands do not write through links, because latest.tgz may point to an archive that must stay.

@@ -10,8 +10,8 @@ import (
 // HoldStderr reserves stderr for JSON errors if a program may parse it. Whatever else the command writes to
 // e.Err then becomes part of an error's hint, or is printed by [Env.End] if there was no error.
 func HoldStderr(e *Env) {
-	readByPerson := e.ErrTerminal || e.Flags.verbose
-	if e.wantsJSON() && !readByPerson && !runsUntilInterrupted(e.command) {
+	readByPerson := e.ErrTerminal || e.Flags.Verbose
+	if e.wantsJSON() && !readByPerson && !runsUntilInterrupted(e.Command) {
 		e.Err = &heldStderr{w: e.Err}
 	}
 }

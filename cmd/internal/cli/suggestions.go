@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -49,8 +46,12 @@ var (
 	nextWord = regexp.MustCompile(`^(?:(?:[^\s']*=)?` + singleQuoted + `|[^\s;"()\x60]+) ?`)
 )
 
-// SetCommands provides the complete command tree, which is built only if a message needs it.
-func SetCommands(e *Env, build func() *cobra.Command) { e.commands = sync.OnceValue(build) }
+// SetCommands provides the complete command tree, which is built only if a message needs it. From then on,
+// the console applies [RepeatSelection].
+func SetCommands(e *Env, build func() *cobra.Command) {
+	e.commands = sync.OnceValue(build)
+	e.Amend = func(message string) string { return RepeatSelection(e, message) }
+}
 
 // CommandName returns the path of a command without the program's name, such as "client list".
 func CommandName(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "cpctl ") }
@@ -64,7 +65,7 @@ func IsAmong(cmd *cobra.Command, names []string) bool {
 // It skips quoted values, but not a whole command in double quotes. A command for a node's machine should
 // have --data-dir, which replaces the caller's selection.
 //
-// Errors, notes, prompts and the warnings of [Env.Document] pass through it. Other output may
+// Errors, notes, prompts and the warnings of [console.Console.Document] pass through it. Other output may
 // contain stored values, which must not change, so a command calls it for any message that it prints there.
 func RepeatSelection(e *Env, message string) string {
 	if e.commands == nil || !strings.Contains(message, "cpctl ") || !slices.ContainsFunc(selectionFlags, e.selectsWith) {
@@ -119,8 +120,8 @@ func commandWords(text string) (words []string, length int) {
 // so if it hides a variable.
 func (e *Env) selectsWith(flag string) bool {
 	s := e.GivenFlag(flag)
-	hasEffect := s.Value != "" || e.getenv(EnvVariable(flag)) != ""
-	return s.Source == FromFlag && hasEffect && !IsAmong(e.command, standaloneCommands)
+	hasEffect := s.Value != "" || e.Variable(EnvVariable(flag)) != ""
+	return s.Source == FromFlag && hasEffect && !IsAmong(e.Command, standaloneCommands)
 }
 
 // missingFlags returns the selection flags that a suggested command needs. words follow the program's name.
@@ -145,28 +146,4 @@ func (e *Env) missingFlags(words []string) []string {
 		needed = []string{"config", "context", "ca", "cert", "key"}
 	}
 	return slices.DeleteFunc(slices.Clone(needed), func(flag string) bool { return !e.selectsWith(flag) || has("--"+flag) })
-}
-
-// repeatInWarnings applies [RepeatSelection] to the top-level field "warnings" of indented JSON.
-func (e *Env) repeatInWarnings(doc []byte) ([]byte, error) {
-	if !bytes.Contains(doc, []byte("\n  \"warnings\": [\n")) {
-		return doc, nil
-	}
-	fields, err := output.Members(doc)
-	if err != nil {
-		return nil, err
-	}
-	for i, field := range fields {
-		var warnings []string
-		if field.Name != "warnings" || json.Unmarshal(field.Value, &warnings) != nil {
-			continue
-		}
-		for j, warning := range warnings {
-			warnings[j] = RepeatSelection(e, warning)
-		}
-		if fields[i].Value, err = output.JSON(warnings); err != nil {
-			return nil, err
-		}
-	}
-	return output.JSON(output.Object(fields))
 }

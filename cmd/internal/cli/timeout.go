@@ -14,7 +14,7 @@ import (
 // WithTimeout returns a context that expires after --timeout. The default timeout restarts whenever the
 // command makes progress; see [stall.Progress].
 func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	limit := time.Duration(e.Flags.Timeout)
+	limit := e.Flags.Timeout
 	if limit <= 0 {
 		return context.WithCancel(ctx)
 	}
@@ -41,7 +41,7 @@ func (e *Env) timeoutError(err error) error {
 	}
 	servers, _ := e.Servers() // already checked before the call
 	return store.Errorf(store.CodeUnavailable, "no response from %s after %s",
-		strings.Join(servers, ", "), time.Duration(e.Flags.Timeout)).
+		strings.Join(servers, ", "), e.Flags.Timeout).
 		WithHint("see: cpctl cluster status; or increase --timeout")
 }
 
@@ -51,7 +51,7 @@ func (e *Env) withTimeoutHint(p problem) problem {
 		return p
 	}
 	e.timedOut = false
-	hint := fmt.Sprintf("to allow more than %s, increase --timeout", time.Duration(e.Flags.Timeout))
+	hint := fmt.Sprintf("to allow more than %s, increase --timeout", e.Flags.Timeout)
 	switch {
 	case strings.Contains(p.Hint, "--request-id"): // the command that retries stays on the last line
 		p.Hint = "timed out; " + hint + "\n" + p.Hint

@@ -13,8 +13,8 @@ import (
 // It does not check the files' modes. systemd and Kubernetes choose those, and protect the files
 // with the directory or the mount that they are in.
 func (e *Env) UnlockKeys() (*unlock.Keys, error) {
-	if e.Flags.unlockKeys != nil {
-		return e.Flags.unlockKeys, nil
+	if e.unlockKeys != nil {
+		return e.unlockKeys, nil
 	}
 
 	var all *unlock.Keys
@@ -34,7 +34,7 @@ func (e *Env) UnlockKeys() (*unlock.Keys, error) {
 		all = all.Append(keys)
 	}
 
-	e.Flags.unlockKeys = all
+	e.unlockKeys = all
 	return all, nil
 }
 

@@ -35,7 +35,7 @@ func TestVariablesMatchTheFlags(t *testing.T) {
 	}
 
 	global := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(cli.GlobalFlags).Add(global)
+	new(cli.Env).AddFlags(global)
 	for _, name := range envvars.GlobalFlags {
 		if global.Lookup(name) == nil {
 			t.Errorf("envvars.GlobalFlags has %q, want only global flags", name)

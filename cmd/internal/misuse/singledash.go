@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -13,7 +14,7 @@ import (
 // Consul write them. The parser reads -tenant=acme as "-t enant=acme", so the error can come from anywhere.
 // It also explains an unknown flag that only has a typographic hyphen, and so looks correct.
 func ExplainSingleDash(e *cli.Env, cmd *cobra.Command, err error) error {
-	isUsage := cli.CodeOf(err) == cli.CodeUsage || cli.CodeOf(err) == store.CodeInvalid
+	isUsage := cli.CodeOf(err) == console.CodeUsage || cli.CodeOf(err) == store.CodeInvalid
 	if cli.HasOwnExitCode(err) || !isUsage {
 		return err
 	}

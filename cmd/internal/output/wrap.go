@@ -1,10 +1,13 @@
 package output
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/cpctl/cpctl/internal/base/credential"
 )
 
 // Wrap breaks text between words into lines of at most width characters. Longer words and suggested
@@ -212,4 +215,11 @@ func FoldCommand(line string, width int) string {
 		return line
 	}
 	return line[:at] + end + "\n" + FoldCommand(indent+line[at+1:], width)
+}
+
+// WriteLine writes an indented line of a message, with credentials hidden. If the line exceeds width, it is
+// wrapped and the continuation lines are indented by two more spaces.
+func WriteLine(w io.Writer, width, indent int, text string) {
+	text = strings.Repeat(" ", indent) + ShortenTimes(Clean(credential.Hide(text)))
+	fmt.Fprintln(w, Indented(text, width, indent+2))
 }

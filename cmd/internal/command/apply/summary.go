@@ -20,7 +20,7 @@ const manyChanges = 100
 
 // summarizes reports whether an apply that changes the objects prints only a summary.
 func (a *applyFlags) summarizes(objects []plan.Object) bool {
-	return a.env.OutTerminal && a.env.Flags.Output == cli.FormatTable && len(objects) > manyChanges
+	return a.env.OutTerminal && a.env.Flags.Output == output.FormatTable && len(objects) > manyChanges
 }
 
 // showSummary prints the number of changes by kind of object.

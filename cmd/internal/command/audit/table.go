@@ -56,11 +56,11 @@ func inNarrowOrder(row []string) []string {
 func (t *table) add(line string) error {
 	t.lines++
 	e := t.env
-	if e.Flags.Output == cli.FormatJSON {
+	if e.Flags.Output == output.FormatJSON {
 		_, err := e.Out.Write(output.EscapeControls([]byte(line + "\n")))
 		return err
 	}
-	if e.Flags.Output == cli.FormatYAML {
+	if e.Flags.Output == output.FormatYAML {
 		return e.Document(json.RawMessage(line))
 	}
 
@@ -69,7 +69,7 @@ func (t *table) add(line string) error {
 		return err
 	}
 	names := t.wanted.Names(&l)
-	if e.Flags.Output == cli.FormatName {
+	if e.Flags.Output == output.FormatName {
 		for _, name := range names {
 			if name == "" { // some events, such as the start of a node, have no target
 				continue
@@ -91,7 +91,7 @@ func (t *table) add(line string) error {
 	for _, name := range names {
 		row := []string{l.Time.UTC().Format(time.RFC3339), l.Node, l.Actor, l.Type, name, l.Result}
 		switch {
-		case e.Flags.Output == cli.FormatWide:
+		case e.Flags.Output == output.FormatWide:
 			row[0] = l.Time.UTC().Format("2006-01-02T15:04:05.000000Z")
 			row = append(row, strconv.FormatUint(l.Index, 10), l.RequestID, l.Source, l.Serial, message)
 		case t.forObjects():
@@ -118,7 +118,7 @@ func (t *table) flush() error {
 
 	titles := slices.Clone(shortTitles)
 	switch {
-	case t.env.Flags.Output == cli.FormatWide:
+	case t.env.Flags.Output == output.FormatWide:
 		titles = append(titles, wideTitles...)
 	case t.forObjects():
 		titles = append(titles, causeTitles...)
@@ -130,13 +130,13 @@ func (t *table) flush() error {
 	}
 	full := output.Table{Titles: titles, Rows: t.rows, Style: t.env.Style()}
 	t.rows = nil
-	if cli.ForReading(t.env) {
+	if t.env.ForReading() {
 		full.Shorten()
 	}
 	first := !t.started
 	t.started = true
 
-	if first && t.env.Flags.Output != cli.FormatWide {
+	if first && t.env.Flags.Output != output.FormatWide {
 		trial := output.Layout{Columns: t.env.Width()}
 		trial.Widen([][]string{titles})
 		trial.Widen(full.Rows)
@@ -145,7 +145,7 @@ func (t *table) flush() error {
 	rows := t.arrange(full, first && !t.env.Flags.NoHeaders)
 	t.layout.Columns = t.env.Width()
 	t.layout.Widen(rows)
-	if t.layout.Fits() || !cli.WideForReading(t.env) {
+	if t.layout.Fits() || !t.env.WideForReading() {
 		return t.layout.Write(t.env.Out, rows)
 	}
 

@@ -115,7 +115,7 @@ func reportVerified(e *cli.Env, logs []verified) error {
 
 // showVerified prints the results.
 func showVerified(e *cli.Env, logs []verified) error {
-	if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
+	if e.Flags.Output == output.FormatJSON || e.Flags.Output == output.FormatYAML {
 		return e.Document(writing.Document("audit_check", map[string]any{"logs": logs}))
 	}
 
@@ -143,7 +143,7 @@ func showVerified(e *cli.Env, logs []verified) error {
 		if l.Reopened > 0 {
 			text += fmt.Sprintf("; audit.jsonl was moved, removed or replaced %s", output.Plural(l.Reopened, "time"))
 		}
-		if e.Flags.Output == cli.FormatName {
+		if e.Flags.Output == output.FormatName {
 			text = ""
 		}
 		name := l.Node

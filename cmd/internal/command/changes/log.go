@@ -45,7 +45,7 @@ func writeLog(e *cli.Env, changes []history.Change) error {
 			if c.Object == "" {
 				continue
 			}
-			o, err := diffOf(&c, e.Flags.Output == cli.FormatWide)
+			o, err := diffOf(&c, e.Flags.Output == output.FormatWide)
 			if err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func headerOf(e *cli.Env, revision []history.Change) []output.Pair {
 			lines = append(lines, output.Pair{"why", strings.Join(reasons, "; ")})
 		}
 	}
-	if e.Flags.Output == cli.FormatWide {
+	if e.Flags.Output == output.FormatWide {
 		lines = append(lines, output.Pair{"request", first.RequestID})
 	}
 	return lines

@@ -63,7 +63,7 @@ func runTokenList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.
 	reading.NoteAge(e, read, all.ReadInfo)
 	l := cli.Listing{Kind: "token_list", Index: all.Index}
 	t := output.Table{Titles: []string{"ID", "ROLE", "NAME", "TENANT", "STATE", "EXPIRES"}}
-	wide := e.Flags.Output == cli.FormatWide
+	wide := e.Flags.Output == output.FormatWide
 	if wide {
 		t.Titles = append(t.Titles, "CREATED", "BY", "USED", "SERIAL")
 	} else {
@@ -73,7 +73,7 @@ func runTokenList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.
 	var names []string
 	for _, one := range all.Items {
 		l.Items, names = append(l.Items, writing.Document("token", one)), append(names, "token/"+one.ID)
-		row := []string{one.ID, one.Role, one.Name, one.Tenant, one.State, cli.Deadline(e, one.ExpiresAt)}
+		row := []string{one.ID, one.Role, one.Name, one.Tenant, one.State, e.Deadline(one.ExpiresAt)}
 		if one.Mirror != nil {
 			row[3] = describeScope(one.Mirror)
 			row[5] = cmp.Or(row[5], "never")

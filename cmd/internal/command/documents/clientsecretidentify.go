@@ -79,7 +79,7 @@ func identifySecret(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster
 
 	switch {
 	case len(matches) > 0:
-		return cmp.Or(cli.DeferClosedPipe(e, showMatches(e, matches)), incomplete)
+		return cmp.Or(e.DeferClosedPipe(showMatches(e, matches)), incomplete)
 	case incomplete != nil:
 		return incomplete
 	}
@@ -104,7 +104,7 @@ func showMatches(e *cli.Env, matches []cluster.SecretMatch) error {
 		names = append(names, client.String()+" "+m.ID) // as `client secret revoke` accepts it
 		lines = append(lines, fmt.Sprintf("%s: the input matches secret %s, which %s", client, m.ID, describeMatch(m)))
 	}
-	if e.Flags.Output != cli.FormatTable && e.Flags.Output != cli.FormatWide {
+	if e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide {
 		return e.List(l, "secrets", func() []string { return names }, nil)
 	}
 	for _, line := range lines {

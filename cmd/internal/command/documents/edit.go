@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
@@ -137,7 +138,7 @@ func (x *editing) change(ctx context.Context) error {
 			return x.confirm(ctx, req, preview)
 		}
 		var typed *store.Error
-		if cli.Stopped(x.env) || !errors.As(err, &typed) || !slices.Contains([]store.Code{cli.CodeUsage, store.CodeInvalid, store.CodeRefused}, typed.Code) {
+		if cli.Stopped(x.env) || !errors.As(err, &typed) || !slices.Contains([]store.Code{console.CodeUsage, store.CodeInvalid, store.CodeRefused}, typed.Code) {
 			return err // editing again would not help
 		}
 		x.env.ReportError(err, false)

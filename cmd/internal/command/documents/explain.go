@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents/explain"
 	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/state/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -154,7 +155,7 @@ func showExplained(e *cli.Env, x explanation, flags explain.Flags) error {
 		text = view.Matches(x.fields)
 	}
 
-	if e.Flags.Output == cli.FormatName {
+	if e.Flags.Output == output.FormatName {
 		e.Skimmable = true
 		for _, f := range list {
 			if err := e.Line(f.Name()); err != nil {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 )
@@ -136,7 +137,7 @@ func (r *foreignReader) parse(name string, content []byte, optional bool) ([]jso
 	if err := templateError(name, content, r.options.Placeholders); err != nil {
 		return nil, err
 	}
-	return nil, cli.FaultsError(cli.CodeUsage, faults)
+	return nil, cli.FaultsError(console.CodeUsage, faults)
 }
 
 // kubernetesResource has the fields of a ConfigMap, a Secret or a list of them.

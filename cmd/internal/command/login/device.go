@@ -33,7 +33,7 @@ func deviceJWT(ctx context.Context, e *cli.Env, trust *cluster.TrustInfo, client
 	}
 	limit := maxDeviceWait
 	if e.Flags.TimeoutGiven && e.Flags.Timeout > 0 {
-		limit = time.Duration(e.Flags.Timeout)
+		limit = e.Flags.Timeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

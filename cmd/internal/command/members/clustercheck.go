@@ -71,9 +71,9 @@ func runClusterCheck(ctx context.Context, e *cli.Env, c cli.Cluster, args cluste
 // prints only the members that have problems or were not checked.
 func showCheck(e *cli.Env, r *cluster.CheckReport) error {
 	switch e.Flags.Output {
-	case cli.FormatJSON, cli.FormatYAML:
+	case output.FormatJSON, output.FormatYAML:
 		return e.Document(r)
-	case cli.FormatName:
+	case output.FormatName:
 		for _, n := range r.Nodes {
 			if n.Checked && len(n.Faults) == 0 {
 				continue

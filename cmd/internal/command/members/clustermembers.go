@@ -31,11 +31,11 @@ func runClusterMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 
 	l := cli.Listing{Kind: "member_list", Index: st.CommitIndex}
 	t := output.Table{Titles: []string{"NODE", "ROLE", "STATE", "ADDRESS", "ID"}, Paint: map[int]func(string) string{2: e.Painter().State}}
-	versions := e.Flags.Output == cli.FormatWide || levelText(st) != ""
+	versions := e.Flags.Output == output.FormatWide || levelText(st) != ""
 	if versions {
 		t.Titles = append(t.Titles, "VERSION", "LEVEL>")
 	}
-	if cli.ForReading(e) && e.Flags.Output != cli.FormatWide {
+	if e.ForReading() && e.Flags.Output != output.FormatWide {
 		t.Minor = []string{"ID"}
 	}
 	var names []string

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/internal/base/network"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/node"
@@ -41,7 +42,7 @@ func (f *Options) joiner(env *cli.Env, log *slog.Logger) (*joiner, error) {
 		Lookup:  env.Lookup,
 		Log:     log,
 	}
-	if err := j.Check(cli.CodeUsage); err != nil {
+	if err := j.Check(console.CodeUsage); err != nil {
 		return nil, err
 	}
 	return j, nil

@@ -12,7 +12,7 @@ import (
 func TestNodeFlagsAreEachInOneHelpGroup(t *testing.T) {
 	cmd := NewNode(new(cli.Env), func() string { return "test" })
 	global := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(cli.GlobalFlags).Add(global)
+	new(cli.Env).AddFlags(global)
 
 	var listed []string
 	count := map[string]int{}

@@ -15,7 +15,7 @@ func TestUnknownVariablesDoNotStopANode(t *testing.T) {
 	t.Setenv("CPCTL_JOIN_ADDR", "10.0.0.1:7700")
 	var log bytes.Buffer
 	env := &cli.Env{Err: &log}
-	env.Flags.Add(pflag.NewFlagSet("", pflag.ContinueOnError))
+	env.AddFlags(pflag.NewFlagSet("", pflag.ContinueOnError))
 	env.Flags.DataDir = t.TempDir()
 
 	f := Options{Config: node.Config{MaxLevel: 1}, LogLevel: "info", LogFormat: "text"}

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/node/recovery"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -148,7 +150,7 @@ n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 		t.Run(tt.fact, func(t *testing.T) {
 			var out bytes.Buffer
 			e := &cli.Env{Out: &out, Now: func() time.Time { return clock }, Getenv: func(string) string { return "" }}
-			e.Flags.Output = cli.FormatTable
+			e.Flags.Output = output.FormatTable
 			err := showPlan(e, &tt.outlook)
 			if cli.ExitCode(err) != tt.exit {
 				t.Errorf("exit %d (%v), want %d", cli.ExitCode(err), err, tt.exit)
@@ -157,7 +159,7 @@ n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 				t.Errorf("got\n%s\nwant\n%s", got, tt.out[1:])
 			}
 			out.Reset()
-			e.Flags.Output = cli.FormatJSON
+			e.Flags.Output = output.FormatJSON
 			showPlan(e, &tt.outlook)
 			known := map[string]int{"voter": 0, "voters": 0}
 			for _, s := range tt.outlook.All {
@@ -190,7 +192,7 @@ func TestRecoveryPlanAdvisesRestoringTheClusterKey(t *testing.T) {
 	sealed.Sealed = "there is no cluster.key"
 	for _, o := range []recovery.Outlook{{All: []*recovery.Survivor{sealed}}, {All: []*recovery.Survivor{sealed, old}, Best: old, Voters: 3}} {
 		var out, notes bytes.Buffer
-		e := &cli.Env{Out: &out, Err: &notes, Flags: cli.GlobalFlags{Output: cli.FormatTable}}
+		e := &cli.Env{Out: &out, Err: &notes, Flags: console.GlobalFlags{Output: output.FormatTable}}
 		advice := ""
 		if err := showPlan(e, &o); err != nil {
 			advice = err.(*store.Error).Hint
@@ -207,7 +209,7 @@ func TestRecoveryPlanWarnsAboutAnUnfinishedJoin(t *testing.T) {
 	for _, s := range []*recovery.Survivor{member, newcomer} {
 		var out, stderr bytes.Buffer
 		env := &cli.Env{Out: &out, Err: &stderr}
-		env.Flags.Output = cli.FormatJSON
+		env.Flags.Output = output.FormatJSON
 		err := showPlan(env, &recovery.Outlook{All: []*recovery.Survivor{s}, Best: s, Voters: 3})
 		if warns := strings.Contains(stderr.String(), "never finished joining"); err != nil || warns != (s == newcomer) {
 			t.Errorf("showPlan(%s) = %v, with stderr %q", s.Name, err, &stderr)
@@ -226,6 +228,6 @@ func TestRecoveryPlanFits80Columns(t *testing.T) {
 		assert.NoError(t, showPlan(e, &recovery.Outlook{All: []*recovery.Survivor{n1}, Best: n1, Voters: 3}))
 		return out.String()
 	}
-	assert.Regexp(t, `^NODE +TERM +INDEX .* STATE +DIR\ncpctl-1 .* intact +/var/lib/cpctl\n\n`, show(cli.FormatTable))
-	assert.Contains(t, show(cli.FormatWide), "SNAPSHOT")
+	assert.Regexp(t, `^NODE +TERM +INDEX .* STATE +DIR\ncpctl-1 .* intact +/var/lib/cpctl\n\n`, show(output.FormatTable))
+	assert.Contains(t, show(output.FormatWide), "SNAPSHOT")
 }

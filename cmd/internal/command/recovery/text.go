@@ -56,7 +56,7 @@ func planTable(e *cli.Env, o *recovery.Outlook, p *planDocument) output.Table {
 	u := e.Painter()
 	t := output.Table{Titles: []string{"NODE", "TERM>", "INDEX>", "SNAPSHOT>", "SHOWN>", "REVISION>", "DIGEST", "AGE", "STATE", "DIR"},
 		Paint: map[int]func(string) string{8: func(s string) string { return paintState(u, s) }}}
-	wide := e.Flags.Output == cli.FormatWide
+	wide := e.Flags.Output == output.FormatWide
 	if wide {
 		t.Titles[7] = "CHANGED" // the wide format shows a timestamp instead of an age
 		t.Titles = append(t.Titles, "ID", "CLUSTER", "GENERATION>", "KEY")

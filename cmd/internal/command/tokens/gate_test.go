@@ -57,7 +57,7 @@ func TestGateWarnsOfAnExpiredCertificate(t *testing.T) {
 	} {
 		env := &cli.Env{Now: func() time.Time { return test.now }}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		env.Flags.Add(flags)
+		env.AddFlags(flags)
 		if err := flags.Set("tenant", "acme"); err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestGateWarnsOfAnUnusableCAFile(t *testing.T) {
 		t.Setenv("SSL_CERT_FILE", test.caFile)
 		env := new(cli.Env)
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		env.Flags.Add(flags)
+		env.AddFlags(flags)
 		require.NoError(t, flags.Set("tenant", "acme"))
 		f := gateOptions{listen: "127.0.0.1:0", resource: "https://ledger.acme.example", streamGrace: defaultStreamGrace, to: test.to}
 
@@ -109,7 +109,7 @@ func TestGateRefusesABlankScope(t *testing.T) {
 	configure := func(scopes ...string) error {
 		env := new(cli.Env)
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-		env.Flags.Add(flags)
+		env.AddFlags(flags)
 		require.NoError(t, flags.Set("tenant", "acme"))
 		f := gateOptions{listen: "127.0.0.1:0", resource: "https://ledger.acme.example", streamGrace: defaultStreamGrace, scopes: scopes}
 		_, _, err := f.serverConfig(env)

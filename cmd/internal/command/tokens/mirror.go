@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/cli/console"
 	"github.com/cpctl/cpctl/cmd/internal/daemon"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
@@ -136,7 +137,7 @@ func (f *mirrorOptions) execute(cmd *cobra.Command, env *cli.Env, version string
 	if err == nil {
 		return nil
 	}
-	if cmd.Context().Err() != nil && cli.CodeOf(err) == cli.CodeUsage { // a signal has ended the wait for the token
+	if cmd.Context().Err() != nil && cli.CodeOf(err) == console.CodeUsage { // a signal has ended the wait for the token
 		return daemon.ErrStopped
 	}
 	err = daemon.HintIfInUse(err, "to run another "+f.role()+", give it its own --data-dir")

@@ -23,7 +23,7 @@ func TestUnknownVariablesGetTheNamesOfTheRunningRole(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		env := &cli.Env{Err: &log}
-		env.Flags.Add(pflag.NewFlagSet("", pflag.ContinueOnError))
+		env.AddFlags(pflag.NewFlagSet("", pflag.ContinueOnError))
 		f := mirrorOptions{config: mirror.Config{Gate: test.gate}, logLevel: "info", logFormat: "text"}
 		f.mirrorConfig(env) // fails without --server, which a misspelled variable may explain
 		if !strings.Contains(log.String(), test.want) {

@@ -108,7 +108,7 @@ func (s *summary) print(env *cli.Env) error {
 		io.WriteString(env.Err, s.text(painter, env.Width())+"\n")
 	}
 	doc := writing.Document("dev", s)
-	if env.Flags.Output != cli.FormatJSON {
+	if env.Flags.Output != output.FormatJSON {
 		return env.Print(doc, s.URL, func() error { return env.Line("ready: " + s.URL) })
 	}
 	var line bytes.Buffer

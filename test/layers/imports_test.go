@@ -33,6 +33,11 @@ var (
 	// tokenCommands are the only commands that run the optional packages.
 	tokenCommands = patterns{"cmd/internal/command/tokens/...", "cmd/internal/command/demo"}
 
+	console      = patterns{"cmd/internal/cli/console"}
+	belowConsole = patterns{"cmd/internal/output", "cmd/internal/envvars"}
+	cmdInternal  = patterns{"cmd/internal/..."}
+	connects     = patterns{"pkg/rpc", "internal/files/config"}
+
 	commandLine = patterns{"cmd"}
 	programs    = patterns{".", "pkg/provider/node"}
 	forTests    = patterns{"test/...", "examples/...", clitest}
@@ -52,6 +57,10 @@ func brokenRule(from, to string) string {
 		return "the cluster needs no token code"
 	case commandLine.match(to) && !programs.match(from):
 		return "only main.go and pkg/provider/node import cmd"
+	case console.match(from) && cmdInternal.match(to) && !belowConsole.match(to):
+		return "in cmd, console imports only output and envvars"
+	case console.match(from) && connects.match(to):
+		return "console knows nothing about connections and contexts"
 	case forTests.match(to):
 		return "the product imports no code of tests"
 	}
@@ -70,7 +79,8 @@ func TestImportsFollowTheRules(t *testing.T) {
 	}
 
 	// A pattern that a move has left behind would turn its rule off.
-	for _, pattern := range slices.Concat(base, rpc, wholeNode, entrances, runsNode, optional, tokenCommands, commandLine, programs) {
+	for _, pattern := range slices.Concat(base, rpc, wholeNode, entrances, runsNode, optional, tokenCommands, commandLine, programs,
+		console, belowConsole, connects) {
 		assert.True(t, slices.ContainsFunc(all, patterns{pattern}.match), "%s matches a package", pattern)
 	}
 }
@@ -109,6 +119,10 @@ func TestBrokenImportRulesAreDetected(t *testing.T) {
 		{".", "cmd", false},
 		{"cmd", "test/support/dataset", true},
 		{"cmd/internal/cli", clitest, true},
+		{"cmd/internal/cli/console", "cmd/internal/cli", true},
+		{"cmd/internal/cli/console", "pkg/rpc", true},
+		{"cmd/internal/cli/console", "cmd/internal/output", false},
+		{"cmd/internal/cli", "cmd/internal/cli/console", false},
 		{"internal/nodes", "pkg/rpc", false},
 	} {
 		t.Run(fmt.Sprintf("%s imports %s", c.from, c.to), func(t *testing.T) {

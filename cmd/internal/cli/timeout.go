@@ -32,6 +32,29 @@ func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelF
 	}
 }
 
+// These are wrapped by errors that need special treatment from [Env.withTimeoutHint].
+var (
+	errNamesTimeout  = errors.New("the error names --timeout")
+	errEndsWithRetry = errors.New("the hint ends with a retry")
+)
+
+// increaseTimeout is the advice of nodes and of pkg/rpc, whose errors cannot carry a mark.
+const increaseTimeout = "increase --timeout"
+
+// NamesTimeout marks an error that mentions --timeout itself, so that no second advice is added.
+func NamesTimeout(err *store.Error) *store.Error { return mark(err, errNamesTimeout) }
+
+// EndsWithRetry marks an error whose hint ends with how to retry under the same request ID. That stays on the
+// last line, so the advice about --timeout goes first.
+func EndsWithRetry(err *store.Error) *store.Error { return mark(err, errEndsWithRetry) }
+
+// mark returns a copy of err that also matches sentinel. Unlike a wrapper, that survives [store.Error.WithHint].
+func mark(err *store.Error, sentinel error) *store.Error {
+	marked := store.Errorf(err.Code, "%s%.0w", err.Message, errors.Join(err, sentinel))
+	marked.Hint, marked.Fields = err.Hint, err.Fields
+	return marked
+}
+
 // timeoutError converts the error of a context whose deadline has passed. Typed errors
 // are returned unchanged.
 func (e *Env) timeoutError(err error) error {
@@ -40,22 +63,23 @@ func (e *Env) timeoutError(err error) error {
 		return err
 	}
 	servers, _ := e.Servers() // already checked before the call
-	return store.Errorf(store.CodeUnavailable, "no response from %s after %s",
+	return NamesTimeout(store.Errorf(store.CodeUnavailable, "no response from %s after %s",
 		strings.Join(servers, ", "), e.Flags.Timeout).
-		WithHint("see: cpctl cluster status; or increase --timeout")
+		WithHint("see: cpctl cluster status; or increase --timeout"))
 }
 
-// withTimeoutHint names --timeout in the first error that a timeout has caused.
-func (e *Env) withTimeoutHint(p problem) problem {
+// withTimeoutHint converts err to its printed form, and names --timeout in the first error that a timeout has caused.
+func (e *Env) withTimeoutHint(err error) problem {
+	p := problemOf(err)
 	if !e.timedOut || !p.Retryable {
 		return p
 	}
 	e.timedOut = false
 	hint := fmt.Sprintf("to allow more than %s, increase --timeout", e.Flags.Timeout)
 	switch {
-	case strings.Contains(p.Hint, "--request-id"): // the command that retries stays on the last line
+	case errors.Is(err, errEndsWithRetry):
 		p.Hint = "timed out; " + hint + "\n" + p.Hint
-	case !strings.Contains(p.Message+p.Hint, "--timeout"):
+	case !errors.Is(err, errNamesTimeout) && !strings.Contains(p.Hint, increaseTimeout):
 		p.Hint = strings.TrimPrefix(p.Hint+"\n"+hint, "\n")
 	}
 	return p
@@ -64,16 +88,19 @@ func (e *Env) withTimeoutHint(p problem) problem {
 // ReportUnattempted prints the names that a command has skipped because of a timeout, with an optional
 // hint. JSON output has one error per name. The result carries only the exit code.
 func ReportUnattempted[T any](e *Env, names []T, hint string) error {
+	report := func(format string, args ...any) {
+		e.ReportError(NamesTimeout(store.Errorf(store.CodeUnavailable, format, args...).WithHint("%s", hint)), false)
+	}
 	var skipped []string
 	for _, name := range names {
 		skipped = append(skipped, fmt.Sprint(name))
 		if e.wantsJSON() {
-			e.ReportError(store.Errorf(store.CodeUnavailable, "%v: not attempted, because --timeout expired", name).WithHint("%s", hint), false)
+			report("%v: not attempted, because --timeout expired", name)
 		}
 	}
 	if !e.wantsJSON() {
 		hint = strings.TrimSpace(strings.Join(skipped, " ") + "\n" + hint) // a long message would be shortened
-		e.ReportError(store.Errorf(store.CodeUnavailable, "%d of %d not attempted before --timeout expired:", len(names), e.Names).WithHint("%s", hint), false)
+		report("%d of %d not attempted before --timeout expired:", len(names), e.Names)
 	}
 	return Exit(ExitCode(context.DeadlineExceeded), nil)
 }

@@ -70,8 +70,8 @@ func identifySecret(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster
 		args.Continue = page.Continue
 		next, err := c.IdentifySecret(ctx, args)
 		if err != nil {
-			incomplete = store.Errorf(store.CodeUnavailable, "the search is incomplete, with %s left to check: %v", output.Plural(page.Unchecked, "slow secret"), err).
-				WithHint("allow more time with --timeout 10m, or search one tenant with -t")
+			incomplete = cli.NamesTimeout(store.Errorf(store.CodeUnavailable, "the search is incomplete, with %s left to check: %v", output.Plural(page.Unchecked, "slow secret"), err).
+				WithHint("allow more time with --timeout 10m, or search one tenant with -t"))
 			break
 		}
 		page, matches = next, append(matches, next.Matches...)

@@ -8,8 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/support/earlier"
@@ -45,14 +48,40 @@ var levels = map[string]uint32{
 	"81f15dbc": 9,
 }
 
-// A release that is recorded, but not marked as the previous one, would never run beside this version.
-func TestPreviousReleaseIsTheLastRecordedOne(t *testing.T) {
+// releaseCommits returns the commits of the releases in docs/formats.md, oldest first.
+func releaseCommits(t *testing.T) (commits []string) {
+	t.Helper()
 	formats, err := os.ReadFile("../../docs/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	releases := regexp.MustCompile(`(?m)^\| [\d.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(string(formats), -1)
-	if len(releases) != len(levels)-1 || releases[len(releases)-1][1] != earlier.Previous {
+	for _, row := range regexp.MustCompile(`(?m)^\| [\d.]+ \| ([0-9a-f]+) \|`).FindAllStringSubmatch(string(formats), -1) {
+		commits = append(commits, row[1])
+	}
+	return commits
+}
+
+// supersededRecordings returns the recordings for which a later release has the same highest level.
+// [atLevel1] is never among them, because it is no release of its own.
+func supersededRecordings(releases []string) (superseded []string) {
+	for i, release := range releases {
+		sameLevel := func(later string) bool { return levels[later] == levels[release] }
+		if slices.ContainsFunc(releases[i+1:], sameLevel) {
+			superseded = append(superseded, release)
+		}
+	}
+	return superseded
+}
+
+func TestOnlyOlderRecordingsOfALevelAreSuperseded(t *testing.T) {
+	level1, level7, first8, middle8, last8, level9 := "d98ca37", "f61a4bb0", "f86dd696", "103ccc4c", "e639f49f", "81f15dbc"
+	assert.Equal(t, []string{first8, middle8}, supersededRecordings([]string{level1, level7, first8, middle8, last8, level9}))
+}
+
+// A release that is recorded, but not marked as the previous one, would never run beside this version.
+func TestPreviousReleaseIsTheLastRecordedOne(t *testing.T) {
+	releases := releaseCommits(t)
+	if len(releases) != len(levels)-1 || releases[len(releases)-1] != earlier.Previous {
 		t.Errorf("docs/formats.md lists %q, but %d releases are recorded, and the previous one is %s", releases, len(levels)-1, earlier.Previous)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -269,12 +270,14 @@ func TestReportListsLostSecuritySettingsFirst(t *testing.T) {
 	}
 }
 
-// docs/reference/import.md must show the same command as the hint.
+// docs/reference/import.md must show the same command as the hint, which has it on one line.
 func TestIncompleteExportErrorShowsTheExportCommand(t *testing.T) {
 	docs, err := os.ReadFile("../../../../../docs/reference/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	docs = regexp.MustCompile(`(?:( do| &&| \|)| \\)\n\s*`).ReplaceAll(docs, []byte("$1 ")) // continued lines
+	docs = regexp.MustCompile(`\n\s*`).ReplaceAll(docs, []byte("; "))
 	for document, begins := range map[string]string{
 		`{"items":[{"client_id":"a"}],"next_page_token":"x"}`:                           "hydra list oauth2-clients",
 		`{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`:                    "a0deploy export",

@@ -67,13 +67,16 @@ func TestDocumentedPodLoginWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
 	c, kubernetes := live.Found(t, 3), issuer.New(t)
 	c.Must(c.Servers(0), "tenant", "create", "acme")
-	c.Must(c.Servers(0), "trust", "create", "pod", "--issuer", kubernetes.URL, "--issuer-ca-file", kubernetes.CAFile,
-		"--audience", "cpctl", "--claim", "sub=pod", "--role", "operator", "-t", "acme")
+	blocks := providertest.ManualBlocks(t, "reference/access.md", "Log in from a pod", "sh")
 	w := newCheckout(t, c)
+	const account = "/var/run/secrets/kubernetes.io/serviceaccount/"
+	outsideKubernetes := strings.NewReplacer("kubectl exec cpctl-0 -- /", "", "https://kubernetes.default.svc.cluster.local", kubernetes.URL,
+		account+"ca.crt", kubernetes.CAFile, account+"token", "$PWD/bearer")
+	w.run(t, "umask 077; echo a.b.c >bearer\n"+outsideKubernetes.Replace(blocks[0]))
 	w.env = append(w.env, "CPCTL_SERVER=", "CPCTL_DATA_DIR="+filepath.Join(w.dir, "data"), "CA_FINGERPRINT="+c.CAFingerprint(c.Nodes[0]))
-	w.run(t, `umask 077; echo "$1" >jwt`, kubernetes.Sign(map[string]any{"sub": "pod", "aud": "cpctl"}))
+	w.run(t, `umask 077; echo "$1" >jwt`, kubernetes.Sign(map[string]any{"sub": "system:serviceaccount:default:deploy", "aud": "cpctl"}))
 	local := strings.NewReplacer("cpctl:7700", c.Address(c.Nodes[2]), "=/config/", "=$PWD/", "/token/", "")
-	task := "set -e\n" + local.Replace(providertest.ManualBlocks(t, "reference/access.md", "Log in from a pod", "sh")[0]) + "cpctl tenant get acme"
+	task := "set -e\n" + local.Replace(blocks[1]) + "cpctl tenant get acme"
 
 	w.run(t, task)
 	c.Nodes[2].Kill()

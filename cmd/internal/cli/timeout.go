@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/reason"
 	"github.com/cpctl/cpctl/internal/base/stall"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -32,17 +33,11 @@ func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelF
 	}
 }
 
-// These are wrapped by errors that need special treatment from [Env.withTimeoutHint].
-var (
-	errNamesTimeout  = errors.New("the error names --timeout")
-	errEndsWithRetry = errors.New("the hint ends with a retry")
-)
-
-// increaseTimeout is the advice of nodes and of pkg/rpc, whose errors cannot carry a mark.
-const increaseTimeout = "increase --timeout"
+// errEndsWithRetry is the mark of [EndsWithRetry].
+var errEndsWithRetry = errors.New("the hint ends with a retry")
 
 // NamesTimeout marks an error that mentions --timeout itself, so that no second advice is added.
-func NamesTimeout(err *store.Error) *store.Error { return mark(err, errNamesTimeout) }
+func NamesTimeout(err *store.Error) *store.Error { return mark(err, reason.NamesTimeout) }
 
 // EndsWithRetry marks an error whose hint ends with how to retry under the same request ID. That stays on the
 // last line, so the advice about --timeout goes first.
@@ -79,7 +74,7 @@ func (e *Env) withTimeoutHint(err error) problem {
 	switch {
 	case errors.Is(err, errEndsWithRetry):
 		p.Hint = "timed out; " + hint + "\n" + p.Hint
-	case !errors.Is(err, errNamesTimeout) && !strings.Contains(p.Hint, increaseTimeout):
+	case !errors.Is(err, reason.NamesTimeout):
 		p.Hint = strings.TrimPrefix(p.Hint+"\n"+hint, "\n")
 	}
 	return p

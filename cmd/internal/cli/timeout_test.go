@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/base/reason"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -24,7 +25,7 @@ func TestTimeoutAdviceFollowsTheMarksOfAnError(t *testing.T) {
 		"ends with a retry":  {EndsWithRetry(late), "timed out; " + advice + "\na hint"},
 		"both marks":         {EndsWithRetry(NamesTimeout(late)), "timed out; " + advice + "\na hint"},
 		"wrapped, new hint":  {fmt.Errorf("web: %w", NamesTimeout(late).WithHint("another")), "another"},
-		"advice from a node": {late.WithHint("increase --timeout, up to 1h"), "increase --timeout, up to 1h"},
+		"advice from a node": {store.Errorf(store.CodeUnavailable, "late%.0w", reason.NamesTimeout).WithHint("increase --timeout, up to 1h"), "increase --timeout, up to 1h"},
 	} {
 		e := &Env{timedOut: true}
 		e.Flags.Timeout = 30 * time.Second

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/base/reason"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -29,6 +30,11 @@ var errNotLeading = NotProposed("this node is no longer the leader")
 // NotProposed returns the error of a command that certainly did not enter the log.
 func NotProposed(why string) *store.Error {
 	return store.Errorf(store.CodeUnavailable, "%s%s", NothingChanged, why)
+}
+
+// TimedOut is like [NotProposed], with a hint that advises a longer --timeout.
+func TimedOut(why, advice string) *store.Error {
+	return store.Errorf(store.CodeUnavailable, "%s%s%.0w", NothingChanged, why, reason.NamesTimeout).WithHint("%s", advice)
 }
 
 // UnknownOutcome returns the error for a command that may or may not take effect.

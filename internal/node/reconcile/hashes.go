@@ -92,6 +92,5 @@ func outOfTime(ctx context.Context) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return propose.NotProposed(propose.CallerGone)
 	}
-	return propose.NotProposed("timed out while hashing secrets").
-		WithHint("run the command again to resume, or increase --timeout")
+	return propose.TimedOut("timed out while hashing secrets", "run the command again to resume, or increase --timeout")
 }

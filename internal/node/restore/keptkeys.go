@@ -180,7 +180,7 @@ func (k *keptKeys) generate(ctx context.Context, live *store.Image, revision uin
 
 	working.Wait()
 	if ctx.Err() != nil {
-		return propose.NotProposed("timed out while generating new signing keys").WithHint("increase --timeout, up to 1h")
+		return propose.TimedOut("timed out while generating new signing keys", "increase --timeout, up to 1h")
 	}
 
 	// 2. Add them to the target state.

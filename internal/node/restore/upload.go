@@ -80,7 +80,7 @@ func (u *upload) explain(ctx context.Context, err error) error {
 	at := fmt.Sprintf("after uploading %s of %s", diskspace.Mebibytes(sent), diskspace.Mebibytes(u.whole))
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return propose.NotProposed("timed out " + at).WithHint("increase --timeout, up to 1h")
+		return propose.TimedOut("timed out "+at, "increase --timeout, up to 1h")
 	case ctx.Err() != nil:
 		return propose.NotProposed("the caller disconnected " + at)
 	case errors.Is(err, store.ErrUnknown):

@@ -2,5 +2,6 @@
 // flags, settings and credentials, the cluster connection, file I/O, and exit codes.
 //
 // The commands are in cmd/internal/command. Start reading at [Env], which every command receives. It prints
-// through [console.Console]. [Env.WithCluster] selects the cluster, connects, and renews the certificate (renew.go).
+// through [console.Console]. [Env.WithCluster] selects the cluster and connects. It also renews the current
+// context's certificate when that is due (renew.go).
 package cli

@@ -3,7 +3,8 @@
 // formatting itself to package output.
 //
 // Results go to stdout, and everything else to stderr, so that scripts can parse stdout. Start reading at
-// [Console.Show], which prints a result, and [Console.Note]. Commands reach both through cli.Env.
+// [Console.Show], which prints the result of a change, [Console.View], which prints that of a read, and
+// [Console.Note]. Commands reach them through cli.Env, which adds List.
 package console
 
 import (
@@ -39,7 +40,7 @@ type Console struct {
 
 	// The remaining fields are specific to one invocation.
 
-	Command   *cobra.Command      // the running command; nil until its flags are complete
+	Command   *cobra.Command      // the running command; nil until its flags have been parsed
 	Flags     GlobalFlags         // flags shared by all commands
 	Skimmable bool                // the reader of Out may stop early, as head does, without causing an error
 	Amend     func(string) string // adds flags to the commands that a note or warning suggests; may be nil

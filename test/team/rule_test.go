@@ -68,6 +68,7 @@ func (m *model) applyFindings(old, next facts) (found []finding) {
 		isNew := next.has(f.object) && !old.has(f.object)
 		losesLogin := next.has(f.object) && !next.hasAny(f.object, login)
 		needsSecret := next.has(f.object) && !old.hasAny(f.object, secret)
+		narrowing := fact{f.object, narrowed, f.value}
 
 		switch {
 		case f.field == exists && next[f] && !old[f]:
@@ -76,6 +77,8 @@ func (m *model) applyFindings(old, next facts) (found []finding) {
 			found = append(found, finding{"a " + string(f.field), names, c.binding})
 		case f.field.isRule() && old[f] && losesLogin:
 			found = append(found, finding{"a rule that goes with its login", names, c.binding})
+		case f.field == restrict && old[narrowing] && next.grants(narrowing): // a restore has narrowed it since
+			found = append(found, finding{"wider rules of a restriction by hand", names, false})
 		case isNew:
 			found = append(found, finding{"an object that a restore has removed with a change by hand", names, false})
 		case f.field == exists && needsSecret && (f.object.name() == "job" || f.object.name() == "gen"):

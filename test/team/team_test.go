@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cpctl/cpctl/internal/node/coretest"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/mistakes"
 	"github.com/cpctl/cpctl/test/support/long"
@@ -70,6 +71,7 @@ type team struct {
 	node    *live.Node
 	now     *state
 	model   *model
+	standIn *coretest.Leader // see [archivedLeader]
 
 	git           facts
 	commits       []facts         // earlier versions of git
@@ -96,6 +98,7 @@ func newTeam(t *testing.T, seed int) *team {
 		cluster:     c,
 		node:        c.Nodes[0],
 		model:       newModel(),
+		standIn:     coretest.NewLeader(t),
 		blocked:     map[string]bool{},
 		chosen:      map[string]string{},
 		secretNames: map[string]string{},

@@ -162,8 +162,11 @@ func TestCostlyRequestsCoverEveryAllowedCall(t *testing.T) {
 		t.Fatal(err)
 	}
 	requests := costlyRequests(t)
+	methods := map[string]bool{} // each has a line for several versions, and a node limits a caller's denials
 	for _, match := range regexp.MustCompile(`(?m)^(Cluster\.\w+) call\t`).FindAllSubmatch(messages, -1) {
-		method := string(match[1])
+		methods[string(match[1])] = true
+	}
+	for method := range methods {
 		if slices.ContainsFunc(requests, func(r costlyRequest) bool { return r.method == method }) {
 			continue
 		}

@@ -241,6 +241,7 @@ func TestRoutesForSingleObjects(t *testing.T) {
 			{"overlap", "POST", client + "/rotate-secret?overlap=soon", ""},
 			{"for since", "GET", "/v1/history?since=soon", ""},
 			{"continue", "GET", "/v1/history?continue=x", ""},
+			{"continue", "GET", "/v1/history?limit=1&continue=1.0.9223372036854775807", ""},
 			{"is not in tenant", "GET", "/v1/history?tenant=acme&object=tenant/errors", ""},
 			{"tenant", "GET", "/v1/changes?tenant=No+Slug", ""},
 		} {

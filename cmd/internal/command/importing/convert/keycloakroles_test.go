@@ -183,6 +183,9 @@ func TestKeycloakClientIsClosedIfItsRolesCannotBeFiltered(t *testing.T) {
 		wantParts(t, name+", with full scope", describeInKeycloakMode(export(true)), `!"enabled":false`)
 	}
 
+	edited := roleMapper(clientRoleMapper, "groups", ofA) + "," + roleMapper(realmRoleMapper, "groups", "")
+	wantParts(t, "an edited microprofile-jwt", describeInKeycloakMode(fmt.Sprintf(realm, builtIn, edited, false, "")), `"enabled":false`, "roles in `groups`")
+
 	// A placeholder may turn a separate claim into a shared one.
 	separate := fmt.Sprintf(realm, ofRealm, "", false, roleMapper(clientRoleMapper, "own", ofA))
 	for _, value := range []string{`"own"`, `"roles"}`, `"` + clientRoleMapper, `"` + realmRoleMapper} {

@@ -148,7 +148,7 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 // test node. Even read-only commands print the note. It is omitted with --context and with
 // machine-readable output.
 func (e *Env) noteUnusedLocalNode() {
-	if e.clusterNoted || e.Flags.Quiet || (e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide) {
+	if e.clusterNoted || e.Flags.Quiet || !e.PrintsTable() {
 		return
 	}
 	e.clusterNoted = true

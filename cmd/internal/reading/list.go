@@ -93,7 +93,7 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		a.Shown = a.layout.Default(shown)
 		return nil
 	}
-	if e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide {
+	if !e.PrintsTable() {
 		return cli.Usagef("--columns applies only to tables and cannot be used with -o %s", store.ShellWord(e.Flags.Output))
 	}
 
@@ -122,8 +122,7 @@ func (a *ListFlags) column(flag, name string) (listing.Column, error) {
 
 // Needs reports whether a field is used for filtering, for sorting or in a column of the table.
 func (a *ListFlags) Needs(e *cli.Env, field string) bool {
-	isTable := e.Flags.Output == output.FormatTable || e.Flags.Output == output.FormatWide
-	shown := isTable && slices.ContainsFunc(a.Shown, func(c listing.Column) bool { return c.Field == field })
+	shown := e.PrintsTable() && slices.ContainsFunc(a.Shown, func(c listing.Column) bool { return c.Field == field })
 	filtered := slices.ContainsFunc(a.conditions, func(c listing.Condition) bool { return c.Column.Field == field })
 	return shown || filtered || a.by.Field == field
 }
@@ -168,7 +167,7 @@ func (a *ListFlags) Print(e *cli.Env, l cli.Listing, plural string, objects []Li
 	}
 
 	var t output.Table
-	if e.Flags.Output == output.FormatTable || e.Flags.Output == output.FormatWide {
+	if e.PrintsTable() {
 		for i, c := range a.Shown {
 			if c.Moment && !c.Age {
 				a.Shown[i].When = func(t store.Time) string { return e.Deadline(t) }

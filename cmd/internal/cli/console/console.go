@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/envvars"
-	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -146,8 +145,7 @@ func (c *Console) CIVariable() string {
 // PrintsToCILog reports whether a CI job prints a table, which is then likely to end up in its log. Some runners
 // attach a terminal, so that makes no difference.
 func (c *Console) PrintsToCILog() bool {
-	isTable := c.Flags.Output == output.FormatTable || c.Flags.Output == output.FormatWide
-	return c.CIVariable() != "" && isTable
+	return c.CIVariable() != "" && c.PrintsTable()
 }
 
 // Variable returns the value of an environment variable, or "" if it is not set.

@@ -90,6 +90,11 @@ func (c *Console) PrintsDocuments() bool {
 	return c.Flags.Output == output.FormatJSON || c.Flags.Output == output.FormatYAML
 }
 
+// PrintsTable reports whether the output is for people: a table, which may be wide.
+func (c *Console) PrintsTable() bool {
+	return c.Flags.Output == output.FormatTable || c.Flags.Output == output.FormatWide
+}
+
 // NoteDryRun prints a note if --dry-run is set, at most once for each command. Call it if the result looks
 // the same with and without that flag.
 func (c *Console) NoteDryRun() {
@@ -125,7 +130,7 @@ func (c *Console) Document(v any) error {
 
 // Line prints a line of text.
 func (c *Console) Line(s string) error {
-	if c.ForReading() && (c.Flags.Output == output.FormatTable || c.Flags.Output == output.FormatWide) {
+	if c.ForReading() && c.PrintsTable() {
 		s = output.ShortenTimes(s)
 	}
 	_, err := fmt.Fprintln(c.Wrapped(), output.Clean(s))

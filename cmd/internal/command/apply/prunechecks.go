@@ -18,6 +18,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+const unreadAdvice = "rename the file to end in .yaml, or move it to another directory"
+
 // This file stops a prune whose manifests are probably incomplete.
 
 // refuseUnread returns an error if an object would be pruned only because its manifest was skipped

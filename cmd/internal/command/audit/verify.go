@@ -115,7 +115,7 @@ func reportVerified(e *cli.Env, logs []verified) error {
 
 // showVerified prints the results.
 func showVerified(e *cli.Env, logs []verified) error {
-	if e.Flags.Output == output.FormatJSON || e.Flags.Output == output.FormatYAML {
+	if e.PrintsDocuments() {
 		return e.Document(writing.Document("audit_check", map[string]any{"logs": logs}))
 	}
 

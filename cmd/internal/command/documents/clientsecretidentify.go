@@ -104,7 +104,7 @@ func showMatches(e *cli.Env, matches []cluster.SecretMatch) error {
 		names = append(names, client.String()+" "+m.ID) // as `client secret revoke` accepts it
 		lines = append(lines, fmt.Sprintf("%s: the input matches secret %s, which %s", client, m.ID, describeMatch(m)))
 	}
-	if e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide {
+	if !e.PrintsTable() {
 		return e.List(l, "secrets", func() []string { return names }, nil)
 	}
 	for _, line := range lines {

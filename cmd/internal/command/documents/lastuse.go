@@ -41,7 +41,7 @@ func formatLastUse(item json.RawMessage, when func(store.Time) string) string {
 // noteLastReport prints how recent the tenant's reports are, because "none since" says
 // nothing about the time after the last one.
 func noteLastReport(e *cli.Env, tenant string, arrived store.Time) {
-	isTable := e.Flags.Output == output.FormatTable || e.Flags.Output == output.FormatWide
+	isTable := e.PrintsTable()
 	if isTable && arrived != 0 {
 		e.Note("usage for tenant %s was last reported %s ago", tenant, output.Span(max(e.CurrentTime().Sub(arrived.Std()), 0)))
 	}
@@ -62,7 +62,7 @@ func arrangeWithLastUse(e *cli.Env, uses reading.Usage, clients []reading.Listed
 	}
 
 	sorted, err := arrange.FilterAndSort(e, clients)
-	if e.Flags.Output != output.FormatTable && e.Flags.Output != output.FormatWide {
+	if !e.PrintsTable() {
 		for i := range sorted {
 			sorted[i].Document = original[sorted[i].Name]
 		}

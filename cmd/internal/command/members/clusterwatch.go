@@ -38,7 +38,7 @@ type statusView struct {
 
 // watchStatus shows the status until ctx is done. It keeps polling while no node responds.
 func watchStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	forPeople := e.Flags.Output == output.FormatTable || e.Flags.Output == output.FormatWide
+	forPeople := e.PrintsTable()
 	screen := output.Screen{To: e.Out}
 	defer screen.Close() // Env.End reports write errors
 

@@ -84,7 +84,7 @@ reopens the audit log.`,
 	fs.Var(&f.HeartbeatTimeout, "heartbeat-timeout", "start an election after `DURATION` without a heartbeat from the leader (default 500ms)")
 	fs.Var(&f.ElectionTimeout, "election-timeout", "retry an election after `DURATION` without a majority (default 500ms, or the heartbeat timeout if that is longer)")
 	fs.Var(&f.CertTTL, "cert-ttl", "issue certificates that are valid for `DURATION` (default 90d); they are renewed automatically")
-	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster level at or below `LEVEL` while this node is a member, so that you can still downgrade; a level below 8 has no effect once this version leads")
+	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster level at or below `LEVEL` while this node is a member, so that you can still downgrade; a level below 9 has no effect once this version leads")
 	fs.BoolVar(&f.DecryptKeys, "decrypt-keys", false, "decrypt the keys in the data directory with --unlock-file, so that later starts need no unlock file")
 	fs.BoolVar(&f.AuditRequired, "audit-required", false, "reject a request if its audit record cannot be written before the request runs")
 	fs.Var(&f.HistoryKeep, "history-keep", "keep changes for `DURATION` so that they can be shown and undone; 0 disables the history")

@@ -44,7 +44,7 @@ jobs:
         with: {go-version: 1.27.x, check-latest: true}
       - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
         with: {node-version: 26.x}
-      - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace systemd-container
+      - run: sudo apt-get update && sudo apt-get install -y bindfs buildah e2fsprogs iproute2 strace systemd-container
       - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH
   user: # root sets up the environment, and then runs the tests without privileges
     strategy:

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/test/support/growth"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 func TestConvertIsLinearInTheLengthOfLists(t *testing.T) {
@@ -49,5 +50,33 @@ func TestConvertDropsInvalidFieldsInEveryBatchOfClients(t *testing.T) {
 				t.Fatalf("the manifest of %s contains %q: %.200s", o.Name, unwanted, o.Manifest)
 			}
 		}
+	}
+}
+
+func TestConvertRaisesQuotasThatAreTooLow(t *testing.T) {
+	long.Test(t)
+	realm := func(name string, clients, scopes int) string {
+		list := func(count int, format string) string {
+			items := make([]string, count)
+			for i := range items {
+				items[i] = fmt.Sprintf(format, i)
+			}
+			return strings.Join(items, ",")
+		}
+		return fmt.Sprintf(`{"realm":%q,"clients":[%s],"clientScopes":[%s]}`, name,
+			list(clients, `{"clientId":"c%d","publicClient":true,"redirectUris":["https://a.example/cb"]}`), list(scopes, `{"name":"s%d"}`))
+	}
+	for _, c := range []struct{ export, want, unwanted string }{
+		{realm("many-clients", 10_001, 1), `"max_clients":20002`, "max_scopes"},
+		{realm("many-scopes", 1, 1000), `"max_scopes":20`, "max_clients"},
+		{realm("small", 1, 1), `"slug":"acme"`, "quotas"},
+	} {
+		r, err := convert("keycloak", c.export)
+		require.NoError(t, err)
+		for _, o := range r.Objects {
+			require.Empty(t, o.Rejected, o.Name)
+		}
+		require.Contains(t, string(r.byName["tenant/acme"].Manifest), c.want)
+		require.NotContains(t, string(r.byName["tenant/acme"].Manifest), c.unwanted)
 	}
 }

@@ -20,6 +20,9 @@ const validateBatch = 200
 
 // validate writes the manifests, without the fields that "cpctl apply" would reject in a new cluster.
 func (r *Result) validate(objects []*Object) error {
+	if err := raiseQuotas(objects); err != nil {
+		return err
+	}
 	var shared, clients []*Object
 	for _, o := range objects {
 		o.writeManifest()
@@ -44,6 +47,34 @@ func (r *Result) validate(objects []*Object) error {
 		}
 	}
 	return r.fixAll(objects)
+}
+
+// raiseQuotas makes room in each tenant that has more objects than the default quotas allow.
+func raiseQuotas(objects []*Object) error {
+	counts := map[store.Ref]int{} // by kind and tenant
+	for _, o := range objects {
+		counts[store.Ref{Kind: o.Ref.Kind, Tenant: o.Ref.Tenant}]++
+	}
+	defaults, err := store.CompleteTenant(nil, []byte(`{"slug":"any"}`))
+	if err != nil {
+		return err
+	}
+
+	for _, o := range objects {
+		if o.Ref.Kind != kinds.Tenant {
+			continue
+		}
+		raise := func(field string, quota, needed int) {
+			if needed > quota {
+				o.target[field] = 2 * needed
+				o.note(field, Changed, rules.Notice, "raised to %d, because the default of %d is too low for this export", 2*needed, quota)
+			}
+		}
+		count := func(kind string) int { return counts[store.Ref{Kind: kind, Tenant: o.Ref.Tenant}] }
+		raise("quotas.max_clients", defaults.Quotas.MaxClients, count(kinds.Client))
+		raise("quotas.max_scopes", defaults.Quotas.MaxScopes, count(kinds.Scope)+len(store.SystemScopes("")))
+	}
+	return nil
 }
 
 // fixAll repeats fixOnce until the objects are valid or cannot be fixed.

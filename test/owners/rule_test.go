@@ -56,7 +56,7 @@ type intent struct {
 
 	wholeCluster  bool // it is about the platform's keys, or searches all tenants
 	createsByHand bool // it adds a tenant without applying it
-	strayIssuer   bool // it moves an issuer to a new host, or takes that of a trust
+	strayIssuer   bool // it moves an issuer to a new host or another tenant's shortcut, or takes that of a trust
 }
 
 // operates reports whether a team is an operator for a request. Otherwise, it is a reader.

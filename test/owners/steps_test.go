@@ -216,8 +216,9 @@ func (w *world) createTenant() {
 
 func (w *world) moveIssuer() {
 	t, slug := w.target()
-	stray := []string{"https://node.example/" + slug, "https://id.example.org/" + slug, staffIssuer, staffIssuer + "/"}
-	issuer := pick(w, pick(w, stray...), pick(w, issuerOf(slug), "https://"+slug+".id.example"))
+	stray := []string{"https://node.example/" + slug, "https://id.example.org/" + slug, staffIssuer, staffIssuer + "/",
+		"https://node.id.example/t/" + anchor, "https://node.id.example/%74/later/"}
+	issuer := pick(w, pick(w, stray...), pick(w, issuerOf(slug), "https://"+slug+".id.example", "https://node.id.example/t/"+slug))
 	i := intent{slugs: []string{slug}, strayIssuer: slices.Contains(stray, issuer)}
 
 	r := w.write(i, mutation.Request{Op: mutation.OpTenantUpdate, Name: slug, Patch: issuerPatch(issuer)})

@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/base/caller"
-	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -64,28 +62,16 @@ func issuerOwner(img *store.Image, address string) string {
 	return slugs[0]
 }
 
-// teamShadowsAnother reports whether a request has led to a team's tenant, although /t/SLUG or X-Forwarded-Host names
-// another one. A team may choose any host below an issuer's, and the state does not show which of those are nodes.
-// On a node's host, the team's keys would be served in place of the other tenant's.
-func (h *Handler) teamShadowsAnother(r *http.Request, img *store.Image, found *store.Tenant, path string) bool {
-	leadsElsewhere := func(host string) bool {
-		other := tenantAt(img, host, path)
-		return other != nil && other.Slug != found.Slug
-	}
-	byShortcut := leadsElsewhere("")
-	byHeader := h.fromProxy(r) && leadsElsewhere(r.Header.Get("X-Forwarded-Host"))
-	if !byShortcut && !byHeader {
+// shadowsAnother reports whether Host has led to one tenant, and a proxy's X-Forwarded-Host to another. A team may
+// choose any host below an issuer's, and the state does not show which of those are nodes. On a node's host, the team's
+// keys would be served in place of the other tenant's. The owner does not matter, because the issuer outlasts the team.
+func (h *Handler) shadowsAnother(r *http.Request, img *store.Image, found *store.Tenant, path string) bool {
+	forwarded := r.Header.Get("X-Forwarded-Host")
+	if forwarded == "" || !h.fromProxy(r) {
 		return false
 	}
-	if found.Applied == nil || !img.IsIssuerHost(r.Host) || !isBelowIssuerHost(img, r.Host) {
-		return false
-	}
-	for _, owner := range applier.OwnersOfTrusts(img) {
-		if (access.Actor{Owner: owner}).Owns(found.Applied.Owner) {
-			return true
-		}
-	}
-	return false
+	other := tenantAt(img, forwarded, path)
+	return other != nil && other.Slug != found.Slug && isBelowIssuerHost(img, r.Host)
 }
 
 // isBelowIssuerHost reports whether any domain above host is that of an issuer.

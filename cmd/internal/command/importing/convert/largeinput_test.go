@@ -67,8 +67,8 @@ func TestConvertRaisesQuotasThatAreTooLow(t *testing.T) {
 			list(clients, `{"clientId":"c%d","publicClient":true,"redirectUris":["https://a.example/cb"]}`), list(scopes, `{"name":"s%d"}`))
 	}
 	for _, c := range []struct{ export, want, unwanted string }{
-		{realm("many-clients", 10_001, 1), `"max_clients":20002`, "max_scopes"},
-		{realm("many-scopes", 1, 1000), `"max_scopes":20`, "max_clients"},
+		{realm("many-clients", 10_001, 1), `"max_clients":20000`, "max_scopes"},
+		{realm("many-scopes", 1, 1000), `"max_scopes":2000`, "max_clients"},
 		{realm("small", 1, 1), `"slug":"acme"`, "quotas"},
 	} {
 		r, err := convert("keycloak", c.export)

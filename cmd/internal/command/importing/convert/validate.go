@@ -65,9 +65,13 @@ func raiseQuotas(objects []*Object) error {
 			continue
 		}
 		raise := func(field string, quota, needed int) {
-			if needed > quota {
-				o.target[field] = 2 * needed
-				o.note(field, Changed, rules.Notice, "raised to %d, because the default of %d is too low for this export", 2*needed, quota)
+			raised := quota
+			for raised < needed { // in large steps, so that a repeated import rarely changes the quota
+				raised *= 2
+			}
+			if raised > quota {
+				o.target[field] = raised
+				o.note(field, Changed, rules.Notice, "raised to %d, because the default of %d is too low for this export", raised, quota)
 			}
 		}
 		count := func(kind string) int { return counts[store.Ref{Kind: kind, Tenant: o.Ref.Tenant}] }

@@ -71,11 +71,5 @@ func (h *Handler) shadowsAnother(r *http.Request, img *store.Image, found *store
 		return false
 	}
 	other := tenantAt(img, forwarded, path)
-	return other != nil && other.Slug != found.Slug && isBelowIssuerHost(img, r.Host)
-}
-
-// isBelowIssuerHost reports whether any domain above host is that of an issuer.
-func isBelowIssuerHost(img *store.Image, host string) bool {
-	_, parent, hasParent := strings.Cut(host, ".")
-	return hasParent && (img.IsIssuerHost(parent) || isBelowIssuerHost(img, parent))
+	return other != nil && other.Slug != found.Slug
 }

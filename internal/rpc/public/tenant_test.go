@@ -17,12 +17,12 @@ type fixedNode struct{ img *store.Image }
 func (n fixedNode) Image() *store.Image { return n.img }
 func (fixedNode) Readable() error       { return nil }
 
-// A team may have left its issuer on the node n1. The state has no trusts, and the tenant no owner, as after a lockout.
+// A team may have left its issuer on the node n1. Its trust, its ownership and the tenant on the domain above are gone.
 func TestIssuerOnANodesHostDoesNotServeAnotherTenantsURL(t *testing.T) {
 	tx := store.NewImage().Begin()
 	for slug, issuer := range map[string]string{
 		"bank":      "https://id.example/bank",
-		"on-a-node": "https://n1.nodes.id.example/bank",
+		"on-a-node": "https://n1.corp.example/bank",
 		"own-host":  "https://shop.id.example",
 		"own-path":  "https://shop.id.example/t/bank",
 	} {
@@ -38,12 +38,12 @@ func TestIssuerOnANodesHostDoesNotServeAnotherTenantsURL(t *testing.T) {
 
 	const refused = ""
 	for _, c := range []struct{ name, url, forwarded, wantIssuer string }{
-		{"a proxy that rewrites Host", "http://n1.nodes.id.example/bank", "id.example", refused},
-		{"another node", "http://n2.nodes.id.example/bank", "id.example", "https://id.example/bank"},
+		{"a proxy that rewrites Host", "http://n1.corp.example/bank", "id.example", refused},
+		{"another node", "http://n2.corp.example/bank", "id.example", "https://id.example/bank"},
 		{"a team's own host", "http://shop.id.example", "shop.id.example", "https://shop.id.example"},
-		{"a path that another tenant has too", "http://n1.nodes.id.example/bank", "n1.nodes.id.example", "https://n1.nodes.id.example/bank"},
+		{"a path that another tenant has too", "http://n1.corp.example/bank", "n1.corp.example", "https://n1.corp.example/bank"},
 		{"a path like the shortcut", "http://shop.id.example/t/bank", "", "https://shop.id.example/t/bank"},
-		{"a caller's header on a host that no team can take", "http://id.example/bank", "n1.nodes.id.example", "https://id.example/bank"},
+		{"a header that leads to no tenant", "http://id.example/bank", "cdn.example", "https://id.example/bank"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", c.url+"/.well-known/openid-configuration", nil)

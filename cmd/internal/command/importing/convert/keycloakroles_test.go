@@ -185,6 +185,7 @@ func TestKeycloakClientIsClosedIfItsRolesCannotBeFiltered(t *testing.T) {
 
 	edited := roleMapper(clientRoleMapper, "groups", ofA) + "," + roleMapper(realmRoleMapper, "groups", "")
 	wantParts(t, "an edited microprofile-jwt", describeInKeycloakMode(fmt.Sprintf(realm, builtIn, edited, false, "")), `"enabled":false`, "roles in `groups`")
+	wantParts(t, "its claim renamed", describeInKeycloakMode(fmt.Sprintf(realm, ofClient, ofRealm, false, "")), `"enabled":false`, "roles in `roles`")
 
 	// A placeholder may turn a separate claim into a shared one.
 	separate := fmt.Sprintf(realm, ofRealm, "", false, roleMapper(clientRoleMapper, "own", ofA))

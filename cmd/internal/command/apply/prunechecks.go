@@ -18,9 +18,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-const unreadAdvice = "rename the file to end in .yaml, or move it to another directory"
-
 // This file stops a prune whose manifests are probably incomplete.
+
+const unreadAdvice = "rename the file to end in .yaml, or move it to another directory"
 
 // refuseUnread returns an error if an object would be pruned only because its manifest was skipped
 // due to its file name. Renaming a file should not delete an object.

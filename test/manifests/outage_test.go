@@ -26,10 +26,10 @@ func TestDocumentedPipelinesWhileAMemberIsDown(t *testing.T) {
 	c.Must(c.Nodes[0].Server(), "tenant", "create", "t00")
 	w := newCheckout(t, c)
 	w.run(t, "cpctl apply -f tenants")
-	w.env = append(w.env, "RUNNER_TEMP="+t.TempDir(), "ACCEPT=tenant/t00")
+	github, gitlab, script := parseJobs(t, exampleWorkflow(t)), parseGitLabJob(t).Script, block(t, "In a shell script", "sh")
+	w.env = append(w.env, "RUNNER_TEMP="+t.TempDir(), "ACCEPT=tenant/t00", "OWNER="+github["apply"].Env["OWNER"])
 	impatient := &checkout{dir: w.dir, env: append(slices.Clone(w.env), "CPCTL_TIMEOUT=5s")}
 
-	github, gitlab, script := parseJobs(t, exampleWorkflow(t)), parseGitLabJob(t).Script, block(t, "In a shell script", "sh")
 	lastStep := func(j job) string { return "set -e\n" + j.Steps[len(j.Steps)-1].Run }
 	pipelines := map[string]string{
 		"github":    lastStep(github["apply"]),

@@ -75,7 +75,7 @@ func TestNoWrongRefusals(t *testing.T) {
 		},
 		"restart the nodes": func() {
 			for _, n := range s.Nodes {
-				s.restartNode(n)
+				s.restartNode(n, nil)
 			}
 			s.awaitMirrors()
 		},

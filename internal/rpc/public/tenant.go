@@ -62,9 +62,9 @@ func issuerOwner(img *store.Image, address string) string {
 	return slugs[0]
 }
 
-// shadowsAnother reports whether Host has led to one tenant, and a proxy's X-Forwarded-Host to another. A team may
-// choose any host below an issuer's, and the state does not show which of those are nodes. On a node's host, the team's
-// keys would be served in place of the other tenant's. The owner does not matter, because the issuer outlasts the team.
+// shadowsAnother reports whether a trusted proxy's X-Forwarded-Host selects a tenant other than found. This happens
+// if a team has put its issuer on a node's host, and the node would then serve that team's keys for the other tenant.
+// It ignores who owns found, because the issuer remains after the team has lost access.
 func (h *Handler) shadowsAnother(r *http.Request, img *store.Image, found *store.Tenant, path string) bool {
 	forwarded := r.Header.Get("X-Forwarded-Host")
 	if forwarded == "" || !h.fromProxy(r) {

@@ -213,7 +213,11 @@ func (f fault) changeMembers() {
 	case i < 0:
 		r.AddNonvoter(server.ID, server.Address, 0, f.lasts)
 	case members[i].Suffrage == raft.Nonvoter:
-		r.AddVoter(server.ID, server.Address, 0, f.lasts)
+		// As in package members, the node must have received its admission. Until then, it can have a
+		// configuration from before its removal, and deny its vote to the only other voter.
+		if p := f.other.current.Load(); p != nil && slices.Contains(p.members(), members[i]) {
+			r.AddVoter(server.ID, server.Address, 0, f.lasts)
+		}
 	case len(members) > 2 && f.other != f.victim.node && f.othersAreInformed(members): // as in package members
 		r.RemoveServer(server.ID, 0, f.lasts)
 	}

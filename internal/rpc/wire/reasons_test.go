@@ -28,5 +28,9 @@ func TestReasonCrossesTheWire(t *testing.T) {
 		require.NoError(t, json.Unmarshal(b, &reply))
 		assert.Equal(t, want, reason.Of(reply.Failure()), sent.Message)
 		assert.EqualError(t, reply.Failure(), sent.Message)
+
+		var enrolment EnrolReply
+		require.NoError(t, json.Unmarshal(b, &enrolment))
+		assert.Equal(t, want, reason.Of(enrolment.Failure()), "a join or login: %s", sent.Message)
 	}
 }

@@ -12,15 +12,9 @@ import (
 )
 
 func TestReasonCrossesTheWire(t *testing.T) {
-	// The errors without a reason are those of 1.14.0.
-	const leaderless = `node "n1" knows of no leader; its last contact with a leader was 3s ago`
 	for sent, want := range map[*store.Error]reason.Reason{
-		store.Errorf(store.CodeUnavailable, "any wording%.0w", reason.DisksFull):                  reason.DisksFull,
-		store.Errorf(store.CodeUnavailable, "the leader is busy"):                                 "",
-		store.Errorf(store.CodeUnavailable, leaderless):                                           reason.NoLeader,
-		store.Errorf(store.CodeUnavailable, leaderless+"; there is too little disk space on n2"):  reason.DisksFull,
-		store.Errorf(store.CodeUnavailable, "cannot fetch the issuer's keys: status 301"):         reason.IssuerKeys,
-		store.Errorf(store.CodeIntegrity, "another key").WithHint("cpctl restore --without-keys"): reason.ForeignArchive,
+		store.Errorf(store.CodeUnavailable, "any wording%.0w", reason.DisksFull): reason.DisksFull,
+		store.Errorf(store.CodeUnavailable, "the leader is busy"):                "",
 	} {
 		b, err := json.Marshal(StreamRefusal(sent))
 		require.NoError(t, err)

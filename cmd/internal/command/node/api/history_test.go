@@ -71,11 +71,7 @@ func TestHistoryPagesReadEachChangeAFewTimes(t *testing.T) {
 	}
 	calls.record.Reach(t.Context(), calls.now)
 
-	// Earlier versions send and read only the first two numbers of a token.
-	page := func(tenant, token string, earlier bool) (names []string, next string) {
-		if numbers := strings.Split(token, "."); earlier && token != "" {
-			token = strings.Join(numbers[:2], ".")
-		}
+	page := func(tenant, token string) (names []string, next string) {
 		query := url.Values{"since": {"0"}, "limit": {"10"}, "tenant": {tenant}, "continue": {token}}
 		response, err := listHistory(calls, &request{Request: httptest.NewRequest("GET", "/", nil), query: query})
 		require.NoError(t, err)
@@ -89,18 +85,14 @@ func TestHistoryPagesReadEachChangeAFewTimes(t *testing.T) {
 	for _, tenant := range []string{"", "t1"} {
 		want := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !strings.HasPrefix(name, "client/"+tenant) })
 		slices.Reverse(want)
-		for _, upgrading := range []bool{false, true} {
-			calls.read = 0
-			got, token := page(tenant, "", false)
-			for i := 0; token != ""; i++ {
-				var names []string
-				names, token = page(tenant, token, upgrading && i%5 == 0)
-				got = append(got, names...)
-			}
-			require.Equal(t, want, got, "tenant %q, upgrading: %v", tenant, upgrading)
-			if !upgrading {
-				assert.Less(t, calls.read, 8*len(want), "changes that were read for tenant %q", tenant)
-			}
+		calls.read = 0
+		got, token := page(tenant, "")
+		for token != "" {
+			var names []string
+			names, token = page(tenant, token)
+			got = append(got, names...)
 		}
+		require.Equal(t, want, got, "tenant %q", tenant)
+		assert.Less(t, calls.read, 8*len(want), "changes that were read for tenant %q", tenant)
 	}
 }

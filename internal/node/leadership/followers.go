@@ -3,6 +3,7 @@ package leadership
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -143,4 +144,20 @@ func (h *Handover) awaitFollower(m cluster.Member) error {
 			return raft.ErrRaftShutdown
 		}
 	}
+}
+
+// AwaitMajority reports whether most of the voters have stored all committed entries. It waits for them briefly.
+func (h *Handover) AwaitMajority(voters []cluster.Member) bool {
+	term, commit := h.Raft.Term(), h.Raft.CommitIndex()
+	behind := slices.Clone(voters)
+	for end := time.Now().Add(max(silentFor, h.ElectionTimeout)); time.Now().Before(end); time.Sleep(followerTick) {
+		behind = slices.DeleteFunc(behind, func(m cluster.Member) bool {
+			progress, _ := h.followers.of(raft.ServerID(m.ID))
+			return m.ID == h.Node.ID() || (progress.term == term && progress.has >= commit)
+		})
+		if 2*len(behind) < len(voters) {
+			return true
+		}
+	}
+	return false
 }

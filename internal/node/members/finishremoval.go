@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/core"
@@ -37,17 +38,11 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 	return removal, m.Step("revoked")
 }
 
-// countInformed returns how many voters other than gone are known to have the configuration at index. One that
-// has missed a promotion refuses to vote for that member, so no leader could be elected that depends on it.
-func (m *Members) countInformed(all []cluster.Member, index uint64, gone cluster.Member) (count int) {
-	for _, member := range all {
-		p, _ := m.Peers.LastHeard(member.ID)
-		informed := member.ID == m.Node.ID() || p.Commit >= index
-		if member.Voter && member.ID != gone.ID && informed {
-			count++
-		}
-	}
-	return count
+// othersKeepUp reports whether a majority of the voters other than gone has all committed entries, which include one
+// of this term. A voter that only responds may have a hung disk. It may also have other members in its log, and deny
+// its vote to the only other voter.
+func (m *Members) othersKeepUp(all []cluster.Member, gone cluster.Member) bool {
+	return m.Handover.AwaitMajority(slices.DeleteFunc(slices.Clone(all), func(v cluster.Member) bool { return !v.Voter || v.ID == gone.ID }))
 }
 
 // removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
@@ -69,8 +64,8 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
 			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	}
-	if member.Voter && m.countInformed(all, index, member) < q.needed() {
-		return nil, store.Errorf(store.CodeUnavailable, "too few of the remaining voters have received the last change of the members").
+	if member.Voter && !m.othersKeepUp(all, member) {
+		return nil, store.Errorf(store.CodeUnavailable, "too few of the remaining voters have stored the latest changes").
 			WithHint("the removal finishes once they have caught up; see: cpctl cluster status")
 	}
 

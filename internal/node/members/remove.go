@@ -120,6 +120,9 @@ func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluste
 	case !q.holds():
 		return store.Errorf(store.CodeRefused, "node %q was not removed: %s", nameOf(gone), q).
 			WithHint("first restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
+	case !m.othersKeepUp(all, gone):
+		return store.Errorf(store.CodeRefused, "node %q was not removed: too few of the remaining voters have stored the latest changes", nameOf(gone)).
+			WithHint("wait until they have caught up, or first remove one that makes no progress; see: cpctl cluster status")
 	case gone.ID == m.Node.ID():
 		_, err := m.Handover.Choose("")
 		return err

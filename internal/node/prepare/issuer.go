@@ -19,11 +19,12 @@ import (
 type Issuers struct {
 	slugs  []string          // in the order of the change
 	bySlug map[string]string // the issuer after the change; "" for a deleted tenant
+	docs   []mutation.StageDoc
 }
 
 // IssuersOf returns the issuers of the tenants among docs.
 func IssuersOf(docs []mutation.StageDoc) Issuers {
-	all := Issuers{bySlug: map[string]string{}}
+	all := Issuers{bySlug: map[string]string{}, docs: docs}
 	for _, d := range docs {
 		ref, err := store.ParsePath(d.Path)
 		if err != nil || ref.Kind != kinds.Tenant {

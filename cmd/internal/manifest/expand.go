@@ -69,6 +69,9 @@ func (f *expander) fail(message, missing string) {
 // use accounts for one use of a value, and reports whether it is within the limits.
 func (f *expander) use(v *value) bool {
 	v.used.Store(true)
+	if (v.refers() || slices.ContainsFunc(v.items, (*value).refers)) && !isFreeForm(f.path) {
+		f.fail(fmt.Sprintf("the value at %s:%d has ${, which is not filled in there; write it out, or move it to the manifest", v.file, v.at.line), "")
+	}
 	size := v.size()
 	f.inserted += size
 	if !f.budget.spend(size) || f.inserted > maxDocument {

@@ -46,7 +46,7 @@ func closedTrusts(change Change, moved map[string]bool) (findings []Finding) {
 	if len(moved) == 0 {
 		return nil
 	}
-	before, teams := change.Before, applier.OwnersOfTrusts(change.Before)
+	before, teams := change.Before, applier.Teams(change.Before)
 	if len(teams) == 0 {
 		return nil
 	}

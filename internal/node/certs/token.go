@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
@@ -20,6 +21,9 @@ const maxTokenLife = 7 * 24 * time.Hour
 
 // maxRegistrarLife limits the lifetime of a registrar token, which is reusable.
 const maxRegistrarLife = 366 * 24 * time.Hour
+
+// maxBoundName limits a name together with its owner, because it becomes a certificate's common name.
+const maxBoundName = 64
 
 // CreateToken records a new join, login, registrar or mirror token.
 func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
@@ -45,6 +49,9 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 
 // createRoleToken records a token that is not for a mirror.
 func (i *Issuer) createRoleToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
+	if strings.Contains(req.Name, access.OwnerSeparator) {
+		req.Role = string(access.Reader) // a node that ignores the owner must not see an operator
+	}
 	return i.changeToken(ctx, req.ID, by, mutation.SysToken, mutation.Token{
 		ID:        req.ID,
 		Hash:      req.Hash,
@@ -101,6 +108,16 @@ func checkToken(req cluster.TokenRequest) error {
 	}
 	if req.Mirror != nil {
 		return store.Errorf(store.CodeInvalid, "only a mirror or a gate can have a list of tenants, and only a mirror can receive signing keys")
+	}
+
+	if name, owner, bound := strings.Cut(req.Name, access.OwnerSeparator); bound && req.Role == string(access.Operator) && req.Tenant == "" {
+		if err := store.CheckOwner(owner); err != nil {
+			return err
+		}
+		if len(req.Name) > maxBoundName {
+			return store.Errorf(store.CodeInvalid, "the name and the owner must have fewer than %d characters together", maxBoundName)
+		}
+		req.Name = name
 	}
 
 	most := maxTokenLife

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/rpc/local"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -79,7 +80,7 @@ func trustedAuthorities(img *store.Image) (ids []string) {
 func certInfo(c mutation.Certificate, newest string, trusted []string, now store.Time) cluster.CertInfo {
 	i := cluster.CertInfo{
 		Serial:    c.Serial,
-		Role:      c.Role,
+		Role:      string(access.HolderOf(c.Role, c.Name).AtMost().Role),
 		Name:      c.Name,
 		Tenant:    c.Tenant,
 		NodeID:    c.NodeID,

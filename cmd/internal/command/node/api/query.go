@@ -42,7 +42,7 @@ func readQuery(raw string, known []parameter) (url.Values, error) {
 	for name, all := range values {
 		p, found := find(known, name)
 		if !found {
-			return nil, unknownParameter(known, name)
+			return nil, unknownParameter(known, name, all[0])
 		}
 		if len(all) > 1 && p.kind != "array" {
 			return nil, cli.Usagef("duplicate query parameter %q", name)
@@ -63,11 +63,13 @@ func find(known []parameter, name string) (parameter, bool) {
 	return parameter{}, false
 }
 
-func unknownParameter(known []parameter, name string) error {
+func unknownParameter(known []parameter, name, value string) error {
 	err := cli.Usagef("unknown query parameter %q", name)
 	var names []string
 	for _, p := range known {
-		names = append(names, p.name)
+		if p.check(value) == nil { // "state=suspended" is no typo for stale
+			names = append(names, p.name)
+		}
 	}
 	if near := store.Suggest(name, names); near != "" {
 		if strings.HasSuffix(near, ".") {

@@ -277,7 +277,7 @@ func (i *Issuer) oldCAHolders(f mutation.Found) map[string]string {
 		if !isValid || c.Authority == signs || isMember[c.NodeID] {
 			continue
 		}
-		holder := access.Actor{Role: access.Role(c.Role), Name: c.Name, Tenant: c.Tenant}.String()
+		holder := access.Actor{Role: access.HolderOf(c.Role, c.Name).AtMost().Role, Name: c.Name, Tenant: c.Tenant}.String()
 		if c.NodeID != "" {
 			holders[holder] = holder + " has not finished joining; start it, or if the join was abandoned: cpctl cluster remove " + store.ShellWord(c.Name)
 		} else {

@@ -46,9 +46,23 @@ func TestKeyMaintenanceGeneratesOneRSAKeysetAtATime(t *testing.T) {
 	}
 	keeper := c.KeyKeeper()
 	keeper.findDue(c.leader.Clock())
-	for _, want := range []int{2, 1, 1, 0} {
+	for _, want := range []int{2, 2, 0} {
 		if batch := keeper.nextBatch(); len(batch) != want {
 			t.Errorf("got the batch %+v, want %d keysets", batch, want)
+		}
+	}
+}
+
+func TestNewTenantsDoNotStarveAnOlderOne(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	c.addRotatingTenant("first", "RS256")
+	keeper := c.KeyKeeper()
+	for i, want := range []string{"t0", "first", "t2"} {
+		c.addRotatingTenant(fmt.Sprint("t", i), "RS256")
+		keeper.findDue(c.leader.Clock())
+		if batch := keeper.nextBatch(); len(batch) != 1 || batch[0].owner != want {
+			t.Errorf("got the batch %+v, want %s", batch, want)
 		}
 	}
 }

@@ -83,6 +83,9 @@ func TestKeyMaintenanceContinuesAfterSlowKeyGeneration(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newWorld(t)
+		for i := range tendBatch { // only a long queue makes the keeper pause
+			c.addRotatingTenant(fmt.Sprint("bulk-", i), "RS256")
+		}
 		c.addRotatingTenant("acme", "RS256")
 		c.Keys = &stalledKeys{Keys: c.Keys}
 		keeper := c.KeyKeeper()
@@ -92,8 +95,10 @@ func TestKeyMaintenanceContinuesAfterSlowKeyGeneration(t *testing.T) {
 		}
 
 		c.addRotatingTenant("globex", "ES256")
-		time.Sleep(10 * time.Second)
-		keeper.RotateDue()
+		for range 2 { // the oldest tenant has the first turn
+			time.Sleep(5 * time.Second)
+			keeper.RotateDue()
+		}
 		if c.leader.Image().Get(store.KeysetPath("globex")) == nil {
 			t.Error("the next tenant has no keys after ten seconds")
 		}

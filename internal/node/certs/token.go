@@ -49,7 +49,10 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 
 // createRoleToken records a token that is not for a mirror.
 func (i *Issuer) createRoleToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
-	if strings.Contains(req.Name, access.OwnerSeparator) {
+	if _, owner, bound := strings.Cut(req.Name, access.OwnerSeparator); bound {
+		if err := i.CheckNewTeam(i.Node.Image(), owner); err != nil {
+			return nil, err
+		}
 		req.Role = string(access.Reader) // a node that ignores the owner must not see an operator
 	}
 	return i.changeToken(ctx, req.ID, by, mutation.SysToken, mutation.Token{

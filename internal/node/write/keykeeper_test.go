@@ -67,6 +67,34 @@ func TestNewTenantsDoNotStarveAnOlderOne(t *testing.T) {
 	}
 }
 
+func TestSignUpsAndABulkImportDoNotStarveEachOther(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	var names []string
+	for i := range 3 * tendBatch {
+		c.addRotatingTenant(fmt.Sprint("bulk-", i), "RS256")
+		names = append(names, fmt.Sprint("tenant/bulk-", i))
+	}
+	keeper := c.KeyKeeper()
+	keeper.nextChange = c.leader.Clock().Add(time.Hour) // as after an RSA key
+	c.announceKeyless(names)
+	keeper.rotateNew(<-c.keyless)
+	if keys := c.leader.Image().Counts().Keys; keys != 0 || len(keeper.due) != tendBatch {
+		t.Fatalf("during a pause, there are %d keys and %d queued keysets", keys, len(keeper.due))
+	}
+
+	c.addRotatingTenant("acme", "ES256")
+	c.must(tenantNamed("manual"))
+	c.announceKeyless([]string{"tenant/manual", "tenant/deleted", "tenant/acme"})
+	keeper.rotateNew(<-c.keyless)
+	if img := c.leader.Image(); img.Get(store.KeysetPath("acme")) == nil || img.Get(store.KeysetPath("manual")) != nil {
+		t.Error("exactly the sign-up must get keys at once")
+	}
+	if len(keeper.due) != tendBatch {
+		t.Errorf("the sign-up has changed the queue to %d keysets", len(keeper.due))
+	}
+}
+
 // stalledKeys delays the first completion of a request by a minute, as generating its RSA keys does on an
 // overloaded machine.
 type stalledKeys struct {

@@ -56,6 +56,20 @@ func (w *Writer) Upkeep(over <-chan struct{}) *Upkeep {
 	return &Upkeep{writer: w, over: over, keys: w.KeyKeeper()}
 }
 
+// Await waits for tick, and returns false if the term ends first. Meanwhile, it gives new tenants their first keys.
+func (u *Upkeep) Await(tick <-chan time.Time) bool {
+	for {
+		select {
+		case <-u.over:
+			return false
+		case <-tick:
+			return true
+		case keyset := <-u.writer.keyless:
+			u.keys.rotateNew(keyset)
+		}
+	}
+}
+
 // Run makes the changes that are due. The leader calls it periodically.
 func (u *Upkeep) Run() {
 	if time.Since(u.failed) > retireBackoff && !u.writer.RetireKeys(u.over) {

@@ -46,6 +46,7 @@ var levels = map[string]uint32{
 	"103ccc4c": 8, atLevel1: 1,
 	"e639f49f": 8,
 	"81f15dbc": 9,
+	"1522296f": 9,
 }
 
 // releaseCommits returns the commits of the releases in docs/formats.md, oldest first.

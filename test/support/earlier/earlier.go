@@ -13,7 +13,7 @@ import (
 )
 
 // Previous is the commit of the release that this version must run beside.
-const Previous = "81f15dbc"
+const Previous = "1522296f"
 
 var (
 	// buildMu guards programs, and makes parallel tests wait for one build instead of repeating it.

@@ -2,14 +2,11 @@ package api
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/writing"
-	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/rpc/confirm"
 	"github.com/cpctl/cpctl/internal/rpc/server"
-	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // maxWait limits one request. A waiter occupies a connection, so the limits on connections bound their number.
@@ -20,35 +17,14 @@ const maxWait = 10 * time.Second
 func wait(c server.HTTPCalls, r *request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), maxWait)
 	defer cancel()
-	slug := r.PathValue("tenant")
-	_, err := c.Get(ctx, cluster.GetRequest{Kind: kinds.Tenant, Tenant: slug, Name: slug}) // the wait would report a denial as 503
-	deleted := errors.Is(err, store.ErrNotFound)
-	if err != nil && !deleted {
-		return nil, err
+	rule := confirm.EveryNode
+	if r.isTrue("all") {
+		rule = confirm.All
 	}
-
-	answer, err := writing.AwaitTenant(ctx, confirmer{c}, slug, deleted, r.isTrue("all"))
+	answer, err := c.WaitForTenant(ctx, r.PathValue("tenant"), rule)
 	if err != nil {
 		return nil, err
 	}
 	r.responseHeader.Set("Cache-Control", "no-store")
 	return writing.Document("confirmations", answer), nil
-}
-
-// confirmer implements [writing.Confirmer].
-type confirmer struct{ server.HTTPCalls }
-
-func (c confirmer) State(ctx context.Context, req cluster.StateRequest) (*cluster.StateAnswer, error) {
-	items, info, err := c.HTTPCalls.State(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	answer := &cluster.StateAnswer{ReadInfo: info}
-	for item, err := range items {
-		if err != nil {
-			return nil, err
-		}
-		answer.Items = append(answer.Items, item)
-	}
-	return answer, nil
 }

@@ -8,8 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/leadership"
@@ -87,6 +89,31 @@ func TestTransferSkipsAVoterWithAHungDisk(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// The others stop counting on such a voter long before they could see that it stays behind.
+func TestVoterReportsItsHungDisk(t *testing.T) {
+	t.Parallel()
+	c := trioIn(t, "")
+	c.behind = time.Hour
+	c.found("n1", "n2", "n3")
+	hung, disk := c.hanging()
+	canLose := func(want int) func() error {
+		return func() error {
+			leader := c.leader()
+			voter, err := leader.MemberSet.Promote(c.soon(), leader.Name(), access.Local("0")) // changes nothing
+			if err == nil && voter.CanLose != want {
+				return fmt.Errorf("the cluster can lose %d voters", voter.CanLose)
+			}
+			return err
+		}
+	}
+
+	c.until("report of the hung disk", canLose(0))
+	assert.True(t, hung.Progress().Hung, "Hung")
+
+	disk.heal()
+	c.until("end of that report", canLose(1))
 }
 
 // Transfers to a hung voter can leave Raft rejecting all changes forever.

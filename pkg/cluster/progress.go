@@ -47,6 +47,7 @@ type Progress struct {
 	LogFree  uint64 // bytes
 	LogTotal uint64 // bytes; 0 if unknown
 	Short    bool   // free space is so low that the member counts as unavailable for writes
+	Hung     bool   `json:",omitempty"` // no pending write to the log has completed for several seconds
 
 	ContactMS  int64  // milliseconds since the last contact with a leader; -1 if never
 	Unrecorded string // why the member cannot write its audit log
@@ -80,7 +81,7 @@ type Progress struct {
 
 	// The polling member sets the following fields locally.
 	Seen    time.Time `json:"-"` // when the response arrived
-	Lagging bool      `json:"-"` // the member is persistently behind the others
+	Lagging bool      `json:"-"` // the member is persistently behind the others, or hung
 }
 
 // HasKey reports whether the member has a cluster key on its disk.

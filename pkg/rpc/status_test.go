@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
-// A voter that lags or has a full disk does not count toward the failure tolerance.
+// A voter that lags, or has a full or hung disk, does not count toward the failure tolerance.
 func TestStatusShowsALaggingMemberAsDegraded(t *testing.T) {
 	t.Parallel()
 	simnet.Run(t, func(t *testing.T) {
@@ -41,11 +41,12 @@ func TestStatusShowsALaggingMemberAsDegraded(t *testing.T) {
 		}
 
 		f.heard = nil
-		others.at = []cluster.Progress{{Short: true}} // either n2 or n3 reports a full disk
-		var r wire.Reply[*cluster.Status]
-		server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
-		if st := r.Value; st.Nodes[1].Reason+st.Nodes[2].Reason != "disk_full" || st.CanLose != 0 {
-			t.Errorf("with a full disk the cluster can lose %d: %+v", st.CanLose, st.Nodes)
+		for reason, report := range map[string]cluster.Progress{"disk_full": {Short: true}, "lagging": {Hung: true}} {
+			others.at = []cluster.Progress{report} // from either n2 or n3
+			var r wire.Reply[*cluster.Status]
+			server.Calls["Cluster.Status"].Serve(s, callFrom(access.Local("0"), nil, struct{}{}), &r)
+			assert.Equal(t, reason, r.Value.Nodes[1].Reason+r.Value.Nodes[2].Reason)
+			assert.Zero(t, r.Value.CanLose, "CanLose with the reason %s", reason)
 		}
 	})
 }

@@ -26,6 +26,7 @@ import (
 type disks struct {
 	mu     sync.Mutex
 	faults []*diskFault
+	hangs  sync.Map // node name -> chan struct{}, which is closed when the node's disk works again
 }
 
 type diskFault struct {
@@ -46,8 +47,19 @@ func (d *disks) slow(delay time.Duration, nodes ...*live.Node) (end func()) {
 	}
 }
 
+// hang blocks each sync of a node until end is called.
+func (d *disks) hang(n *live.Node) (end func()) {
+	works := make(chan struct{})
+	d.hangs.Store(n.Name, works)
+	return func() { close(works) }
+}
+
 // sync sleeps for as long as the node in dir needs for the syncs.
 func (d *disks) sync(dir string, syncs int) {
+	if works, ok := d.hangs.Load(filepath.Base(dir)); ok {
+		<-works.(chan struct{})
+	}
+
 	var delay time.Duration
 	d.mu.Lock()
 	for _, fault := range d.faults {

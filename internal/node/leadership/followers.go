@@ -89,12 +89,14 @@ const (
 	// writes, so a retrying command must not repeat it immediately.
 	declinedFor = 10 * time.Second
 
-	// silentFor is how long a voter may go without accepting entries and still be chosen as the
-	// next leader. It is longer than an election takes.
-	silentFor = 2 * time.Second
-
 	followerTick = 2 * time.Millisecond
 )
+
+// MaxSilence returns how long a voter may accept no entries before the cluster stops relying on it, whether as its
+// next leader or as a part of its majority. It is longer than an election takes.
+func MaxSilence(electionTimeout time.Duration) time.Duration {
+	return max(2*time.Second, electionTimeout)
+}
 
 // unwilling returns why leadership should not be transferred to a voter, based on its replication
 // history, or "" if there is no objection. The text is a phrase that follows the voter's name in a
@@ -108,7 +110,7 @@ func (h *Handover) unwilling(m cluster.Member) string {
 	if ago := time.Since(progress.declined); ago < declinedFor {
 		return fmt.Sprintf("failed to take over leadership %s ago", ago.Round(time.Second))
 	}
-	if silent := time.Since(progress.answered); silent > max(silentFor, h.ElectionTimeout) {
+	if silent := time.Since(progress.answered); silent > MaxSilence(h.ElectionTimeout) {
 		return fmt.Sprintf("has accepted no log entries for %s", silent.Round(time.Second))
 	}
 	return ""
@@ -146,18 +148,30 @@ func (h *Handover) awaitFollower(m cluster.Member) error {
 	}
 }
 
-// AwaitMajority reports whether most of the voters have stored all committed entries. It waits for them briefly.
-func (h *Handover) AwaitMajority(voters []cluster.Member) bool {
+// AwaitMajority waits until a majority of the given voters has stored all committed entries in this leader's term, and
+// returns nil. If that takes longer than [MaxSilence], it returns the voters that are behind.
+func (h *Handover) AwaitMajority(voters []cluster.Member) (behind []cluster.Member) {
 	term, commit := h.Raft.Term(), h.Raft.CommitIndex()
-	behind := slices.Clone(voters)
-	for end := time.Now().Add(max(silentFor, h.ElectionTimeout)); time.Now().Before(end); time.Sleep(followerTick) {
-		behind = slices.DeleteFunc(behind, func(m cluster.Member) bool {
-			progress, _ := h.followers.of(raft.ServerID(m.ID))
-			return m.ID == h.Node.ID() || (progress.term == term && progress.has >= commit)
-		})
-		if 2*len(behind) < len(voters) {
-			return true
+	hasStored := func(m cluster.Member) bool {
+		progress, _ := h.followers.of(raft.ServerID(m.ID))
+		return m.ID == h.Node.ID() || (progress.term == term && progress.has >= commit)
+	}
+
+	end := time.After(MaxSilence(h.ElectionTimeout))
+	tick := time.NewTicker(followerTick)
+	defer tick.Stop()
+	behind = slices.Clone(voters)
+	for {
+		if behind = slices.DeleteFunc(behind, hasStored); 2*len(behind) < len(voters) {
+			return nil
+		}
+
+		select {
+		case <-tick.C:
+		case <-end:
+			return behind
+		case <-h.Stopping:
+			return behind
 		}
 	}
-	return false
 }

@@ -135,6 +135,11 @@ func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, in
 	if member.Voter && (!q.holds() || len(q.answering) < a.MinVoters) {
 		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d responding voters", q, a.MinVoters)
 	}
+	if member.Voter {
+		if err := m.checkOthersStore(ctx, all, member); err != nil {
+			return err
+		}
+	}
 
 	_, current, err := m.Raft.Configuration()
 	if err != nil || current != index {

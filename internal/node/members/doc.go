@@ -10,7 +10,8 @@
 //  2. [Membership.Join] requests admission, and [Members.Admit] adds the node as a non-voter.
 //  3. [Members.PromoteReady] promotes it to voter once it has caught up.
 //
-// A removal starts in [Members.Remove]. Its three steps are described at the top of remove.go.
+// A removal starts in [Members.Remove]. Its three steps are described at the top of remove.go. The rule for every
+// change of the voters is at the top of storing.go.
 //
 // [Table] holds the latest status of each member, and [Losses] logs those that stop responding.
 //

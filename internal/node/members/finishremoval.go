@@ -3,7 +3,6 @@ package members
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/core"
@@ -38,13 +37,6 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 	return removal, m.Step("revoked")
 }
 
-// othersKeepUp reports whether a majority of the voters other than gone has all committed entries, which include one
-// of this term. A voter that only responds may have a hung disk. It may also have other members in its log, and deny
-// its vote to the only other voter.
-func (m *Members) othersKeepUp(all []cluster.Member, gone cluster.Member) bool {
-	return m.Handover.AwaitMajority(slices.DeleteFunc(slices.Clone(all), func(v cluster.Member) bool { return !v.Voter || v.ID == gone.ID }))
-}
-
 // removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
 func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.RemoveResult, error) {
 	all, index, err := m.Raft.Configuration()
@@ -64,9 +56,11 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
 			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	}
-	if member.Voter && !m.othersKeepUp(all, member) {
-		return nil, store.Errorf(store.CodeUnavailable, "too few of the remaining voters have stored the latest changes").
-			WithHint("the removal finishes once they have caught up; see: cpctl cluster status")
+	if member.Voter {
+		if err := m.checkStored(votersWithout(all, member)); err != nil {
+			return nil, store.Errorf(store.CodeUnavailable, "%v", err).
+				WithHint("the removal finishes once they have caught up, or have been removed too; see: cpctl cluster status")
+		}
 	}
 
 	// 2. A leader does not remove itself. It transfers leadership instead.

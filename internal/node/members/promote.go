@@ -85,6 +85,8 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 	}
 
 	switch {
+	case p.Hung:
+		return &Obstacle{Reason: "the disk of its log does not respond"}
 	case p.Drifted:
 		return &Obstacle{Reason: "its state differs from the majority's"}
 	case p.Degraded:
@@ -216,6 +218,9 @@ func (m *Members) addVoter(ctx context.Context, over <-chan struct{}, member clu
 
 	if missing := m.NotReady(over, member); missing != nil {
 		return propose.NotProposed(missing.Reason)
+	}
+	if err := m.checkStored(append(votersWithout(m.Node.Members(), member), member)); err != nil {
+		return propose.NotProposed(err.Error())
 	}
 	return m.Raft.AddVoter(member, index)
 }

@@ -20,6 +20,7 @@ type quorum struct {
 
 	helps   bool // the member to remove responds and has disk space
 	storing int  // number of voters in the full list that can still store the removal itself
+	lagging int  // number of voters in the answering list that lag
 }
 
 // left returns the number of remaining voters.
@@ -40,7 +41,7 @@ func (q *quorum) holds() bool {
 }
 
 // canLose returns how many more voters may fail without losing the quorum.
-func (q *quorum) canLose() int { return max(len(q.answering)-q.needed(), 0) }
+func (q *quorum) canLose() int { return max(len(q.answering)-q.lagging-q.needed(), 0) }
 
 // String describes the quorum, for example: there are 3 voters; without node "n3" there would be 2,
 // of which 1 responds (n1) and 1 does not (n2), and 2 are needed for a quorum.
@@ -97,6 +98,9 @@ func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quor
 			}
 		default:
 			q.answering = append(q.answering, nameOf(member))
+			if p.Lagging {
+				q.lagging++
+			}
 		}
 	}
 

@@ -76,7 +76,7 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 		leave := mutation.Leave{NodeID: member.ID, Name: member.Name, Why: why}
 		decided := clusterinfo.Leaving(m.Node.Image())
 		if decided.Of(member.ID) == nil {
-			if err := m.checkRemovable(all, index, member, req); err != nil {
+			if err := m.checkRemovable(ctx, all, index, member, req); err != nil {
 				return nil, err
 			}
 			if err := m.decide(ctx, req, by.String(), leave); err != nil {
@@ -102,7 +102,7 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 
 // checkRemovable rejects a removal that would lose the quorum, or that was requested before the
 // latest membership change.
-func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluster.Member, req cluster.RemoveRequest) error {
+func (m *Members) checkRemovable(ctx context.Context, all []cluster.Member, index uint64, gone cluster.Member, req cluster.RemoveRequest) error {
 	q := m.quorumWithout(all, gone)
 
 	decidedLater := func(l mutation.Leaving) bool { return l.At > req.Decided }
@@ -120,15 +120,13 @@ func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluste
 	case !q.holds():
 		return store.Errorf(store.CodeRefused, "node %q was not removed: %s", nameOf(gone), q).
 			WithHint("first restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
-	case !m.othersKeepUp(all, gone):
-		return store.Errorf(store.CodeRefused, "node %q was not removed: too few of the remaining voters have stored the latest changes", nameOf(gone)).
-			WithHint("wait until they have caught up, or first remove one that makes no progress; see: cpctl cluster status")
 	case gone.ID == m.Node.ID():
-		_, err := m.Handover.Choose("")
-		return err
+		if _, err := m.Handover.Choose(""); err != nil {
+			return err
+		}
 	}
 
-	return nil
+	return m.checkOthersStore(ctx, all, gone)
 }
 
 // decide commits a removal to the log. If the node is not in the Raft configuration, the same entry

@@ -98,7 +98,7 @@ func (s *Service) memberStatus(ctx context.Context) (*cluster.Status, error) {
 		if m.Voter {
 			voters++
 			// A voter that lags or has a full disk cannot help to commit.
-			if p != nil && !last[m.ID].Lagging && !p.Short {
+			if p != nil && !lags(p, last[m.ID]) && !p.Short {
 				alive++
 			}
 		}
@@ -235,7 +235,7 @@ func (s *Service) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports 
 		n.State, n.Reason = "degraded", "audit_log"
 	case p.Reason == "snapshot": // Raft snapshots fail, so its log keeps growing
 		n.State, n.Reason = "degraded", p.Reason
-	case lastReports[m.ID].Lagging:
+	case lags(p, lastReports[m.ID]):
 		n.State, n.Reason = "degraded", "lagging"
 	case p.SkewMS != 0 && p.Leads: // degraded, because nothing expires while the leader's clock is wrong
 		n.State, n.Reason = "degraded", "clock_skew"
@@ -265,6 +265,10 @@ func (s *Service) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports 
 	n.Lag = entriesBehind(all, p.Applied)
 	return n
 }
+
+// lags reports whether a member that has responded with p fails to keep up with the log. The periodic polls need
+// longer to find a member that stays behind than a member needs to notice that its own disk hangs.
+func lags(p *cluster.Progress, last lastReport) bool { return p.Hung || last.Lagging }
 
 // level returns the cluster level l, treating 0 as the first level.
 func level(l uint32) uint32 { return max(l, mutation.FoundingLevel) }

@@ -69,12 +69,12 @@ func (f *expander) fail(message, missing string) {
 // use accounts for one use of a value, and reports whether it is within the limits.
 func (f *expander) use(v *value) bool {
 	v.used.Store(true)
-	if (v.refers() || slices.ContainsFunc(v.items, (*value).refers)) && !isFreeForm(f.path) {
-		f.fail(fmt.Sprintf("the value at %s:%d has ${, which is not filled in there; write it out, or move it to the manifest", v.file, v.at.line), "")
+	if v.refers && !isFreeForm(f.path) {
+		f.fail(fmt.Sprintf("the value at %s:%d has ${, which is not filled in there; write its full text, or move the placeholder to the manifest",
+			v.file, v.at.line), "")
 	}
-	size := v.size()
-	f.inserted += size
-	if !f.budget.spend(size) || f.inserted > maxDocument {
+	f.inserted += v.size
+	if !f.budget.spend(v.size) || f.inserted > maxDocument {
 		f.fail(fmt.Sprintf("the document is larger than %d MiB after --values are filled in", maxDocument>>20), "")
 		f.stopped = true
 	}

@@ -89,6 +89,17 @@ func TestValuesThatExpandTooMuchAreRejected(t *testing.T) {
 	}
 }
 
+// Each of many documents may use such a list, so a refusal must not depend on its length.
+func TestListThatIsTooLongIsRefusedWithoutReadingItsItems(t *testing.T) {
+	values := &Values{all: map[string]*value{}}
+	require.Empty(t, values.add(newSource("values.yaml", []byte("A: &a "+strings.Repeat("x", 100_000)+"\nL: ["+strings.Repeat("*a,", 11)+"]"))))
+	clear(values.all["L"].items) // reading one panics
+
+	_, errs := values.fill(json.RawMessage(`{"scopes":"${L}"}`), nil)
+	require.Len(t, errs, 1)
+	assert.Contains(t, errs[0].message, "larger than 1 MiB")
+}
+
 func TestValuesFilesShareOneSizeLimit(t *testing.T) {
 	env := &cli.Env{}
 	values, err := ReadValues(env, []string{filepath.Join(files(t, map[string]string{"v": "A: " + strings.Repeat("x", 1_000_000)}), "v")})
@@ -144,6 +155,9 @@ func TestReadingCostIsLinearInInputSize(t *testing.T) {
 		},
 		"aliases in the values": func(n int) (string, string) {
 			return "a: 1", "A: &a " + strings.Repeat("x", 100*n) + "\n" + numbered(n, "B%d: *a\n")
+		},
+		"aliases of an invalid list": func(n int) (string, string) {
+			return "a: 1", "A: &a [" + strings.Repeat("x,", 10*n) + "[]]\n" + numbered(n, "B%d: *a\n")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

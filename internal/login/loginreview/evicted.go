@@ -14,6 +14,7 @@ func (c *comparison) compareEvicted() error {
 	if !c.Restore || revocation.Evicted(c.Before) == 0 {
 		return nil
 	}
+	withTenant := c.before.Slug == "" && c.after.Slug != ""
 	for ref, next := range c.changed {
 		var names []string
 		switch ref.Kind {
@@ -32,7 +33,7 @@ func (c *comparison) compareEvicted() error {
 		}
 		for _, name := range names {
 			message := name + " becomes valid again, and may have been revoked, because the full revocation list has dropped entries"
-			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message, mayBeRevoked: true})
+			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message, mayBeRevoked: true, withTenant: withTenant})
 		}
 	}
 	return nil

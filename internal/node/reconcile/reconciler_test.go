@@ -213,6 +213,12 @@ func TestPartialRestoreStopsAtASecretOnceRevocationsWereEvicted(t *testing.T) {
 	require.NotNil(t, check())
 	assert.Contains(t, check().Hint, "--accept client/acme/job")
 	assert.Nil(t, check("client/acme/job"))
+	assert.NotNil(t, check("tenant/acme"), "an existing tenant covers no credentials")
+
+	wanted = append(wanted, plan.Wanted{Kind: "tenant", Tenant: "acme", Manifest: img.Get(store.TenantPath("acme")).Bytes, Archived: wanted[0].Archived})
+	leader.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+	assert.NotNil(t, check(), "with the deleted tenant")
+	assert.Nil(t, check("tenant/acme"), "a deleted tenant covers its credentials")
 }
 
 func TestPruneAdvisesDetachingOnlyForSelfRegisteredClients(t *testing.T) {

@@ -66,13 +66,17 @@ func TestGuardStopsAtReturningCredentialsOnceRevocationsWereEvicted(t *testing.T
 		request cluster.RestoreRequest
 		want    []string // the objects in the refusal
 	}{
-		"a secret":               {change: deleteClient, evicted: 1, want: []string{"client/acme/batch"}},
-		"a secret and two keys":  {change: deleteTenant, evicted: 1, want: []string{"client/acme/batch", "keyset/acme", "keyset/acme"}},
-		"nothing was evicted":    {change: deleteTenant},
-		"one object is accepted": {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme"}}, want: []string{"client/acme/batch"}},
-		"all are accepted":       {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme", "client/acme/batch"}}},
-		"an exact restore":       {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{ReinstateRevoked: true}},
-		"a recorded revocation":  {change: func(w *world) { w.rotateSecret(0) }, evicted: 1},
+		"a secret":                       {change: deleteClient, evicted: 1, want: []string{"client/acme/batch"}},
+		"a secret and two keys":          {change: deleteTenant, evicted: 1, want: []string{"client/acme/batch", "keyset/acme", "keyset/acme"}},
+		"nothing was evicted":            {change: deleteTenant},
+		"one object is accepted":         {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme"}}, want: []string{"client/acme/batch"}},
+		"all are accepted":               {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"keyset/acme", "client/acme/batch"}}},
+		"a deleted tenant is accepted":   {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"tenant/acme"}}},
+		"an existing tenant is accepted": {change: deleteClient, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"tenant/acme"}}, want: []string{"client/acme/batch"}},
+		"another tenant is accepted": {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{Accept: []string{"tenant/globex"}},
+			want: []string{"client/acme/batch", "keyset/acme", "keyset/acme"}},
+		"an exact restore":      {change: deleteTenant, evicted: 1, request: cluster.RestoreRequest{ReinstateRevoked: true}},
+		"a recorded revocation": {change: func(w *world) { w.rotateSecret(0) }, evicted: 1},
 		"the same credentials": {evicted: 1, change: func(w *world) {
 			w.Write(mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "batch", Patch: json.RawMessage(`{"client_name": "Batch"}`)})
 		}},
@@ -97,6 +101,28 @@ func TestGuardStopsAtReturningCredentialsOnceRevocationsWereEvicted(t *testing.T
 			assert.Equal(t, c.want, named)
 		})
 	}
+}
+
+func TestGuardAdvisesAcceptingADeletedTenantWithTooManyCredentialsToList(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, mutation.Level)
+	for i := range 100 {
+		w.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: fmt.Sprint("job", i), Seed: bytes.Repeat([]byte{byte(i)}, 32),
+			Patch: json.RawMessage(`{"grant_types": ["client_credentials"]}`)})
+	}
+	archive := w.archive(t)
+	w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+	w.PutSystem("system/revoked.json", map[string]int{"evicted": 1})
+
+	request := cluster.RestoreRequest{RequestID: "r", GuardAccess: true}
+	_, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), request, admin)
+	require.ErrorIs(t, err, store.ErrRefused)
+	assert.Regexp(t, "pass --accept tenant/acme$", err.(*store.Error).Hint)
+
+	request.Accept = []string{"tenant/acme"}
+	restored, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), request, admin)
+	require.NoError(t, err)
+	assert.Contains(t, fmt.Sprint(restored.Warnings), "may have been revoked")
 }
 
 func TestGuardIgnoresAnExpiredSecretOnceRevocationsWereEvicted(t *testing.T) {

@@ -134,3 +134,106 @@ func TestRestoreStopsBeforeATeamRegainsATenant(t *testing.T) {
 		c.team(0, "", "scope create acme/orders")
 	}
 }
+
+func TestTeamThatForgetsItsOwnerIsToldToPassIt(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	c.team(0, "{kind: tenant, slug: acme}", "apply -f - --owner shop")
+	c.team(0, "{kind: tenant, slug: preview}", "apply -f - --owner shop/pr/7")
+
+	for slug, want := range map[string]string{"acme": "pass --owner shop", "preview": "pass --owner shop/pr/7", "bank": "only its own objects, with --owner shop"} {
+		refusal := c.team(2, "{kind: tenant, slug: "+slug+"}", "diff -f -").Stderr
+		assert.Contains(t, refusal, want)
+		assert.NotContains(t, refusal, "--take-over", slug)
+	}
+	assert.Contains(t, c.team(2, "{kind: tenant, slug: acme}", "apply -f - --prune --yes").Stderr, "pass --owner shop")
+
+	// These callers may take the tenant over.
+	assert.Contains(t, c.admin(2, "{kind: tenant, slug: acme}", "diff -f -").Stderr, "use --take-over")
+	assert.Contains(t, c.team(2, "{kind: tenant, slug: preview}", "diff -f - --owner shop").Stderr, "use --take-over")
+	c.team(0, "{kind: tenant, slug: preview}", "apply -f - --owner shop --take-over")
+}
+
+// tenantAt returns the manifest of a tenant with an issuer.
+func tenantAt(slug, issuer string) string {
+	return fmt.Sprintf("{kind: tenant, slug: %s, issuer: %q}\n---\n", slug, issuer)
+}
+
+// createTrustAt creates a trust for an issuer's URL, and returns a function that logs in with it.
+func (c *teamCluster) createTrustAt(name, url, role string) (login func(code int)) {
+	sso, keys := issuer.New(c.t), filepath.Join(c.t.TempDir(), "jwks.json")
+	require.NoError(c.t, os.WriteFile(keys, sso.JWKS(), 0o600))
+	c.admin(0, "", fmt.Sprintf("trust create %s --claim sub=ana --audience cpctl --role %s --issuer %s --jwks-file %s", name, role, url, keys))
+	return func(code int) {
+		c.t.Helper()
+		person := &teamCluster{c.Cluster, c.t, c.t.TempDir()}
+		person.team(code, sso.Sign(map[string]any{"iss": url, "aud": "cpctl", "sub": "ana"}),
+			fmt.Sprintf("login %s --trust %s --ca-fingerprint %s --token-file -", c.Address(c.Nodes[0]), name, c.CAFingerprint(c.Nodes[0])))
+	}
+}
+
+func TestTakeOverStopsBeforeItEndsTheLoginsOfATrust(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	staff, acme := tenantAt("staff", "https://id.example/staff"), tenantAt("acme", "https://id.example/acme")
+	c.admin(0, staff+acme, "apply -f -")
+	adminLogin := c.createTrustAt("staff", "https://id.example/staff", "admin")
+
+	const toTeam, stop = "-f - --take-over --owner shop", "accepts no more logins"
+	assert.Contains(t, c.admin(8, staff+acme, "diff "+toTeam).Stderr, stop)
+	assert.Contains(t, c.admin(8, staff+acme, "apply "+toTeam).Stderr, "--accept tenant/staff")
+	adminLogin(0)
+
+	// Other handovers and merges pass.
+	c.admin(0, acme, "apply "+toTeam)
+	c.team(0, acme+"{kind: scope, tenant: acme, name: orders}", "apply -f - --owner shop")
+	c.admin(0, staff, "apply -f - --take-over --owner admins")
+	adminLogin(0)
+
+	c.admin(0, staff, "apply "+toTeam+" --accept tenant/staff")
+	adminLogin(7)
+	c.team(0, staff+"{kind: scope, tenant: staff, name: orders}", "apply -f - --owner shop")
+
+	// A restore would hand the tenant over again.
+	archive := filepath.Join(c.Dir, "a.tgz")
+	c.admin(0, "", "snapshot save "+archive)
+	c.admin(0, staff, "apply -f - --take-over --owner admins")
+	assert.Contains(t, c.admin(8, "", "restore --yes "+archive).Stderr, stop)
+	c.admin(0, "", "restore --yes -t staff "+archive) // a restore of selected objects keeps their owners
+	adminLogin(0)
+}
+
+func TestTakingATrustsTenantFromATeamOnlyWarns(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	people, mall := tenantAt("people", "https://id.example/people"), tenantAt("mall", "https://id.example/mall")
+	c.admin(0, people+mall, "apply -f -")
+	login := c.createTrustAt("mall", "https://id.example/people", "operator -t mall")
+
+	c.admin(0, people+mall, "apply -f - --take-over --owner shop") // the team gains nothing through the trust
+	login(0)
+	assert.Contains(t, c.admin(0, mall, "apply -f - --take-over --owner admins").Stderr, "accepts no more logins")
+	login(7)
+}
+
+func TestTeamKeepsAnIssuerThatItCouldNotTakeBack(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	issuers := map[string]string{"alone": "https://login.alone.example", "trusted": "https://id.example/trusted", "renamed": "https://id.example/t/former"}
+	for slug, url := range issuers {
+		c.admin(0, tenantAt(slug, url), "apply -f - --owner shop")
+	}
+	c.createTrustAt("people", issuers["trusted"], "operator -t trusted")
+
+	const denial = "only an admin could change it back"
+	for slug := range issuers {
+		assert.Contains(t, c.team(7, tenantAt(slug, "https://id.example/wrong"), "apply -f - --owner shop").Stderr, denial, slug)
+		assert.Contains(t, c.team(7, "", "tenant update "+slug+" --issuer https://id.example/wrong").Stderr, denial, slug)
+	}
+
+	// A change that the team can undo passes, and so do a deletion and the admin's change.
+	moved := live.Decode[struct{ Revision uint64 }](t, c.team(0, tenantAt("alone", issuers["alone"]+"/v2"), "apply -f - --owner shop -o json"))
+	c.team(0, "", fmt.Sprint("undo --yes ", moved.Revision))
+	c.team(0, "", "tenant delete alone --yes")
+	c.admin(0, tenantAt("renamed", "https://id.example/renamed"), "apply -f - --owner shop")
+}

@@ -23,7 +23,7 @@ jobs:
         with: {node-version: 26.x}
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with: {python-version-file: .python-version}
-      - if: matrix.step == 'peers' # the runner has Maven and Chromium
+      - if: matrix.step == 'peers' # the runner has Chromium and a Maven; .ci/tools selects or downloads Java 25 and Maven 3.10
         run: |
           "$CONDA/bin/conda" create -y -q -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
           echo "$RUNNER_TEMP/mamba/bin" >>"$GITHUB_PATH"

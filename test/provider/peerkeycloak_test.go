@@ -61,7 +61,7 @@ func TestPeerKeycloak(t *testing.T) {
 	w := &world{Cluster: live.Found(t, 1), t: t}
 	must(t, os.Symlink(live.Self(), home+"/bin/cpctl"))
 	env := live.Environ(dir, "PATH="+home+"/bin:"+os.Getenv("PATH"), "CPCTL_SERVER="+w.Servers(0), "CPCTL_TIMEOUT=2m",
-		"JAVA_HOME="+installedAt(t, "CPCTL_TEST_KEYCLOAK_JAVA"), "JAVA_OPTS="+shortLivedJVM,
+		"JAVA_HOME="+installedAt(t, "JAVA_HOME"), "JAVA_OPTS="+shortLivedJVM,
 		"KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD="+realmSecret)
 	shell := func(script string) string {
 		cmd := exec.Command("bash", "-euo", "pipefail", "-c", script)

@@ -88,7 +88,7 @@ func TestPeerKeycloakRoleClaims(t *testing.T) {
 	host, port, _ := strings.Cut(address, ":")
 	cmd := exec.Command(home+"/bin/kc.sh", "start", "--optimized", "--import-realm", "--cache=local", "--http-enabled=true",
 		"--http-host="+host, "--http-port="+port, "--hostname=http://"+address)
-	cmd.Env = live.Environ(dir, "JAVA_HOME="+installedAt(t, "CPCTL_TEST_KEYCLOAK_JAVA"), "JAVA_OPTS="+shortLivedJVM)
+	cmd.Env = live.Environ(dir, "JAVA_HOME="+installedAt(t, "JAVA_HOME"), "JAVA_OPTS="+shortLivedJVM)
 	startJVM(t, cmd, "Listening on")
 	keycloak := &company{endpoints: "http://" + address + "/realms/acme/protocol/openid-connect"}
 

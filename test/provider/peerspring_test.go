@@ -78,7 +78,7 @@ func (a springApp) start(t *testing.T, address string, env ...string) {
 	classPath := dir + ":" + filepath.Join(installedAt(t, "CPCTL_TEST_SPRING"), a.version, "*")
 	writeFile(t, dir, "application.yaml", a.config)
 	host, port, _ := strings.Cut(address, ":")
-	compile := exec.Command("javac", "-proc:none", "-cp", classPath, "-d", dir, writeFile(t, dir, a.class+".java", a.source))
+	compile := exec.Command("javac", "--release", "25", "-proc:none", "-cp", classPath, "-d", dir, writeFile(t, dir, a.class+".java", a.source))
 	run := exec.Command("java", "-cp", classPath, "-Djava.io.tmpdir="+dir, "example."+a.class, "--server.address="+host, "--server.port="+port)
 	compile.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+shortLivedJVM)
 	run.Env = append(compile.Environ(), env...)

@@ -1,4 +1,4 @@
-<!-- Lists the libraries of the test applications. Select Spring Boot's version with -Dboot=VERSION. -->
+<!-- Lists the libraries of the test applications, which require Java 25 and Maven 3.10. Select Spring Boot's version with -Dboot=VERSION. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>

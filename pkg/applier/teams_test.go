@@ -13,7 +13,7 @@ func TestTeamsFindsOwnersWithoutDecodingOtherLogins(t *testing.T) {
 	records := map[string]any{
 		CertPath("bound"):   mutation.Certificate{Role: "reader", Name: "backend:signup"},
 		CertPath("revoked"): mutation.Certificate{Role: "reader", Name: "backend:former", Revoked: true},
-		TokenPath("open"):   mutation.TokenRecord{Token: mutation.Token{Role: "reader", Name: "ci:shop"}},
+		TokenPath("open"):   mutation.TokenRecord{Token: mutation.Token{Role: "reader", Name: "ci:shop", ExpiresAt: 1}},
 	}
 	for i := range 1000 {
 		records[CertPath(fmt.Sprint(i))] = mutation.Certificate{Role: "reader", Name: fmt.Sprint("ci-", i)}
@@ -32,5 +32,25 @@ func TestTeamsFindsOwnersWithoutDecodingOtherLogins(t *testing.T) {
 	}
 	if allocations := testing.AllocsPerRun(3, func() { Teams(img) }); allocations > 500 {
 		t.Errorf("%.0f allocations for three bound logins", allocations)
+	}
+}
+
+// Nobody can revoke an expired token, so its owner would otherwise stay a team until its record is deleted.
+func TestTeamsCountsOnlyOpenTokens(t *testing.T) {
+	w := populated(t)
+	for _, owner := range []string{"expired", "revoked", "open"} {
+		token := oneUse(owner, "reader", "ci:"+owner)
+		if owner != "expired" {
+			token.ExpiresAt += hour
+		}
+		w.must(w.system(mutation.SysToken, token))
+	}
+	w.must(w.system(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: "revoked"}))
+	w.now = begin + hour
+	w.must(w.createTenant("later", `{}`)...)
+
+	want := map[string]string{TokenPath("open"): "open"}
+	if got := Teams(w.image()); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -48,18 +48,18 @@ func CertsOf(img *store.Image, now store.Time) []cluster.CertInfo {
 		}
 	}
 
-	slices.SortFunc(all, func(a, b mutation.Certificate) int {
-		return cmp.Or(
-			cmp.Compare(a.Role, b.Role),
-			cmp.Compare(a.Name, b.Name),
-			cmp.Compare(a.IssuedAt, b.IssuedAt),
-			cmp.Compare(a.Serial, b.Serial),
-		)
-	})
 	out := make([]cluster.CertInfo, len(all))
 	for i, c := range all {
 		out[i] = certInfo(c, newest[c.LineOf()].Serial, trusted, now)
 	}
+	slices.SortFunc(out, func(a, b cluster.CertInfo) int { // a team's role differs from the one in its record
+		return cmp.Or(
+			cmp.Compare(a.Role, b.Role),
+			cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Issued, b.Issued),
+			cmp.Compare(a.Serial, b.Serial),
+		)
+	})
 	return out
 }
 

@@ -156,8 +156,8 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 			WithHint("%s", c.loginHint())
 	case now.After(cert.NotAfter):
 		return store.Errorf(store.CodeDenied, "the certificate of %s expired on %s", id, formatTime(cert.NotAfter)).
-			WithHint("log in again with a new token: %s\nan admin can create the token: cpctl token create --role %s --name %s\n(the time on this machine is %s)",
-				c.loginCommand(), store.ShellWord(string(id.Role)), store.ShellWord(id.Name), formatTime(now))
+			WithHint("log in again with a new token: %s\nan admin can create the token: %s\n(the time on this machine is %s)",
+				c.loginCommand(), tokenCommand(id), formatTime(now))
 	case now.Before(cert.NotBefore):
 		return clockError("the certificate of %s is not valid before %s, but the time on this machine is %s",
 			id, formatTime(cert.NotBefore), formatTime(now)).
@@ -165,6 +165,19 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 	}
 
 	return nil
+}
+
+// tokenCommand returns the command that creates a login token with the same rights as id.
+func tokenCommand(id pki.Identity) string {
+	name, _, _ := strings.Cut(id.Name, access.OwnerSeparator)
+	command := "cpctl token create --role " + store.ShellWord(string(id.Actor("").AtMost().Role)) + " --name " + store.ShellWord(name)
+	switch {
+	case id.Owner != "":
+		command += " --owner " + store.ShellWord(id.Owner)
+	case id.Tenant != "":
+		command += " -t " + store.ShellWord(id.Tenant)
+	}
+	return command
 }
 
 // clockError returns a CodeDenied error that is marked as possibly caused by a wrong clock.

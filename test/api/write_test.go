@@ -226,6 +226,8 @@ func TestRoutesForSingleObjects(t *testing.T) {
 		node.want(201, "", "POST", tenant+"/clients", machineClient)
 		for _, r := range []struct{ text, method, path, body string }{
 			{"did you mean", "PATCH", client, `{"enabld": false}`},
+			{"a slug cannot be changed", "PATCH", tenant, `{"slug": "other"}`},
+			{"take_over=true", "PATCH", tenant, `{"applied": {"owner": "platform"}}`},
 			{"merge patch", "PATCH", client, `[{"op": "replace", "path": "/enabled", "value": false}]`},
 			{"rotate-secret", "PATCH", client, `{"client_secret": "` + chosenSecret + `"}`},
 			{"no documents", "PATCH", client, ""},

@@ -226,10 +226,6 @@ func elements(kind, flag string, given []string) ([]store.Element, error) {
 		if !ok || path == "" {
 			return nil, cli.Usagef("%s %q must be PATH=VALUE", flag, g)
 		}
-		if strings.HasPrefix(path+".", "applied.") { // the leader would ignore it
-			return nil, cli.Usagef("%s cannot change %s, which only apply sets", flag, path).
-				WithHint("to change the owner, apply the object's manifest with --owner NAME --take-over")
-		}
 
 		raw := json.RawMessage(value)
 		isWord := json.Valid(raw) && !strings.ContainsAny(value[:1], `"[{n`) // a number, true or false

@@ -10,6 +10,9 @@ import (
 // mergePatch returns the request's changes as a merge patch for the document base. The elements in
 // fields are set before those that the request itself sets.
 func (r *PendingRequest) mergePatch(ref store.Ref, base []byte, fields ...store.Element) ([]byte, error) {
+	if err := r.checkOwnerKept(ref, base); err != nil {
+		return nil, err
+	}
 	patch, err := store.Amend(base, r.patch(), append(fields, r.Request.Set...), r.Request.Add, r.Request.Remove)
 	if invalid, ok := errors.AsType[*store.Error](err); ok { // Amend does not know the object's name
 		return nil, store.Invalid(ref.String(), invalid.Fields)

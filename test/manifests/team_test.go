@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -236,4 +237,49 @@ func TestTeamKeepsAnIssuerThatItCouldNotTakeBack(t *testing.T) {
 	c.team(0, "", fmt.Sprint("undo --yes ", moved.Revision))
 	c.team(0, "", "tenant delete alone --yes")
 	c.admin(0, tenantAt("renamed", "https://id.example/renamed"), "apply -f - --owner shop")
+}
+
+// The admin has none of the team's secrets, and what was changed by hand stays as it is.
+func TestHandoverFollowsTheManual(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	page, err := os.ReadFile("../../docs/reference/access.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n### Hand a tenant to a team\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
+	require.Len(t, steps, 2)
+
+	admin := newCheckout(t, c.Cluster)
+	admin.save(t, "tenants/acme/tenant.yaml", "{kind: tenant, slug: acme}")
+	for _, id := range []string{"job", "leaked"} {
+		admin.save(t, "tenants/acme/"+id+".yaml",
+			fmt.Sprintf("{kind: client, tenant: acme, client_id: %s, grant_types: [client_credentials], client_secret: {env: SECRET_%[1]s}}", id))
+	}
+	const secret = "the first secret of a test"
+	secrets := []string{"SECRET_job=" + secret, "SECRET_leaked=the second secret of a test"}
+	former := &checkout{admin.dir, slices.Concat(admin.env, secrets)}
+	path := admin.env[slices.IndexFunc(admin.env, func(v string) bool { return strings.HasPrefix(v, "PATH=") })]
+	team := &checkout{admin.dir, live.Environ(c.home, append(secrets, path)...)}
+
+	former.run(t, "cpctl apply -f tenants/acme --owner pay")
+	c.admin(0, "", "client disable acme/leaked")
+	c.admin(0, "", "client create acme/by-hand --grant-type client_credentials")
+	admin.expect(t, 2, steps[1][1], "SECRET_job")
+	team.expect(t, 7, steps[1][1], `belongs to owner "pay"`)
+
+	admin.run(t, steps[0][1])
+	team.run(t, steps[1][1])
+	team.expect(t, 0, "cpctl apply -f tenants/acme --owner shop --prune --yes", "already matches the manifests")
+
+	assert.Regexp(t, `(?m)^acme .* shop `, string(c.admin(0, "", "tenant list -o wide").Stdout))
+	type client struct {
+		ClientID string `json:"client_id"`
+		Enabled  bool
+		Applied  struct{ Owner string }
+	}
+	shop := struct{ Owner string }{"shop"}
+	want := []client{{ClientID: "by-hand", Enabled: true}, {"job", true, shop}, {"leaked", false, shop}}
+	assert.Equal(t, want, live.Decode[struct{ Items []client }](t, c.admin(0, "", "client list -t acme -o json")).Items)
+	c.team(0, secret, "client verify-secret acme/job")
 }

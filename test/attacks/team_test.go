@@ -28,9 +28,20 @@ import (
 	"github.com/cpctl/cpctl/test/support/trustlogin"
 )
 
+// forEachLogin runs a test with a team that has logged in with a trust, and with one that has used a token.
+func forEachLogin(t *testing.T, test func(t *testing.T, withToken bool)) {
+	t.Parallel()
+	for name, withToken := range map[string]bool{"trust": false, "token": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, withToken)
+		})
+	}
+}
+
 // foundTeams starts a cluster in which acme belongs to the owner shop, and globex to pay. It returns a login of the
 // team shop, and one of a reader.
-func foundTeams(t *testing.T, nodes int) (c *target, team, reader pki.Credentials) {
+func foundTeams(t *testing.T, nodes int, withToken bool) (c *target, team, reader pki.Credentials) {
 	c = found(t, nodes)
 	for slug, owner := range map[string]string{"acme": "shop", "globex": "pay"} {
 		r := c.Cpctl(c.Servers(0), []byte("{kind: tenant, slug: "+slug+"}"), "apply", "-f", "-", "--owner", owner)
@@ -40,15 +51,20 @@ func foundTeams(t *testing.T, nodes int) (c *target, team, reader pki.Credential
 
 	admin, signer := rpc.NewClient(rpc.Options{Servers: []string{c.Nodes[0].Server()}}), issuer.New(t)
 	defer admin.Close()
-	team = trustlogin.New(t, admin, c.at(0), signer, trustlogin.Team("shop", "shop"))
+	if withToken {
+		team = trustlogin.WithToken(t, admin, c.at(0), "backend", "shop")
+	} else {
+		team = trustlogin.New(t, admin, c.at(0), signer, trustlogin.Team("shop", "shop"))
+	}
 	reader = trustlogin.New(t, admin, c.at(0), signer, mutation.Trust{Name: "plan", Role: "reader"})
 	return c, team, reader
 }
 
 // TestPermissionCasesCoverEveryRPC keeps the lists of calls complete.
-func TestTeamIsAReaderElsewhereInEveryMethod(t *testing.T) {
-	t.Parallel()
-	c, team, reader := foundTeams(t, 2)
+func TestTeamIsAReaderElsewhereInEveryMethod(t *testing.T) { forEachLogin(t, tryEveryMethodAsTeam) }
+
+func tryEveryMethodAsTeam(t *testing.T, withToken bool) {
+	c, team, reader := foundTeams(t, 2, withToken)
 	before := c.Settled()
 	isDenied := func(w *wire, try attempt) bool {
 		a, err := w.call(try.method, args(t, try.args, access.Actor{Role: access.Reader, Name: "shop", Owner: "pay"}))
@@ -56,8 +72,10 @@ func TestTeamIsAReaderElsewhereInEveryMethod(t *testing.T) {
 		return a.wire != "" || (a.Err != nil && a.Err.Code == store.CodeDenied)
 	}
 
-	renewal := attempt{"to renew", "Cluster.Renew", cluster.RenewRequest{}}
-	forbidden := slices.Concat(admins(), writes("globex"), writes(store.GlobalOwner)[9:], tenantWrites("globex"), []attempt{renewal})
+	forbidden := slices.Concat(admins(), writes("globex"), writes(store.GlobalOwner)[9:], tenantWrites("globex"))
+	if !withToken {
+		forbidden = append(forbidden, attempt{"to renew", "Cluster.Renew", cluster.RenewRequest{}})
+	}
 	for node := range c.Nodes {
 		asTeam, asReader := c.dial(t, team, node, live.ProtocolRPC), c.dial(t, reader, node, live.ProtocolRPC)
 		for _, try := range forbidden {
@@ -78,9 +96,10 @@ func TestTeamIsAReaderElsewhereInEveryMethod(t *testing.T) {
 	}
 }
 
-func TestTeamIsAReaderInEveryStream(t *testing.T) {
-	t.Parallel()
-	c, team, reader := foundTeams(t, 1)
+func TestTeamIsAReaderInEveryStream(t *testing.T) { forEachLogin(t, tryEveryStreamAsTeam) }
+
+func tryEveryStreamAsTeam(t *testing.T, withToken bool) {
+	c, team, reader := foundTeams(t, 1, withToken)
 	isDenied := func(who pki.Credentials, op string) bool {
 		w := c.dial(t, who, 0, live.ProtocolStream)
 		defer w.Close()
@@ -116,9 +135,10 @@ var teamBodies = map[string]string{
 	"apply":        `{"kind": "scope", "tenant": "SLUG", "name": "orders"}`,
 }
 
-func TestTeamIsAReaderElsewhereOnEveryRoute(t *testing.T) {
-	t.Parallel()
-	c, team, reader := foundTeams(t, 1)
+func TestTeamIsAReaderElsewhereOnEveryRoute(t *testing.T) { forEachLogin(t, tryEveryRouteAsTeam) }
+
+func tryEveryRouteAsTeam(t *testing.T, withToken bool) {
+	c, team, reader := foundTeams(t, 1, withToken)
 	text, err := os.ReadFile("../../docs/openapi.json")
 	require.NoError(t, err)
 	var api struct {

@@ -24,15 +24,6 @@ import (
 	"github.com/cpctl/cpctl/test/support/trustlogin"
 )
 
-// loginAsShop creates a trust for the owner shop, and logs in with it, both at node i.
-func (p *pair) loginAsShop(name string, i int) pki.Credentials {
-	admin := rpc.NewClient(rpc.Options{Servers: []string{p.Nodes[i].Server()}})
-	defer admin.Close()
-	trust := trustlogin.Team(name, "shop")
-	trust.TTL = store.Duration(time.Hour)
-	return trustlogin.New(p.t, admin, p.Address(p.Nodes[i]), issuer.New(p.t), trust)
-}
-
 // rights is what a team's login may do in its own tenant, besides reading.
 type rights struct{ write, verify bool }
 
@@ -74,65 +65,65 @@ func (p *pair) tryTeam(login pki.Credentials, i int) rights {
 	return got
 }
 
-// A team's login is a reader wherever a node of 1.14.0 takes part, and such a node stores all that the team needs.
-func TestTeamGetsNoMoreBesideThePreviousRelease(t *testing.T) {
+// 1.15.0 knows the teams of trusts. It takes a login whose name has an owner for a reader, unless a newer node has
+// forwarded the request. It keeps that name, and so the owner, when it renews the certificate.
+func TestTokenForAnOwnerGetsNoMoreBesideThePreviousRelease(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	const oldNode, newNode = 0, 1
-	old := previous(t)
+	old, operator := previous(t), rights{write: true, verify: true}
 	p := foundPair(t, []version{old, today})
 	for slug, owner := range map[string]string{"acme": "shop", "bank": "pay"} {
 		require.NoError(t, os.WriteFile(filepath.Join(p.Dir, slug), []byte("{kind: tenant, slug: "+slug+"}"), 0o600))
-		p.exits(0, today, newNode, "apply -f $D/"+slug)
-		p.exits(0, today, newNode, fmt.Sprintf("apply -f $D/%s --take-over --owner %s", slug, owner))
+		p.exits(0, today, newNode, fmt.Sprintf("apply -f $D/%s --owner %s", slug, owner))
 		p.exits(0, today, newNode, "client create --grant-type client_credentials "+slug+"/job")
 	}
-	p.lead(newNode)
-	team := p.loginAsShop("shop", newNode)
-	p.exits(0, today, newNode, "trust create pay --issuer github --claim repository_id=1 --role operator --owner pay")
+	admin := rpc.NewClient(rpc.Options{Servers: []string{p.Nodes[newNode].Server()}})
+	defer admin.Close()
 
+	// An old leader creates a team's trust, but no such token.
+	p.lead(oldNode)
+	trust := trustlogin.Team("shop-ci", "shop")
+	trust.TTL = store.Duration(time.Hour)
+	withTrust := trustlogin.New(t, admin, p.Address(p.Nodes[oldNode]), issuer.New(t), trust)
+	for node := range p.Nodes {
+		p.exits(2, today, node, "token create --role operator --name backend --owner shop")
+	}
+	p.exits(2, old, oldNode, "token create --role reader --name backend:shop")
+
+	p.lead(newNode)
+	withToken := trustlogin.WithToken(t, admin, p.Address(p.Nodes[oldNode]), "backend", "shop")
 	for leader := range p.Nodes {
 		p.lead(leader)
+		withToken = trustlogin.Renew(t, withToken, p.Address(p.Nodes[oldNode]))
+		p.Settled()
+		assert.Zero(t, p.tryTeam(withToken, oldNode), "the token at the old node, with leader %d", leader)
+		assert.Equal(t, operator, p.tryTeam(withToken, newNode), "the token at the new node, with leader %d", leader)
 		for node := range p.Nodes {
-			want := rights{write: node == newNode && leader == newNode, verify: node == newNode}
-			assert.Equal(t, want, p.tryTeam(team, node), "at node %d, with leader %d", node, leader)
-			if want.write {
-				continue
-			}
-
-			// A trust that an old node has helped to create only reads, and the command says so.
-			name := fmt.Sprintf("lost-%d-%d", leader, node)
-			r := p.exits(8, today, node, "trust create --issuer github --claim repository_id=1 --role operator --owner shop "+name)
-			assert.Contains(t, r.Stderr, "only lets its callers read")
-			assert.Zero(t, p.tryTeam(p.loginAsShop(name+"-login", node), newNode), "a trust from node %d, with leader %d", node, leader)
+			assert.Equal(t, operator, p.tryTeam(withTrust, node), "the trust at node %d, with leader %d", node, leader)
 		}
 		p.Identical()
-		p.exits(0, today, leader, "cluster check")
 	}
 
 	// The previous release reads what this one has stored.
 	old.restart(p.Cluster, p.Nodes[newNode])
+	withToken = trustlogin.Renew(t, withToken, p.Address(p.Nodes[newNode]))
+	p.Settled()
 	for node := range p.Nodes {
-		assert.Zero(t, p.tryTeam(team, node), "at node %d, after the downgrade", node)
-		assert.Contains(t, string(p.exits(0, old, node, "history tenant/acme").Stdout), "operator/shop (job)")
+		assert.Zero(t, p.tryTeam(withToken, node), "the token at node %d, after the downgrade", node)
+		assert.Equal(t, operator, p.tryTeam(withTrust, node), "the trust at node %d, after the downgrade", node)
+		assert.Contains(t, string(p.exits(0, old, node, "history --by backend:shop").Stdout), "tenant/acme")
 	}
-	assert.Contains(t, string(p.exits(0, old, newNode, "audit --type apply -o json").Stdout), "with --take-over")
-	for _, line := range []string{
-		"audit --verify", "cluster check", "snapshot save $D/a.tgz", "snapshot verify $D/a.tgz", "cluster policy --key-import admins",
-		"trust delete pay --yes", "trust create pay --issuer github --claim repository_id=1 --role reader",
-	} {
+	for _, line := range []string{"audit --verify", "cluster check", "snapshot save $D/a.tgz", "snapshot verify $D/a.tgz"} {
 		p.exits(0, old, newNode, line)
 	}
 
-	// After another upgrade, the team has its tenants again. A trust that took another's name meanwhile has no owner.
+	// After another upgrade, the token's login has its tenants again.
 	for _, n := range p.Nodes {
 		today.restart(p.Cluster, n)
 	}
 	for node := range p.Nodes {
-		assert.Equal(t, rights{write: true, verify: true}, p.tryTeam(team, node), "at node %d, after the upgrade", node)
+		assert.Equal(t, operator, p.tryTeam(withToken, node), "the token at node %d, after the upgrade", node)
 	}
-	trusts := string(p.exits(0, today, newNode, "trust list").Stdout)
-	assert.Regexp(t, `(?m)^shop +operator of shop `, trusts)
-	assert.Regexp(t, `(?m)^pay +reader `, trusts)
 	p.Identical()
 }

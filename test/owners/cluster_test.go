@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/embedded"
 	"github.com/cpctl/cpctl/pkg/embedded/embeddedtest"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/support/issuer"
@@ -42,7 +43,16 @@ func newNode(t *testing.T, signer *issuer.Issuer) *node {
 }
 
 func (n *node) login(trust mutation.Trust) *rpc.Client {
-	credentials := trustlogin.New(n.t, n.admin, n.member.Address(), n.signer, trust)
+	return n.connect(trustlogin.New(n.t, n.admin, n.member.Address(), n.signer, trust))
+}
+
+// loginWithToken logs in as a team, and renews the certificate.
+func (n *node) loginWithToken(t team) *rpc.Client {
+	first := trustlogin.WithToken(n.t, n.admin, n.member.Address(), t.name, t.owner)
+	return n.connect(trustlogin.Renew(n.t, first, n.member.Address()))
+}
+
+func (n *node) connect(credentials pki.Credentials) *rpc.Client {
 	c := rpc.NewClient(rpc.Options{Servers: []string{n.member.Address()}, Credentials: &credentials})
 	n.t.Cleanup(func() { c.Close() })
 	return c

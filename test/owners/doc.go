@@ -9,6 +9,8 @@
 // repeats each other one. Both nodes must give the same response, and then have the same content. So the
 // test needs no model of what a request does, and it notices a refusal of correct work as well as a breach.
 //
+// Depending on the seed, a team logs in with a trust or with a token. The rule is the same for both.
+//
 // Start reading at rule_test.go. The test fails if its seeds have not exercised every check, and the
 // patches named owners-* in test/mistakes show that it finds bugs in both directions.
 //

@@ -86,8 +86,13 @@ func newWorld(t *testing.T, signer *issuer.Issuer, seed int) *world {
 		random:     rand.New(rand.NewPCG(uint64(seed), 0)),
 		counts:     map[string]int{},
 	}
-	for _, team := range teams {
-		w.logins[team] = w.node.login(trustlogin.Team(team.trust, team.owner))
+	for i, team := range teams {
+		if usesToken := seed>>i&1 == 1; usesToken { // eight seeds in a row have every combination
+			w.logins[team] = w.node.loginWithToken(team)
+			w.transcript = append(w.transcript, team.name+" logs in with a token")
+		} else {
+			w.logins[team] = w.node.login(trustlogin.Team(team.name, team.owner))
+		}
 	}
 	w.planJob = w.node.login(mutation.Trust{Name: "staff", Role: "reader", Issuer: staffIssuer})
 	w.operator = w.twin.login(mutation.Trust{Name: "operator", Role: "operator"})
@@ -117,7 +122,7 @@ func (w *world) try(t team, r request) outcome {
 	}
 	result, err := r.send(w.logins[t])
 	got := outcomeOf(result, err)
-	w.transcript = append(w.transcript, fmt.Sprintf("%s, with %v: %s %s => %s %v", t.trust, w.now.owners, r.kind, r.text, result, err))
+	w.transcript = append(w.transcript, fmt.Sprintf("%s, with %v: %s %s => %s %v", t.name, w.now.owners, r.kind, r.text, result, err))
 	require.Equal(w, outcomeOf(r.send(standIn)), got, "want the outcome for %s", role)
 	require.NotContains(w, []store.Code{store.CodeInternal, store.CodeUnavailable}, got.code, "such an error proves nothing")
 

@@ -8,7 +8,7 @@ import (
 )
 
 // A team is a login that is bound to an owner.
-type team struct{ trust, owner string }
+type team struct{ name, owner string }
 
 // The name of the second team begins like that of the first one, but is not below it.
 var teams = []team{{"shop", "shop"}, {"shopping", "shopping"}, {"previews", "shop/pr"}}

@@ -184,7 +184,7 @@ func (w *world) diff() {
 		return
 	}
 	got := outcomeOf(r.send(w.logins[t]))
-	require.Equal(w, store.CodeDenied, got.code, "the diff of %s with %v: %s", t.trust, w.now.owners, r.text)
+	require.Equal(w, store.CodeDenied, got.code, "the diff of %s with %v: %s", t.name, w.now.owners, r.text)
 	w.count(t, r, got)
 }
 

@@ -60,7 +60,11 @@ var accessSteps = []step{
 	}},
 	{"write as an operator", weights{access: 2}, func(w *world) bool {
 		u := w.needUser("operator")
-		return u != nil && w.writeAs(u, "scope update email -t %s --description %s", w.tenant, w.unique("Text")).ok()
+		if u == nil || !w.writeAs(u, "scope update email -t %s --description %s", w.tenant, w.unique("Text")).ok() {
+			return false
+		}
+		w.tryAsTeam()
+		return true
 	}},
 	{"register with a token", weights{access: 1, registration: 1}, func(w *world) bool {
 		u := w.newestUser(func(u *user) bool { return u.role == "registrar" })
@@ -129,6 +133,28 @@ func (w *world) login(u *user) bool {
 
 func (w *world) tryLogin(u *user) result {
 	return w.readAs(u, "login $ADDR%d --token-file %s --name test", w.node+1, u.tokenFile)
+}
+
+// tryAsTeam checks that the login of a token for an owner may change the current tenant only if that owner has it.
+// It then revokes the login, because a team would make the guard stop other steps. checkUsers keeps trying it.
+func (w *world) tryAsTeam() {
+	const owner = "default" // that of all applies
+	u := &user{name: w.unique("team"), role: "operator", tenant: w.tenant, tenantUID: w.now.tenants[w.tenant].UID}
+	u.tokenFile, u.config = w.newFile("token"), w.newFile("config")
+	if !w.write("token create --role operator --name %s --owner %s --stop-on-warning=false --out %s", u.name, owner, u.tokenFile).ok() || !w.login(u) {
+		w.violate(teamBoundary, "a team cannot log in with a token")
+		return
+	}
+
+	got := w.now.tenants[w.tenant].Applied.Owner
+	if r := w.readAs(u, "scope update email -t %s --description Team --dry-run", w.tenant); r.ok() != (got == owner) {
+		w.violate(teamBoundary, "a change by team %s in a tenant of owner %q gives: %s", owner, got, r)
+	}
+	if r := w.write("cert revoke %s --yes", u.name); !r.ok() {
+		w.violate(teamBoundary, "a team's login cannot be revoked by its name: %s", r)
+	}
+	u.revoked = true
+	w.users = append(w.users, u)
 }
 
 // registrarToken returns the shell variable that holds a registrar's token.

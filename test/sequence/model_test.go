@@ -27,6 +27,7 @@ const (
 	undoTenant        rule = "undo-tenant"        // undo -t reverts that tenant, and no other
 	tenantBinding     rule = "tenant-binding"     // certificates and tokens are revoked with their tenant
 	tenantRecords     rule = "tenant-records"     // users see no records of another tenant with the same slug
+	teamBoundary      rule = "team-boundary"      // a token for an owner changes that owner's tenants, and no others
 	registeredMark    rule = "registered-mark"    // a self-registered client keeps its "registered" flag and is not exported
 	secretCheck       rule = "secret-check"       // all ways to check a secret agree
 	idempotency       rule = "idempotency"        // every node replays a repeated request
@@ -55,7 +56,7 @@ var rules = []rule{
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
 	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant, changedField, stopOnWarning,
-	lockoutKept,
+	lockoutKept, teamBoundary,
 }
 
 type violation struct {

@@ -48,6 +48,7 @@ type tenant struct {
 		Restrict []restriction
 	}
 	Revocations []sessionRevocation `json:"session_revocations"`
+	Applied     struct{ Owner string }
 }
 
 type client struct {

@@ -25,9 +25,6 @@ type Issuer struct {
 	Options
 	holder *Holder
 
-	// CheckNewTeam returns an error if no token may be bound to an owner.
-	CheckNewTeam func(img *store.Image, owner string) error
-
 	renewals core.SlowMutex // serializes user renewals, so that the rate limit is exact
 	rollover core.SlowMutex // serializes the steps of a CA rotation
 	failures limit.Once     // suppresses repeated log lines about a failed rotation

@@ -151,6 +151,6 @@ func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	if count < renewalsAtOnce {
 		return nil
 	}
-	return store.Errorf(store.CodeDenied, "too many renewals: the certificate of %s/%s was renewed %d times in the last %s", old.Role, old.Name, count, store.Duration(span)).
+	return store.Errorf(store.CodeDenied, "too many renewals: the certificate of %s was renewed %d times in the last %s", access.HolderOf(old.Role, old.Name), count, store.Duration(span)).
 		WithHint("use the latest certificate, or try again later; if that certificate is lost, ask an admin to revoke it with cpctl cert revoke, and to create a new token")
 }

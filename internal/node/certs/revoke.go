@@ -62,6 +62,6 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 		return c, 0, err
 	}
 
-	i.Log.Info("revoked a certificate", "serial", c.Serial, "of", c.Role+"/"+c.Name, "by", by.String())
+	i.Log.Info("revoked a certificate", "serial", c.Serial, "of", access.HolderOf(c.Role, c.Name).String(), "by", by.String())
 	return clusterinfo.Certificate(i.Node.Image(), serial), index, nil
 }

@@ -50,7 +50,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 // createRoleToken records a token that is not for a mirror.
 func (i *Issuer) createRoleToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	if _, owner, bound := strings.Cut(req.Name, access.OwnerSeparator); bound {
-		if err := i.CheckNewTeam(i.Node.Image(), owner); err != nil {
+		if err := CheckTeamIssuers(i.Node.Image(), owner); err != nil {
 			return nil, err
 		}
 		req.Role = string(access.Reader) // a node that ignores the owner must not see an operator
@@ -113,7 +113,9 @@ func checkToken(req cluster.TokenRequest) error {
 		return store.Errorf(store.CodeInvalid, "only a mirror or a gate can have a list of tenants, and only a mirror can receive signing keys")
 	}
 
-	if name, owner, bound := strings.Cut(req.Name, access.OwnerSeparator); bound && req.Role == string(access.Operator) && req.Tenant == "" {
+	// For any other token, the check of the name below rejects the separator.
+	mayHaveOwner := access.Role(req.Role) == access.Operator && req.Tenant == ""
+	if name, owner, bound := strings.Cut(req.Name, access.OwnerSeparator); bound && mayHaveOwner {
 		if err := store.CheckOwner(owner); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ A login token can bind an operator, verifier or reader to one tenant with
 them, and can read that tenant's audit records. They have no access to other tenants, the
 platform's own keys (--global) or the cluster.
 
-A trust can bind an operator to an owner with "cpctl trust create --role operator --owner NAME".
+"cpctl trust create" and "cpctl token create" can bind an operator to an owner with --owner NAME.
 Such a login is a reader everywhere, and an operator in the tenants that belong to that owner or
 to one below it, such as NAME/pr/7. It adds tenants by applying them. It can neither take a tenant
 nor give one away.

@@ -111,6 +111,11 @@ func (ks *Keyset) checkStored(errs *fieldErrors) {
 	ks.Meta.check(errs)
 }
 
+// HasFirstAutomaticKeys reports whether the cluster has generated the keyset by itself, and nothing has changed it since.
+func (ks *Keyset) HasFirstAutomaticKeys() bool {
+	return ks.UpdatedBy == "system" && ks.UpdatedAt == ks.CreatedAt
+}
+
 // CheckKeyset validates a keyset without looking at other documents.
 //
 // A keyset must have exactly one active key, at most one next key, at most 64 live keys and 32

@@ -63,7 +63,7 @@ func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, n
 // the last minute. A rotation request in that period is treated as a request to create the first
 // keys.
 func justGenerated(ks *store.Keyset, now store.Time) bool {
-	return ks.UpdatedBy == "system" && ks.UpdatedAt == ks.CreatedAt && now < ks.CreatedAt.Add(minute)
+	return ks.HasFirstAutomaticKeys() && now < ks.CreatedAt.Add(minute)
 }
 
 const minute = store.Duration(time.Minute)

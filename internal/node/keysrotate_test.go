@@ -115,6 +115,38 @@ func TestKeysRotateAutomatically(t *testing.T) {
 	})
 }
 
+// Only the leader that commits a tenant is told that it needs keys, so the next leader must find it.
+func TestFirstKeysSurviveAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		first, others := c.leader(), c.others()
+		c.slowCommits()
+		req := tenantNamed("acme")
+		req.Patch = json.RawMessage(`{"key_policy":{"alg":"ES256","auto_rotate":true}}`)
+		c.must(req)
+		c.cutOff(first.Name())
+		c.close(first.Name())
+
+		created := func(n *Node) (store.Time, error) {
+			doc := n.Image().Get(store.KeysetPath("acme"))
+			if doc == nil {
+				return 0, fmt.Errorf("%s has no keys", n.Name())
+			}
+			keys, err := store.Stored[store.Keyset](doc)
+			return keys.CreatedAt, err
+		}
+		lostAt := store.TimeOf(time.Now())
+		var createdAt store.Time
+		c.until("the first keys", func() (err error) {
+			createdAt, err = created(others[0])
+			return err
+		})
+		assert.Greater(t, createdAt, lostAt, "the keys must be those of the next leader")
+		assert.Equal(t, []string{store.KeyActive, store.KeyNext}, c.states("acme"))
+	})
+}
+
 // A rotation is delayed until relying parties can have fetched the next key. Whichever
 // node leads at that time executes it.
 func TestRotationWaitsForJWKSCachesToExpire(t *testing.T) {

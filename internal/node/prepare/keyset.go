@@ -118,7 +118,9 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 // createKeyset builds the command for the first key.rotate or key.import of an owner that has no
 // keys.
 func (r *PendingRequest) createKeyset(img *store.Image, c *Completion, tenant *store.Doc, now store.Time) (*Completion, error) {
-	if r.Request.Op == mutation.OpKeyRevoke {
+	policy := KeyPolicy(tenant)
+	turnedOff := r.automatic && !policy.Rotates // since the leader queued the tenant
+	if r.Request.Op == mutation.OpKeyRevoke || turnedOff {
 		return nil, store.NotFound(c.Ref)
 	}
 
@@ -130,7 +132,6 @@ func (r *PendingRequest) createKeyset(img *store.Image, c *Completion, tenant *s
 		return nil, store.Errorf(store.CodeConflict, "%s does not exist, so it is not at revision %d", c.Ref, revision)
 	}
 
-	policy := KeyPolicy(tenant)
 	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: kinds.Keyset, Tenant: c.Ref.Tenant, Meta: r.newMeta(now)}
 	if r.Request.Op == mutation.OpKeyImport {
 		err = r.importKey(img, c, ks, policy, now)

@@ -1,13 +1,22 @@
 package write
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cpctl/cpctl/internal/node/prepare"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -92,6 +101,71 @@ func TestSignUpsAndABulkImportDoNotStarveEachOther(t *testing.T) {
 	}
 	if len(keeper.due) != tendBatch {
 		t.Errorf("the sign-up has changed the queue to %d keysets", len(keeper.due))
+	}
+}
+
+// An announcement can wait in the queue for long, and even for this node's next term.
+func TestKeyMaintenanceSkipsATenantThatNoLongerNeedsKeys(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	for _, slug := range []string{"deleted", "manual", "bystander"} {
+		c.addRotatingTenant(slug, "ES256")
+		c.announceKeyless([]string{"tenant/" + slug})
+	}
+	c.must(&mutation.Request{Op: mutation.OpTenantDelete, Name: "deleted"})
+	c.must(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "manual", Patch: []byte(`{"key_policy": {"auto_rotate": false}}`)})
+
+	keeper := c.KeyKeeper()
+	keeper.rotateNew(<-c.keyless)
+	assert.Empty(t, keeper.failed, "failures, which would delay the keys of the slug's next tenant")
+	assert.True(t, c.leader.Image().Get(store.KeysetPath("manual")) == nil, "a tenant without auto_rotate must get no keys")
+	assert.NotNil(t, c.leader.Image().Get(store.KeysetPath("bystander")))
+}
+
+// interruptedKeys runs a function in the middle of the first completion of a request.
+type interruptedKeys struct {
+	prepare.Keys
+	meanwhile func()
+}
+
+func (k *interruptedKeys) SealingKey(img *store.Image) (pki.ClusterKey, error) {
+	if run := k.meanwhile; run != nil {
+		k.meanwhile = nil
+		run()
+	}
+	return k.Keys.SealingKey(img)
+}
+
+// A script imports a key right after creating its tenant, while the cluster generates the first keys.
+func TestKeyImportSurvivesTheFirstKeys(t *testing.T) {
+	t.Parallel()
+	for _, firstToCommit := range []string{"import", "keeper"} {
+		c := newWorld(t)
+		c.addRotatingTenant("acme", "ES256")
+		private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		require.NoError(t, err)
+		der, err := x509.MarshalPKCS8PrivateKey(private)
+		require.NoError(t, err)
+		keys, err := pki.ReadSigningKeys(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), "")
+		require.NoError(t, err)
+		imported := &keys[0]
+		imported.State = store.KeyActive
+
+		first := func() { c.must(&mutation.Request{Op: mutation.OpKeyImport, Tenant: "acme", Key: imported}) }
+		second := func() { assert.NoError(t, c.tendKeyset(dueKeyset{owner: "acme"})) }
+		if firstToCommit == "keeper" {
+			first, second = second, first
+		}
+		c.Keys = &interruptedKeys{Keys: c.Keys, meanwhile: first}
+		second()
+
+		keyset, err := store.Stored[store.Keyset](c.leader.Image().Get(store.KeysetPath("acme")))
+		require.NoError(t, err)
+		states := map[string]string{}
+		for _, key := range keyset.Keys {
+			states[key.KID] = key.State
+		}
+		assert.Equal(t, store.KeyActive, states[imported.KID], "the imported key, if the %s commits first", firstToCommit)
 	}
 }
 

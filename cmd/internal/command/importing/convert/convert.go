@@ -96,6 +96,7 @@ func (r *Result) addExport(e *export, slug string) error {
 	if err != nil {
 		return err
 	}
+	seen := map[string]bool{} // scopes that earlier clients have named
 	for i, source := range e.clients {
 		client := newObject(kinds.Client, tenant, e.format.client, source)
 		client.Name = fmt.Sprintf("client %d", i+1) // for a client without an ID
@@ -105,7 +106,10 @@ func (r *Result) addExport(e *export, slug string) error {
 		}
 		r.add(client)
 		for _, name := range client.list("scopes") {
-			r.addScope(tenant, map[string]any{"name": name})
+			if !seen[name] {
+				seen[name] = true
+				r.addScope(tenant, map[string]any{"name": name})
+			}
 		}
 	}
 	return nil

@@ -36,8 +36,13 @@ var namedPlaceholder = lazy.Regexp(strings.ReplaceAll(strings.Join([]string{
 // variable matches a variable in a manifest.
 var variable = lazy.Regexp(`\$\{(\w+)\}`)
 
+// hasSign reports whether text has one of the signs that every placeholder contains. It is much faster than the patterns.
+func hasSign(text string) bool {
+	return strings.ContainsAny(text, "{<$(#@!") || strings.Contains(text, "__")
+}
+
 func hasPlaceholder(text string) bool {
-	return template().MatchString(text) || namedPlaceholder().MatchString(text)
+	return hasSign(text) && (template().MatchString(text) || namedPlaceholder().MatchString(text))
 }
 
 // isPlainPlaceholder reports whether a string or a list of strings has a placeholder. The fields of an

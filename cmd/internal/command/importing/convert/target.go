@@ -274,6 +274,9 @@ func encodeManifest(kind string, values map[string]any) json.RawMessage {
 
 	// Going backward visits the fields of an object before the object itself.
 	for _, spec := range slices.Backward(fields.Of(kind)) {
+		if values[spec.Path] == nil && children[spec.Path] == nil {
+			continue
+		}
 		text := string(encode(values[spec.Path]))
 		if children[spec.Path] != nil {
 			text = "{" + strings.Join(children[spec.Path], ",") + "}"

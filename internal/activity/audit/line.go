@@ -130,7 +130,10 @@ func checkHash(b []byte) error {
 	h := sha256.New()
 	h.Write(b[:end])
 	h.Write([]byte("}"))
-	if hash := hex.EncodeToString(h.Sum(nil)); !bytes.HasSuffix(b, []byte(hash+`"}`)) {
+	var sum [sha256.Size]byte
+	var hash [hashLen]byte
+	hex.Encode(hash[:], h.Sum(sum[:0]))
+	if !bytes.HasSuffix(b[:len(b)-len(`"}`)], hash[:]) {
 		return errHash
 	}
 	return nil
@@ -144,7 +147,7 @@ func readPosition(b []byte) (seq uint64, at time.Time, err error) {
 	if isLine && hasTime && len(head) > len(timeFormat) {
 		var seqErr, timeErr error
 		seq, seqErr = strconv.ParseUint(string(number), 10, 64)
-		at, timeErr = time.Parse(timeFormat, string(head[:len(timeFormat)]))
+		timeErr = at.UnmarshalText(head[:len(timeFormat)])
 		if seqErr == nil && timeErr == nil && seq > 0 && checkHash(b) == nil {
 			return seq, at, nil
 		}

@@ -164,7 +164,7 @@ func TestReadReturnsEveryLineOnceAcrossFiles(t *testing.T) {
 			var c Cursor
 			next := uint64(1)
 			for more := true; more; {
-				p, err := l.Read(c, time.Time{}, most)
+				p, err := l.Read(c, time.Time{}, most, nil)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -182,11 +182,11 @@ func TestReadReturnsEveryLineOnceAcrossFiles(t *testing.T) {
 				t.Errorf("pages of %d: %d lines, want 100", most, next-1)
 			}
 		}
-		p, err := l.Read(Cursor{Seq: 98, File: l.firstSeq, Offset: 17}, time.Time{}, 1<<20) // a bogus offset
+		p, err := l.Read(Cursor{Seq: 98, File: l.firstSeq, Offset: 17}, time.Time{}, 1<<20, nil) // a bogus offset
 		if err != nil || len(p.Lines) != 2 {
 			t.Errorf("after a bogus cursor: %d lines, %v, want 2", len(p.Lines), err)
 		}
-		p, err = l.Read(l.End(), time.Time{}, 1<<20)
+		p, err = l.Read(l.End(), time.Time{}, 1<<20, nil)
 		require.NoError(t, err, "after the end")
 		assert.Empty(t, p.Lines, "after the end")
 		assert.False(t, p.More, "More after the end")
@@ -205,7 +205,7 @@ func TestReadSkipsLinesBeforeTheStartTime(t *testing.T) {
 			l.Record(event(i))
 		}
 		all := lines(t, dir)
-		p, err := l.Read(Cursor{}, all[42].Time, 1<<20)
+		p, err := l.Read(Cursor{}, all[42].Time, 1<<20, nil)
 		if err != nil || len(p.Lines) != 8 {
 			t.Errorf("%d lines since the 43rd, %v, want 8", len(p.Lines), err)
 		}

@@ -64,8 +64,15 @@ func (f *logFile) offsetBefore(seq uint64) int64 {
 	return low
 }
 
+// Sieve is a fast check on an undecoded audit record. A read omits the records for which it returns false, but still
+// checks their hashes. A nil Sieve omits nothing.
+type Sieve func(line []byte) bool
+
+// sievedShare is how many omitted bytes count as one toward the size of a page, so that a read still ends soon.
+const sievedShare = 64
+
 // addLines adds the audit records of a file to a page and reports whether the page is full.
-func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int) (full bool, err error) {
+func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, wanted Sieve, size *int) (full bool, err error) {
 	if st, err := from.f.Stat(); err == nil && !from.newest && st.ModTime().Before(since) {
 		return false, nil // the file was last written before the requested start time
 	}
@@ -102,7 +109,7 @@ func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int)
 		seq, written, err := readPosition(b[:len(b)-1])
 		if useOffset && (err != nil || seq != p.Next.Seq+1) { // the cursor's offset is wrong
 			p.Next.Offset = 0
-			return p.addLines(from, since, maxBytes, size)
+			return p.addLines(from, since, maxBytes, wanted, size)
 		}
 
 		useOffset = false
@@ -121,8 +128,12 @@ func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int)
 			return true, nil
 		}
 
-		p.Lines = append(p.Lines, string(b[:len(b)-1]))
 		p.Next = Cursor{seq, from.firstSeq, at}
+		if wanted != nil && !wanted(b) {
+			*size += len(b) / sievedShare
+			continue
+		}
+		p.Lines = append(p.Lines, string(b[:len(b)-1]))
 		*size += len(b)
 	}
 }

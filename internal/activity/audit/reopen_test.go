@@ -180,7 +180,7 @@ func TestRotatedFilesMayBeRemovedWhileTheLogIsOpen(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, oldName(1))); err != nil {
 			t.Fatal(err)
 		}
-		page, err := l.Read(Cursor{}, time.Time{}, 1<<20)
+		page, err := l.Read(Cursor{}, time.Time{}, 1<<20, nil)
 		if err != nil || len(page.Lines) != 50-int(old[1].firstSeq)+1 {
 			t.Errorf("%d lines are read, %v", len(page.Lines), err)
 		}

@@ -127,7 +127,7 @@ func TestFilterMatchesLines(t *testing.T) {
 				continue
 			}
 			got = append(got, l)
-			if b, err := json.Marshal(l); err != nil || !c.find.MayMatch(string(b)) {
+			if b, err := json.Marshal(l); err != nil || !c.find.Sieve("")(b) {
 				t.Errorf("%+v matches %s, and would never get there: %v", c.find, b, err)
 			}
 		}

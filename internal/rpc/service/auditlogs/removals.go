@@ -1,6 +1,7 @@
 package auditlogs
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 	"sync"
@@ -57,8 +58,8 @@ func (s *Service) removalTimes(removed []mutation.Certificate, held []audit.Copy
 		search.scan(node, s.Node.ID(), s.record.Read, deadline)
 		if copies, err := s.copyStore(); err == nil {
 			for _, c := range held {
-				read := func(after audit.Cursor, since time.Time, maxBytes int) (*audit.Page, error) {
-					return copies.ReadCopy(c.ID, after, since, maxBytes)
+				read := func(after audit.Cursor, since time.Time, maxBytes int, wanted audit.Sieve) (*audit.Page, error) {
+					return copies.ReadCopy(c.ID, after, since, maxBytes, wanted)
 				}
 				search.scan(node, c.ID, read, deadline)
 			}
@@ -74,17 +75,15 @@ func (s *Service) removalTimes(removed []mutation.Certificate, held []audit.Copy
 // the node's last certificate was issued, because they may be about an earlier node with the same
 // name.
 func (r *removalSearch) scan(node mutation.Certificate, logID string,
-	read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
+	read func(audit.Cursor, time.Time, int, audit.Sieve) (*audit.Page, error), deadline time.Time) {
+	isAboutANode := func(line []byte) bool { return bytes.Contains(line, []byte(`"target":"node/`)) }
 	for r.found.IsZero() && time.Now().Before(deadline) {
-		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage)
+		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage, isAboutANode)
 		if err != nil {
 			return // the error is reported when the caller reads this audit log directly
 		}
 		r.cursors[logID] = page.Next
 		for _, text := range page.Lines {
-			if !strings.Contains(text, `"target":"node/`) { // much faster than decoding
-				continue
-			}
 			var line audit.Line
 			if json.Unmarshal([]byte(text), &line) == nil && removesNode(&line, node) {
 				r.found = line.Time

@@ -37,15 +37,17 @@ type sweepStep struct {
 // A sweeper runs the steps on one cluster, in whose directory it keeps their files.
 type sweeper struct {
 	*bench
-	client *rpc.Client
-	others time.Duration     // CPU time of the processes that have ended
-	marks  map[string]string // revisions by name, such as $LAST
+	client    *rpc.Client
+	perTenant int               // number of clients in each tenant other than "big"
+	others    time.Duration     // CPU time of the processes that have ended
+	marks     map[string]string // revisions by name, such as $LAST
 }
 
 // sweep runs every operation that handles many objects on two clusters, and prints how its CPU time grows.
 func (b *bench) sweep(flags *flag.FlagSet) func() error {
 	flags.IntVar(&b.clients, "clients", 20_000, "number of OAuth clients in the larger cluster: a multiple of 2,000, up to 20,000")
 	only := flags.String("only", "", "measure only the steps that match this `REGEXP`; those that change the state still run")
+	onlySize := flags.Int("tenant-size", 0, "run only with small tenants of this many clients, instead of 100 and then 2")
 	return func() error {
 		if b.clients%2000 != 0 || b.clients < 2000 || b.clients > 20_000 {
 			return errors.New("-clients must be a multiple of 2,000, up to 20,000")
@@ -54,16 +56,30 @@ func (b *bench) sweep(flags *flag.FlagSet) func() error {
 		if err != nil {
 			return fmt.Errorf("-only: %w", err)
 		}
-		return b.withClusters("sweep", 2, func(clusters []*bench) error {
-			var both [2]*sweeper
-			for i, clients := range []int{b.clients / sweepFactor, b.clients} {
-				clusters[i].clients = clients
-				both[i] = &sweeper{bench: clusters[i], client: nodes.Client(clusters[i].Nodes...), marks: map[string]string{}}
-				defer both[i].client.Close()
+		sizes := []int{100, 2}
+		if *onlySize > 0 {
+			sizes = []int{*onlySize}
+		}
+		for _, size := range sizes {
+			if err := b.sweepWith(size, selected); err != nil {
+				return err
 			}
-			return runSweep(both, selected)
-		})
+		}
+		return nil
 	}
+}
+
+// sweepWith runs the sweep on two new clusters, whose small tenants have the given number of clients.
+func (b *bench) sweepWith(perTenant int, selected *regexp.Regexp) error {
+	return b.withClusters("sweep", 2, func(clusters []*bench) error {
+		var both [2]*sweeper
+		for i, clients := range []int{b.clients / sweepFactor, b.clients} {
+			clusters[i].clients = clients
+			both[i] = &sweeper{bench: clusters[i], client: nodes.Client(clusters[i].Nodes...), perTenant: perTenant, marks: map[string]string{}}
+			defer both[i].client.Close()
+		}
+		return runSweep(both, selected)
+	})
 }
 
 // runSweep prints each row as soon as it has it, because a step that is not linear can take very long.
@@ -76,7 +92,8 @@ func runSweep(both [2]*sweeper, selected *regexp.Regexp) error {
 		}
 	}
 
-	fmt.Printf("CPU seconds of all processes, by number of clients; a growth of up to %d is linear\n", sweepFactor)
+	fmt.Printf("CPU seconds of all processes, by number of clients, half of them in tenants of %d; a growth of up to %d is linear\n",
+		both[0].perTenant, sweepFactor)
 	fmt.Printf("%8d %8d %7s\n", both[0].clients, both[1].clients, "GROWTH")
 	var tooFast []string
 	for _, step := range steps[:last+1] {

@@ -34,7 +34,7 @@ const (
 )
 
 // sweepSteps returns the steps in their order. Half of the clients are in the tenant "big", and the others in
-// tenants of 100, so both the size of a tenant and the number of tenants grow.
+// small tenants, so both the size of a tenant and the number of tenants grow.
 func sweepSteps() []sweepStep {
 	writes := func(args, note string) sweepStep {
 		return sweepStep{name: args + note, run: func(s *sweeper) error { return s.cpctl(0, args) }}
@@ -59,6 +59,9 @@ func sweepSteps() []sweepStep {
 			reads("history client/big/client-00000001", note),
 			reads("client get client-00000001 -t big --revision $FIRST", note),
 			reads("audit", note),
+			reads("audit client/big/client-00000001", note),
+			reads("audit --by nobody", note),
+			reads("audit --type client.delete", note),
 			reads("audit --verify", note),
 			calls("HTTP: all pages of /v1/history?limit=1000"+note, func(s *sweeper) error { return s.getPages("/v1/history?limit=1000") }),
 			calls("HTTP: /v1/changes from the start"+note, (*sweeper).streamChanges),
@@ -70,7 +73,10 @@ func sweepSteps() []sweepStep {
 	return slices.Concat([]sweepStep{
 		after((*sweeper).writeInputs, writes("apply -f tenants.jsonl --owner platform", "")),
 		reads("lint -f clients", ""),
-		reads("import hydra hydra.json -t big --out imported", ""),
+		writes("import hydra hydra.json -t big --out imported", ", the first"),
+		reads("import hydra hydra.json -t big --out imported", ", repeated"),
+		writes("import keycloak realms.json --out realms", ", the first"),
+		reads("import keycloak realms.json --out realms", ", repeated"),
 		fails(exitInvalid, "apply -f invalid.jsonl", ", an error in each"),
 		fails(exitInvalid, "apply -f invalid.yaml", ", an error in each"),
 		after((*sweeper).markStart, writes("apply -f clients", ", all new")),
@@ -114,6 +120,7 @@ func sweepSteps() []sweepStep {
 
 		writes("diff -f v2.jsonl --out v2.plan", ", all changed"),
 		writes("apply --plan v2.plan", ", all changed"),
+		reads("history --limit 10", ", after that apply"),
 		reads("snapshot diff v1.tgz", ", all changed"),
 		undo(", of that apply"),
 		fails(exitRefused, "apply -f v2.jsonl", ", refused after the undo"),
@@ -153,7 +160,7 @@ func (s *sweeper) tenantOf(client int) string {
 	if client < s.clients/2 {
 		return "big"
 	}
-	return fmt.Sprint("t", client/100)
+	return fmt.Sprint("t", client/s.perTenant)
 }
 
 func sweepSecret(client int) string {
@@ -195,6 +202,7 @@ func (s *sweeper) writeInputs() error {
 	add("tenants.jsonl", scope+"\n"+scope, "shared", "rare")
 
 	var exported []map[string]any
+	realmClients := map[string][]any{}
 	for i := range s.clients {
 		slug := s.tenantOf(i)
 		if i == 0 || slug != s.tenantOf(i-1) {
@@ -216,10 +224,16 @@ func (s *sweeper) writeInputs() error {
 			add("invalid.yaml", "%s: %s", field, encoded(m[field]))
 		}
 		exported = append(exported, map[string]any{"client_id": m["client_id"], "redirect_uris": m["redirect_uris"], "token_endpoint_auth_method": "none"})
+		realmClients[slug] = append(realmClients[slug], map[string]any{"clientId": m["client_id"], "redirectUris": m["redirect_uris"], "publicClient": true})
 		m["scopes"] = []string{"missing"}
 		add("invalid.jsonl", "%s", encoded(m))
 	}
 	files["hydra.json"] = encoded(exported)
+	var realms []any
+	for _, slug := range slices.Sorted(maps.Keys(realmClients)) {
+		realms = append(realms, map[string]any{"realm": slug, "enabled": true, "clients": realmClients[slug]})
+	}
+	files["realms.json"] = encoded(realms)
 
 	for name, content := range files {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(s.path(name)), 0o700), os.WriteFile(s.path(name), content, 0o600)); err != nil {
@@ -230,7 +244,7 @@ func (s *sweeper) writeInputs() error {
 }
 
 func encoded(value any) []byte {
-	b, _ := json.Marshal(value) // it has only strings
+	b, _ := json.Marshal(value) // it has only strings and booleans
 	return b
 }
 

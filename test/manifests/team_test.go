@@ -204,6 +204,22 @@ func TestTakeOverStopsBeforeItEndsTheLoginsOfATrust(t *testing.T) {
 	adminLogin(0)
 }
 
+// Otherwise a customer could find out which issuers the cluster trusts.
+func TestTenantBoundPreviewRevealsNoTrust(t *testing.T) {
+	t.Parallel()
+	c := newTeamCluster(t)
+	c.admin(0, tenantAt("acme", "https://id.example/acme"), "apply -f - --owner shop")
+	c.createTrustAt("staff", "https://id.example/staff", "admin")
+	customer := &teamCluster{c.Cluster, t, t.TempDir()}
+	token := filepath.Join(customer.home, "token")
+	c.admin(0, "", "token create --role operator --name customer -t acme --out "+token)
+	customer.team(0, "", fmt.Sprintf("login %s --token-file %s", c.Address(c.Nodes[0]), token))
+
+	guess := tenantAt("acme", "https://id.example/staff")
+	assert.Contains(t, c.admin(8, guess, "diff -f - --owner shop").Stderr, "accepts no more logins")
+	assert.NotContains(t, customer.team(7, guess, "diff -f - --owner shop").Stderr, "trust")
+}
+
 func TestTakingATrustsTenantFromATeamOnlyWarns(t *testing.T) {
 	t.Parallel()
 	c := newTeamCluster(t)

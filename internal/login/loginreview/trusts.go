@@ -43,7 +43,7 @@ const (
 // closedTrusts finds the changes after which a trust accepts no logins; see [ExposingTenant]. moved has the slugs of
 // the tenants that get another owner or issuer.
 func closedTrusts(change Change, moved map[string]bool) (findings []Finding) {
-	if len(moved) == 0 {
+	if len(moved) == 0 || change.IgnoreTrusts {
 		return nil
 	}
 	before, teams := change.Before, applier.Teams(change.Before)
@@ -61,7 +61,8 @@ func closedTrusts(change Change, moved map[string]bool) (findings []Finding) {
 		switch slug := ExposingTenant(after, teams, &t.Trust); {
 		case slug != "" && moved[slug]:
 			f = Finding{Kind: GuardRemoved, Object: store.Ref{Kind: kinds.Tenant, Tenant: slug}, Message: issuerHandedOver}
-			f.Lockout = before.Get(f.Object.Path()) != nil // a restore of a deleted tenant only warns, because it ends no logins
+			// If the tenant and its issuer both return from a deletion, nobody could log in before either.
+			f.endsLogins = before.Get(f.Object.Path()) != nil || len(before.TenantsAt(store.IssuerAddress(t.Issuer))) > 0
 		case slug != "" && moved[t.Tenant]: // taking a tenant from a team may be urgent, so it does not stop
 			f = Finding{Kind: Advice, Object: store.Ref{Kind: kinds.Tenant, Tenant: t.Tenant}, Message: issuerLeftBehind}
 		default:

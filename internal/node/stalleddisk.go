@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/loop"
+	"github.com/cpctl/cpctl/internal/node/leadership"
+	"github.com/cpctl/cpctl/internal/node/members"
 )
 
 const (
@@ -24,12 +26,22 @@ func (c Config) standBackTime() time.Duration {
 	return max(minStandBack, 3*c.HeartbeatTimeout+2*c.ElectionTimeout)
 }
 
-// watchDisk makes a leader whose disk hangs go silent, so that the others elect a new one. It needs
-// its own goroutine, because the other goroutines block on the log.
+// isHung reports whether the log's disk hangs, or has just done so. A disk that needs several seconds for each write
+// therefore does not appear healthy between them.
+func (n *Node) isHung() bool {
+	last := n.lastHang.Load()
+	return last != nil && time.Since(*last) < members.LostAfter
+}
+
+// watchDisk notices that the log's disk hangs, and then makes a leader go silent, so that the others elect a new one.
+// It needs its own goroutine, because the other goroutines block on the log.
 func (n *Node) watchDisk(ctx context.Context) {
 	var next time.Time // earliest time at which this leader may go silent again
 	for range loop.Every(ctx, watchEvery) {
 		stands := n.logs.Standstill()
+		if stands > leadership.MaxSilence(n.cfg.ElectionTimeout) {
+			n.lastHang.Store(new(time.Now()))
+		}
 		if stands < n.cfg.standstill || !n.Leads() || time.Now().Before(next) || !n.othersCanElect() {
 			continue
 		}
@@ -41,7 +53,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	}
 }
 
-// othersCanElect reports whether the other responsive voters with disk space form a majority.
+// othersCanElect reports whether the other responsive voters with working disks form a majority.
 func (n *Node) othersCanElect() bool {
 	n.pollMembers()
 
@@ -52,7 +64,7 @@ func (n *Node) othersCanElect() bool {
 			continue
 		}
 		voters++
-		if p, fresh := n.latestProgress(m.ID); fresh && !p.Short && m.ID != n.self.NodeID {
+		if p, fresh := n.latestProgress(m.ID); fresh && !p.Short && !p.Hung && m.ID != n.self.NodeID {
 			answer++
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/leadership"
+	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -113,6 +114,10 @@ func TestVoterReportsItsHungDisk(t *testing.T) {
 	assert.True(t, hung.Progress().Hung, "Hung")
 
 	disk.heal()
+	c.agree()
+	if hang := *hung.lastHang.Load(); !hung.Progress().Hung {
+		assert.GreaterOrEqual(t, time.Since(hang), members.LostAfter, "the time until the report ends")
+	}
 	c.until("end of that report", canLose(1))
 }
 

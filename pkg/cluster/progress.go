@@ -47,7 +47,7 @@ type Progress struct {
 	LogFree  uint64 // bytes
 	LogTotal uint64 // bytes; 0 if unknown
 	Short    bool   // free space is so low that the member counts as unavailable for writes
-	Hung     bool   `json:",omitempty"` // no pending write to the log has completed for several seconds
+	Hung     bool   `json:",omitempty"` // a write to the log hangs, or did so a few seconds ago
 
 	ContactMS  int64  // milliseconds since the last contact with a leader; -1 if never
 	Unrecorded string // why the member cannot write its audit log

@@ -132,8 +132,8 @@ func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, in
 	if q.answers {
 		return store.Errorf(store.CodeRefused, "node %q is responding again", nameOf(member))
 	}
-	if member.Voter && (!q.holds() || len(q.answering) < a.MinVoters) {
-		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d responding voters", q, a.MinVoters)
+	if member.Voter && (!q.holds() || q.working() < a.MinVoters) {
+		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d responding voters that do not lag", q, a.MinVoters)
 	}
 	if member.Voter {
 		if err := m.checkOthersStore(ctx, all, member); err != nil {

@@ -184,6 +184,9 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 // promoteNow promotes a member that is ready.
 func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64, by access.Actor) (*cluster.PromoteResult, error) {
 	if !m.wantsVote(member) {
+		if err := m.checkNewVoterStores(ctx, member); err != nil { // the intent cannot be withdrawn
+			return nil, err
+		}
 		if _, err := core.CommitSystemMutation(ctx, m.Node, by.String(), mutation.SysVote, mutation.Vote{NodeID: member.ID}); err != nil {
 			return nil, err
 		}
@@ -219,8 +222,8 @@ func (m *Members) addVoter(ctx context.Context, over <-chan struct{}, member clu
 	if missing := m.NotReady(over, member); missing != nil {
 		return propose.NotProposed(missing.Reason)
 	}
-	if err := m.checkStored(append(votersWithout(m.Node.Members(), member), member)); err != nil {
-		return propose.NotProposed(err.Error())
+	if err := m.checkNewVoterStores(ctx, member); err != nil {
+		return err
 	}
 	return m.Raft.AddVoter(member, index)
 }

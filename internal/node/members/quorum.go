@@ -18,7 +18,7 @@ type quorum struct {
 	full      []string // remaining voters that respond but have no disk space for changes
 	silent    []string
 
-	helps   bool // the member to remove responds and has disk space
+	helps   bool // the member to remove responds, keeps up and has disk space
 	storing int  // number of voters in the full list that can still store the removal itself
 	lagging int  // number of voters in the answering list that lag
 }
@@ -30,8 +30,8 @@ func (q *quorum) left() int { return len(q.answering) + len(q.full) + len(q.sile
 func (q *quorum) needed() int { return q.left()/2 + 1 }
 
 // holds reports whether the remaining voters would have a quorum. Voters with full disks normally
-// do not count. They do count if the member to remove is itself unresponsive or full, because the
-// removal then makes nothing worse.
+// do not count. They do count if the member to remove is itself unresponsive, lagging or full, because
+// the removal then makes nothing worse.
 func (q *quorum) holds() bool {
 	able := len(q.answering)
 	if !q.helps {
@@ -40,8 +40,11 @@ func (q *quorum) holds() bool {
 	return able >= q.needed()
 }
 
+// working returns the number of remaining voters that respond, keep up and have disk space.
+func (q *quorum) working() int { return len(q.answering) - q.lagging }
+
 // canLose returns how many more voters may fail without losing the quorum.
-func (q *quorum) canLose() int { return max(len(q.answering)-q.lagging-q.needed(), 0) }
+func (q *quorum) canLose() int { return max(q.working()-q.needed(), 0) }
 
 // String describes the quorum, for example: there are 3 voters; without node "n3" there would be 2,
 // of which 1 responds (n1) and 1 does not (n2), and 2 are needed for a quorum.
@@ -79,7 +82,7 @@ func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quor
 	answered := m.pollResponsive(all, gone)
 
 	last, _ := m.Peers.LastHeard(gone.ID)
-	q := &quorum{without: nameOf(gone), answers: answered[gone.ID], helps: answered[gone.ID] && !last.Short}
+	q := &quorum{without: nameOf(gone), answers: answered[gone.ID], helps: answered[gone.ID] && !last.Short && !last.Lagging}
 	for _, member := range all {
 		if !member.Voter {
 			continue

@@ -42,30 +42,47 @@ func (m *Members) checkStored(voters []cluster.Member) error {
 	return fmt.Errorf("a majority would depend on voters that have not stored the latest changes (%s)", strings.Join(names, ", "))
 }
 
-// checkOthersStore refuses the removal of a voter unless a majority of the others can store a new entry. It commits
-// an entry that changes nothing, because in an idle cluster, even a voter with a hung disk has the whole log. Such a
-// voter would otherwise be noticed only after the removal is committed, and can no longer be canceled.
-func (m *Members) checkOthersStore(ctx context.Context, all []cluster.Member, gone cluster.Member) error {
+// commitNothing commits an entry that changes nothing, so that checkStored then proves that the voters can store a new
+// entry. In an idle cluster, even a voter with a hung disk has the whole log.
+func (m *Members) commitNothing(ctx context.Context) error {
 	nothing, err := clusterinfo.NewSystemMutation(mutation.SysAnswer, mutation.Answered{})
 	if err != nil {
 		return err
 	}
 
-	// As part of a removal, the entry may use the disk space that is reserved for membership changes.
-	switch err := m.proposeRemoval(ctx, cluster.RemoveRequest{}, core.System, []mutation.Mutation{nothing}).Err; {
-	case errors.Is(err, store.ErrUnknown): // the outcome of the removal itself is known
+	// Proposed like a removal, the entry may use the disk space that is reserved for membership changes.
+	err = m.proposeRemoval(ctx, cluster.RemoveRequest{}, core.System, []mutation.Mutation{nothing}).Err
+	if errors.Is(err, store.ErrUnknown) { // the caller's own change has not been proposed yet
 		return propose.NotProposed("a majority of the voters has not confirmed a new log entry")
-	case err != nil:
+	}
+	return err
+}
+
+// checkOthersStore refuses the removal of a voter unless a majority of the others can store a new entry. It must
+// precede the decision, which cannot be canceled.
+func (m *Members) checkOthersStore(ctx context.Context, all []cluster.Member, gone cluster.Member) error {
+	if err := m.commitNothing(ctx); err != nil {
 		return err
 	}
-
-	behind := m.checkStored(votersWithout(all, gone))
-	if behind == nil {
+	reason := m.checkStored(votersWithout(all, gone))
+	if reason == nil {
 		return nil
 	}
 	if err := m.Node.ConfirmLeadership(ctx); err != nil { // a deposed leader no longer learns what the others store
 		return err
 	}
-	return store.Errorf(store.CodeRefused, "node %q was not removed: %v", nameOf(gone), behind).
+	return store.Errorf(store.CodeRefused, "node %q was not removed: %v", nameOf(gone), reason).
 		WithHint("wait until they have caught up, or first remove those that make no progress; see: cpctl cluster status")
+}
+
+// checkNewVoterStores returns an error unless a member can store a new entry. Together with the voters that have
+// committed that entry, the member then forms a majority of the new set.
+func (m *Members) checkNewVoterStores(ctx context.Context, member cluster.Member) error {
+	if err := m.commitNothing(ctx); err != nil {
+		return err
+	}
+	if m.checkStored([]cluster.Member{member}) != nil {
+		return propose.NotProposed(fmt.Sprintf("node %q has not stored the latest changes", nameOf(member)))
+	}
+	return nil
 }

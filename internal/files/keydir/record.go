@@ -15,7 +15,7 @@ import (
 )
 
 // recordName is the name of the file that lists the key files that cpctl has written.
-// Each line has the form "acme.jwk cluster/ID". Earlier versions wrote
+// Each line has the form "acme.jwk cluster/ID", and their order does not matter. Earlier versions wrote
 // only the file name, and they ignore words that contain a slash.
 const recordName = ".cpctl-keys"
 
@@ -28,6 +28,23 @@ type keyRecord map[string]string
 type cachedRecord struct {
 	file     fs.FileInfo // taken before the file was read; nil if it must be read again
 	byTenant map[string]keyRecord
+	torn     bool // the last line has no end
+}
+
+func (c *cachedRecord) add(name, clusterID string) {
+	tenant := tenantOf(name)
+	if c.byTenant[tenant] == nil {
+		c.byTenant[tenant] = keyRecord{}
+	}
+	c.byTenant[tenant][name] = clusterID
+}
+
+// lines returns the entries as they are stored, sorted by name.
+func (r keyRecord) lines() (b []byte) {
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		b = fmt.Appendf(b, "%s cluster/%s\n", name, r[name])
+	}
+	return b
 }
 
 // readRecord returns the entries of the tenants that s covers.
@@ -57,19 +74,17 @@ func (d *Dir) loadRecord(info fs.FileInfo) error {
 		return unusable(d.file(recordName), err)
 	}
 
-	byTenant := map[string]keyRecord{}
+	d.record = cachedRecord{file: info, byTenant: map[string]keyRecord{}}
 	for line := range strings.Lines(string(b)) {
 		name, clusterID, _ := strings.Cut(strings.TrimSpace(line), " cluster/")
-		if filepath.Base(name) != name {
-			continue
+
+		// A crash can interrupt an append. The beginning of a name may be the name of an unrelated file.
+		d.record.torn = !strings.HasSuffix(line, "\n")
+		incomplete := d.record.torn && !strings.HasSuffix(name, ".jwk")
+		if !incomplete && filepath.Base(name) == name {
+			d.record.add(name, clusterID)
 		}
-		tenant := tenantOf(name)
-		if byTenant[tenant] == nil {
-			byTenant[tenant] = keyRecord{}
-		}
-		byTenant[tenant][name] = clusterID
 	}
-	d.record = cachedRecord{info, byTenant}
 	return nil
 }
 
@@ -238,6 +253,12 @@ func (d *Dir) saveRecord(old, next keyRecord) error {
 	if maps.Equal(old, next) {
 		return nil
 	}
+	added := maps.Clone(next)
+	maps.DeleteFunc(added, func(name, from string) bool { was, listed := old[name]; return listed && was == from })
+	onlyAdds := len(old)+len(added) == len(next)
+	if onlyAdds && d.appendRecord(added) {
+		return nil
+	}
 
 	all := keyRecord{}
 	for _, entries := range d.record.byTenant {
@@ -249,13 +270,39 @@ func (d *Dir) saveRecord(old, next keyRecord) error {
 	maps.Copy(all, next)
 	d.record = cachedRecord{}
 
-	var b []byte
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		b = fmt.Appendf(b, "%s cluster/%s\n", name, all[name])
-	}
 	share := func(path string) error { return os.Chmod(path, 0o644) } // a different user may run the next export
-	if err := d.replace(recordName, b, share); err != nil {
+	if err := d.replace(recordName, all.lines(), share); err != nil {
 		return unusable(d.Path, err)
 	}
 	return nil
+}
+
+// appendRecord adds entries at the end of the record's file, so that a new tenant costs no more among thousands of
+// others. If it returns false, the file must be replaced, for example because it belongs to another user.
+func (d *Dir) appendRecord(added keyRecord) bool {
+	link, err := os.Lstat(d.file(recordName))
+	if err != nil || d.record.torn || !unchanged(d.record.file, link) { // this also rules out a symbolic link
+		return false
+	}
+	f, err := os.OpenFile(d.file(recordName), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	if opened, err := f.Stat(); err != nil || !os.SameFile(link, opened) {
+		return false
+	}
+	n, err := f.Write(added.lines())
+	if err != nil || f.Sync() != nil {
+		return false
+	}
+
+	for name, from := range added {
+		d.record.add(name, from)
+	}
+	d.record.file = nil
+	if now, err := f.Stat(); err == nil && now.Size() == link.Size()+int64(n) { // no other process has appended
+		d.record.file = now
+	}
+	return true
 }

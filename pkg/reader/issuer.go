@@ -3,19 +3,41 @@ package reader
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
+	"slices"
 	"strings"
 )
 
 // issuer is the normalized host and path of an issuer URL. It is zero for a tenant without an issuer.
 type issuer struct{ host, path string }
 
-// issuerIndex finds tenants by issuer. It is immutable.
+// issuerIndex finds tenants by issuer. Once an index is in the cache, changing it requires both [Cache.indexing]
+// and [Cache.mu], and reading it requires either.
 type issuerIndex struct {
-	bySlug   map[string]issuer
-	byIssuer map[issuer]string
-	longest  int // length of the longest path
+	bySlug map[string]issuer
+
+	// byIssuer has sorted slugs. Earlier versions allowed two spellings of one issuer, and the first slug gets it.
+	byIssuer map[issuer][]string
+
+	longest int // no path is longer
+}
+
+// set records a tenant's current issuer.
+func (x *issuerIndex) set(slug string, current issuer) {
+	if old, ok := x.bySlug[slug]; ok {
+		delete(x.bySlug, slug)
+		x.byIssuer[old] = slices.DeleteFunc(x.byIssuer[old], func(s string) bool { return s == slug })
+		if len(x.byIssuer[old]) == 0 {
+			delete(x.byIssuer, old)
+		}
+	}
+	if current == (issuer{}) {
+		return
+	}
+	x.bySlug[slug] = current
+	x.byIssuer[current] = append(x.byIssuer[current], slug)
+	slices.Sort(x.byIssuer[current])
+	x.longest = max(x.longest, len(current.path))
 }
 
 // issuerEntry is the cache entry for the index. [Cache.mu] guards the fields.
@@ -41,12 +63,14 @@ func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
 	}
 
 	normalized := hostOf(host)
+	c.mu.RLock()
+	defer c.mu.RUnlock()
 	for end := min(len(path), index.longest); end >= 0; end-- {
 		if end < len(path) && path[end] != '/' {
 			continue
 		}
-		if slug, ok := index.byIssuer[issuer{normalized, path[:end]}]; ok {
-			return slug, path[end:], nil
+		if slugs, ok := index.byIssuer[issuer{normalized, path[:end]}]; ok {
+			return slugs[0], path[end:], nil
 		}
 	}
 	return "", "", fmt.Errorf("tenant for https://%s%s: %w", host, path, ErrNotFound)
@@ -102,41 +126,31 @@ func (c *Cache) recheckIssuer(slug string) {
 	}
 }
 
-// updateIssuers returns an index with the current issuers of the given tenants. If old is nil, it
-// reads all tenants.
-func (c *Cache) updateIssuers(old *issuerIndex, slugs []string) (_ *issuerIndex, err error) {
-	if old == nil {
-		old = &issuerIndex{}
+// updateIssuers reads the issuers of the given tenants into index, and returns it. If index is nil, it
+// reads all tenants into a new one. The caller must hold c.indexing.
+func (c *Cache) updateIssuers(index *issuerIndex, slugs []string) (_ *issuerIndex, err error) {
+	if index == nil {
+		index = &issuerIndex{bySlug: map[string]issuer{}, byIssuer: map[issuer][]string{}}
 		if slugs, err = c.files.Tenants(); err != nil {
 			return nil, err
 		}
 	}
 
+	// Lookups see all updates at once, because an issuer may move from one tenant to another.
 	updates := map[string]issuer{}
 	for _, slug := range slugs {
 		current, err := c.issuerOf(slug)
 		if err != nil {
 			return nil, err
 		}
-		if current != old.bySlug[slug] {
+		if current != index.bySlug[slug] {
 			updates[slug] = current
 		}
 	}
-	if len(updates) == 0 {
-		return old, nil
-	}
-
-	size := len(old.bySlug) + len(updates)
-	index := &issuerIndex{bySlug: make(map[string]issuer, size), byIssuer: make(map[issuer]string, size)}
-	maps.Copy(index.bySlug, old.bySlug)
-	maps.Copy(index.bySlug, updates)
-	maps.DeleteFunc(index.bySlug, func(_ string, i issuer) bool { return i == issuer{} })
-	for slug, i := range index.bySlug {
-		// Earlier versions allowed two spellings of one issuer. The first slug in order gets it.
-		if other, taken := index.byIssuer[i]; !taken || slug < other {
-			index.byIssuer[i] = slug
-		}
-		index.longest = max(index.longest, len(i.path))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for slug, current := range updates {
+		index.set(slug, current)
 	}
 	return index, nil
 }

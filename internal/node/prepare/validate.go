@@ -12,9 +12,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// maxDocuments limits the documents in a state. An archive may hold twice as many. Only tests change it.
+var maxDocuments = 8_000_000
+
 const (
-	// maxDocuments limits the documents in a state. An archive may hold twice as many.
-	maxDocuments = 8_000_000
+	// tenantDocuments is the number of documents that count for a tenant: tenant.json, keyset.json and jwks.json.
+	tenantDocuments = 3
 
 	// sizeReserve is the room, in bytes, for the revision numbers that the applier adds.
 	sizeReserve = 64
@@ -85,19 +88,25 @@ func DecodeStored(ref store.Ref, b []byte) (any, error) {
 }
 
 // checkCount returns an error if creating docs would leave the state with too many documents. The
-// parameter most is the limit.
+// parameter most is the limit. A tenant's keys count from its creation, so that every tenant can get them.
 func checkCount(img *store.Image, docs []mutation.StageDoc, most int) error {
 	n := img.Counts()
-	total := 3*n.Tenants + n.Clients + n.Scopes // each tenant has three documents: tenant.json, keyset.json and jwks.json
+	total := tenantDocuments*n.Tenants + n.Clients + n.Scopes
 	created := 0
 	for _, d := range docs {
-		if d.Bytes != nil && img.Get(d.Path) == nil {
+		if d.Bytes == nil || img.Get(d.Path) != nil {
+			continue
+		}
+		switch ref, _ := store.ParsePath(d.Path); ref.Kind {
+		case kinds.Tenant:
+			created += tenantDocuments
+		case kinds.Client, kinds.Scope:
 			created++
 		}
 	}
 	if created > 0 && total+created > most {
 		return store.Errorf(store.CodeRefused, "the cluster would exceed the limit of %d objects; nothing was changed", most).
-			WithHint("delete unused clients or scopes, or create another cluster")
+			WithHint("delete unused tenants, clients or scopes, or create another cluster")
 	}
 	return nil
 }

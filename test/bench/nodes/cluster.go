@@ -56,22 +56,36 @@ func Build(base, logs string, replaced ...string) (*Cluster, error) {
 	if logs == "" {
 		c.Logs = base
 	}
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/cpctl/cpctl").Output()
-	if err != nil {
-		return nil, fmt.Errorf("find the source of cpctl: %w", err)
-	}
-	root := strings.TrimSpace(string(out))
-	overlay, err := writeOverlay(base, root, replaced)
-	if err != nil {
+	if err := compile(".", c.Binary, replaced); err != nil {
 		return nil, err
 	}
-	build := exec.Command("go", "build", "-trimpath", "-overlay", overlay, "-o", c.Binary, ".")
+	return c, nil
+}
+
+// BuildProvider compiles cpctl-provider into the absolute directory base, and returns its path.
+func BuildProvider(base string) (string, error) {
+	program := filepath.Join(base, "cpctl-provider")
+	return program, compile("./cmd/cpctl-provider", program, nil)
+}
+
+// compile builds one of cpctl's main packages as the file program.
+func compile(pkg, program string, replaced []string) error {
+	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/cpctl/cpctl").Output()
+	if err != nil {
+		return fmt.Errorf("find the source of cpctl: %w", err)
+	}
+	root := strings.TrimSpace(string(out))
+	overlay, err := writeOverlay(filepath.Dir(program), root, replaced)
+	if err != nil {
+		return err
+	}
+	build := exec.Command("go", "build", "-trimpath", "-overlay", overlay, "-o", program, pkg)
 	build.Dir = root                                  // use cpctl's dependency versions, not those of the calling module
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // releases are also built without cgo
 	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build cpctl: %w\n%s", err, out)
+		return fmt.Errorf("build %s: %w\n%s", filepath.Base(program), err, out)
 	}
-	return c, nil
+	return nil
 }
 
 // writeOverlay writes the file for go build -overlay and returns its path.

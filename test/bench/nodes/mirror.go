@@ -11,10 +11,23 @@ func (c *Cluster) StartMirror(name, server, tokenFile string, flags ...string) (
 	return p, err
 }
 
-// startReplica starts a mirror or a gate, and returns the last word of its "ready:" line.
+// startReplica starts a mirror or a gate.
 func (c *Cluster) startReplica(kind, name, server, tokenFile string, flags ...string) (*Process, string, error) {
 	command := []string{c.Binary, kind, "--name", name, "--data-dir", filepath.Join(c.Base, name), "--server", server, "--token-file", tokenFile}
-	p, out, err := Launch(name, filepath.Join(c.Logs, name+".log"), nil, append(command, flags...)...)
+	return c.startServer(name, append(command, flags...))
+}
+
+// StartProvider starts the given cpctl-provider on the files of a mirror, and returns its URL. The caller must
+// end the process.
+func (c *Cluster) StartProvider(program, mirror string, flags ...string) (*Process, string, error) {
+	name := mirror + "-provider"
+	command := []string{program, "--listen", "127.0.0.1:0", "--data-dir", filepath.Join(c.Base, mirror), "--state-dir", filepath.Join(c.Base, name)}
+	return c.startServer(name, append(command, flags...))
+}
+
+// startServer starts a command, and returns the last word of its "ready:" line.
+func (c *Cluster) startServer(name string, command []string) (*Process, string, error) {
+	p, out, err := Launch(name, filepath.Join(c.Logs, name+".log"), nil, command...)
 	if err != nil {
 		return nil, "", err
 	}

@@ -25,10 +25,10 @@ var needNoQuotes = map[string][]string{
 	"cmd/internal/cli":                 {`strings.Join(words, " ")`},
 	"cmd/internal/command/credentials": {`strings.Join(holders, " ")`, "flags"},
 	"cmd/internal/command/recovery":    {"dirFlags(o.All)", "unlockFlag(s)", "unlockFlag(o.Best)"},
-	"cmd/internal/writing":             {"dismissible"},
 	"internal/base/secretfile":         {"quoted"},
 	"internal/files/config":            {`strings.Join(foreign, " ")`},
 	"internal/node/prepare":            {"missing.String()", `strings.Join(changes, " ")`},
+	"internal/rpc/confirm":             {"dismissible"},
 
 	// These are not commands.
 	"cmd/internal/command/demo":               {`strings.Join(args, " ")`},

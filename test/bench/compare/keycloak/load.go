@@ -70,16 +70,21 @@ func (s *server) token(alg string) (string, error) {
 
 // call posts a form or a JSON object, or sends a GET if body is empty. It decodes the response unless result is nil.
 func call(url, authorization, body string, result any) error {
-	r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
+	if body == "" {
+		return send(http.MethodGet, url, authorization, body, result)
+	}
+	return send(http.MethodPost, url, authorization, body, result)
+}
+
+// send is like [call], with any method.
+func send(method, url, authorization, body string, result any) error {
+	r, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return err
 	}
-	switch {
-	case body == "":
-		r.Method = http.MethodGet
-	case body[0] == '{':
+	if strings.HasPrefix(body, "{") {
 		r.Header.Set("Content-Type", "application/json")
-	default:
+	} else if body != "" {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
 	if authorization != "" {

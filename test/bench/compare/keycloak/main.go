@@ -1,7 +1,8 @@
 // Command keycloak compares a node, a mirror and a provider with Keycloak: tokens, introspection, memory and
-// startup. The method is described in test/bench/README.md.
+// startup. With -signups, it compares sign-ups instead. The method is described in test/bench/README.md.
 //
 //	go -C test/bench/compare run ./keycloak -keycloak DIR -bin DIR
+//	go -C test/bench/compare run ./keycloak -keycloak DIR -bin DIR -signups 100,1000 -realms DIR
 package main
 
 import (
@@ -20,8 +21,10 @@ var (
 	binDir      = flag.String("bin", "", "the `DIR` with cpctl and cpctl-provider")
 	otherDir    = flag.String("against", "", "also measure the programs in `DIR`, such as an earlier release")
 	warmUp      = flag.Duration("warm-up", 4*time.Minute, "how long Keycloak is under load before it is measured")
-	turns       = flag.Int("turns", 11, "number of turns of one second, for each server and request")
+	turns       = flag.Int("turns", 11, "number of turns for each server and request; a turn is one second, or one sign-up")
 	connections = flag.Int("connections", 16, "number of connections, each with one request at a time")
+	signUps     = flag.String("signups", "", "compare sign-ups, with each of these `NUMBERS` of tenants, such as 100,1000")
+	realmsDir   = flag.String("realms", "", "keep Keycloak's databases for -signups in `DIR`, for later runs; without -bin, only prepare them")
 )
 
 // Each algorithm has a tenant or a realm, which is named after it.
@@ -35,7 +38,9 @@ var workloads = append(slices.Clone(algorithms), introspection)
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	if *binDir == "" || *turns < 1 {
+	onlyPrepares := *signUps != "" && *realmsDir != ""
+	needsBin := *binDir == "" && !onlyPrepares
+	if needsBin || *turns < 1 {
 		log.Fatal("keycloak: -bin is required, and -turns must be positive")
 	}
 	if err := run(); err != nil {
@@ -49,6 +54,9 @@ func run() error {
 		return err
 	}
 	defer remove()
+	if *signUps != "" {
+		return compareSignUps(base, *signUps)
+	}
 	servers := []*server{newCpctl("cpctl", *binDir)}
 	if *otherDir != "" {
 		servers = append(servers, newCpctl("other", *otherDir))

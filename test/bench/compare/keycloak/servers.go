@@ -19,9 +19,13 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
-// secret belongs to the client "job" of every tenant and realm, and to Keycloak's administrator. It looks
-// generated, so cpctl stores it with a fast hash. Keycloak does not hash the secrets of clients.
+// secret belongs to the client "job" of every tenant and realm. It looks generated, so cpctl stores it with a
+// fast hash. Keycloak does not hash the secrets of clients.
 var secret = pki.SecretPrefix + (rand.Text() + rand.Text())[:42] + "A" // 32 bytes in base64
+
+// fixedSecret is for Keycloak's administrator and database, and for the clients in databases that later runs reuse. Keycloak
+// listens only on 127.0.0.1.
+const fixedSecret = "benchmark"
 
 // server is one of the compared products, with all its processes.
 type server struct {
@@ -90,25 +94,40 @@ func newKeycloak(dir string) *server {
 	const prefix = "/realms/%s/protocol/openid-connect/"
 	s := &server{name: "Keycloak", warmUp: *warmUp, tokenPath: prefix + "token", introspectionPath: prefix + "token/introspect", keysPath: prefix + "certs"}
 	s.start = func(first bool) error {
-		host, port, _ := net.SplitHostPort(s.address)
-		err := s.launch("Listening on", []string{"KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD=" + secret},
-			filepath.Join(dir, "bin/kc.sh"), "start", "--optimized", "--cache=local", "--db-url=jdbc:h2:file:"+s.dir+"/db;NON_KEYWORDS=VALUE",
-			"--http-enabled=true", "--http-host="+host, "--http-port="+port, "--hostname=http://"+s.address)
-		if err != nil || !first {
+		if err := s.launchKeycloak(dir); err != nil || !first {
 			return err
 		}
-		var admin tokenResponse
-		if err := call(s.url(s.tokenPath, "master"), "", "grant_type=password&client_id=admin-cli&username=admin&password="+secret, &admin); err != nil {
+		admin, err := s.adminAuthorization()
+		if err != nil {
 			return err
 		}
 		for _, alg := range algorithms {
-			if err := call("http://"+s.address+"/admin/realms", "Bearer "+admin.AccessToken, fmt.Sprintf(realm, strings.ToLower(alg), alg, secret), nil); err != nil {
+			if err := call("http://"+s.address+"/admin/realms", admin, fmt.Sprintf(realm, strings.ToLower(alg), alg, secret), nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	return s
+}
+
+// launchKeycloak starts the Keycloak that is unpacked in dir.
+func (s *server) launchKeycloak(dir string, flags ...string) error {
+	host, port, _ := net.SplitHostPort(s.address)
+	command := []string{filepath.Join(dir, "bin/kc.sh"), "start", "--optimized", "--cache=local",
+		"--db-url=" + databaseURL(s.dir), "--db-username=sa", "--db-password=" + fixedSecret,
+		"--http-enabled=true", "--http-host=" + host, "--http-port=" + port, "--hostname=http://" + s.address}
+	env := []string{"KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD=" + fixedSecret}
+	return s.launch("Listening on", env, append(command, flags...)...)
+}
+
+func databaseURL(dir string) string { return "jdbc:h2:file:" + dir + "/db;NON_KEYWORDS=VALUE" }
+
+// adminAuthorization logs in as Keycloak's administrator, and returns the Authorization header.
+func (s *server) adminAuthorization() (string, error) {
+	var admin tokenResponse
+	err := call(s.url(s.tokenPath, "master"), "", "grant_type=password&client_id=admin-cli&username=admin&password="+fixedSecret, &admin)
+	return "Bearer " + admin.AccessToken, err
 }
 
 // prepare configures the server, times a restart, and warms it up.

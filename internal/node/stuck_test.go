@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/cpctl/cpctl/internal/node/clusterinfo"
 	"github.com/cpctl/cpctl/internal/node/leadership"
-	"github.com/cpctl/cpctl/internal/node/members"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -114,11 +114,19 @@ func TestVoterReportsItsHungDisk(t *testing.T) {
 	assert.True(t, hung.Progress().Hung, "Hung")
 
 	disk.heal()
-	c.agree()
-	if hang := *hung.lastHang.Load(); !hung.Progress().Hung {
-		assert.GreaterOrEqual(t, time.Since(hang), members.LostAfter, "the time until the report ends")
-	}
 	c.until("end of that report", canLose(1))
+}
+
+// With writes of three seconds each, no write is pending for long during two of every three seconds.
+func TestHungDiskIsReportedBetweenSlowWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(Node)
+		n.lastHang.Store(new(time.Now()))
+		time.Sleep(3 * time.Second)
+		assert.True(t, n.isHung(), "after three seconds")
+		time.Sleep(3 * time.Second)
+		assert.False(t, n.isHung(), "after six seconds")
+	})
 }
 
 // Transfers to a hung voter can leave Raft rejecting all changes forever.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -17,7 +18,7 @@ import (
 // customer is a row of the backend's database. Key is a UUIDv7.
 type customer struct{ ID, Slug, Key, Secret string }
 
-// signUp creates a customer's tenant, and waits until it can issue tokens.
+// signUp creates a customer's tenant, and waits until every connected server can issue its tokens.
 func signUp(ctx context.Context, client *rpc.Client, c customer) error {
 	tenant, err := json.Marshal(map[string]any{
 		"issuer":     "https://id.example/" + c.Slug,
@@ -58,18 +59,26 @@ func tenantOf(ctx context.Context, client *rpc.Client, c customer) (*store.Tenan
 	return &tenant, nil
 }
 
-// changeTenant sends a request for a customer's tenant, and waits until every server has the change.
+// changeTenant sends a request for a customer's tenant.
 func changeTenant(ctx context.Context, client *rpc.Client, c customer, req mutation.Request) error {
 	tenant, err := tenantOf(ctx, client, c)
 	if err != nil {
 		return err
 	}
 	req.Name, req.IfUID, req.IfRevision = c.Slug, tenant.UID, &tenant.Revision
-	if _, err := client.Write(ctx, &req); err != nil {
-		return err
-	}
-	_, err = client.Wait(ctx, cluster.WaitRequest{Tenants: []string{c.Slug}})
+	_, err = client.Write(ctx, &req)
 	return err
+}
+
+// awaitChanges waits until every server has all changes to the tenants so far, or until ctx is done.
+func awaitChanges(ctx context.Context, client *rpc.Client, slugs ...string) error {
+	for {
+		_, err := client.Wait(ctx, cluster.WaitRequest{Tenants: slugs})
+		if !errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(time.Second)
+	}
 }
 
 var (

@@ -78,7 +78,10 @@ func (b goBackend) signUp(c customer) error {
 }
 
 func (b goBackend) change(c customer, req mutation.Request) error {
-	return b.retry(func() error { return changeTenant(b.ctx, b.client, c, req) })
+	if err := b.retry(func() error { return changeTenant(b.ctx, b.client, c, req) }); err != nil {
+		return err
+	}
+	return awaitChanges(b.ctx, b.client, c.Slug)
 }
 
 // httpBackend follows http.md, from which it takes the request.

@@ -7,22 +7,6 @@ import (
 	"testing"
 )
 
-// WriteTree creates files in a new directory, and returns its path.
-func WriteTree(t *testing.T, files map[string]string) string {
-	t.Helper()
-	dir := t.TempDir()
-	for name, content := range files {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
 // WantOutput checks the exit code, and that stdout or stderr contains each part. A part that starts
 // with "!" must be absent.
 func WantOutput(t *testing.T, r Result, code int, parts ...string) {
@@ -34,5 +18,30 @@ func WantOutput(t *testing.T, r Result, code int, parts ...string) {
 		if part, absent := strings.CutPrefix(want, "!"); strings.Contains(r.Out+r.Err, part) == absent {
 			t.Errorf("want %q in:\n%s%s", want, r.Out, r.Err)
 		}
+	}
+}
+
+func WantFile(t *testing.T, path, text string) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	st, serr := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if serr != nil {
+		t.Fatal(serr)
+	}
+	if string(b) != text || st.Mode().Perm() != 0o600 {
+		t.Errorf("%s: %q, mode %o; want %q, mode 600", path, b, st.Mode().Perm(), text)
+	}
+	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".cpctl-*")); len(left) != 0 {
+		t.Errorf("left behind: %v", left)
+	}
+}
+
+func WantEmpty(t *testing.T, dir string) {
+	t.Helper()
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {
+		t.Errorf("%v, %v; want an empty directory", entries, err)
 	}
 }

@@ -277,8 +277,7 @@ func newHelp(env *cli.Env) *cobra.Command {
 
 			for _, word := range args {
 				next := cli.Subcommand(at, word)
-				if next == nil && at == cmd.Root() && store.Suggest(word, topicNames()) != "" {
-					topic := store.Suggest(word, topicNames())
+				if topic := store.Suggest(word, topicNames()); next == nil && at == cmd.Root() && topic != "" {
 					return cli.Usagef("unknown help topic %q", word).
 						WithHint("did you mean %q? see: cpctl help %[1]s", store.ShellWord(topic))
 				}
@@ -306,7 +305,6 @@ func newHelp(env *cli.Env) *cobra.Command {
 					words = append(words, cobra.CompletionWithDesc(c.Name(), c.Short))
 				}
 			}
-
 			for _, name := range topicNames() {
 				if len(args) == 0 && strings.HasPrefix(name, to) {
 					words = append(words, cobra.CompletionWithDesc(name, topics[name].short))

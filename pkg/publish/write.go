@@ -23,10 +23,10 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 		}
 	}
 
-	allListed := b.large && !b.whole
+	listsAllPaths := b.large && !b.whole // a batch that was whole from the start may not list its paths
 	b.whole = b.whole || b.large
-	inPlace := b.whole && (p.inPlace || !p.canExchange()) // such a batch may not list its paths
-	if p.mustCompare || inPlace {
+	wholeInPlace := b.whole && (p.inPlace || !p.canExchange())
+	if p.mustCompare || wholeInPlace { // only the files can show which paths are out of date
 		faults, err := p.root.compare(img)
 		if err != nil {
 			return err
@@ -39,14 +39,14 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 
 	paths := slices.Collect(maps.Keys(b.paths)) // unsorted; tree.update sorts them
 	if b.whole && !p.inPlace && p.canExchange() {
-		if !allListed {
+		if !listsAllPaths {
 			paths = nil
 		}
 		return p.exchange(img, done, paths)
 	}
 	if ours, err := p.ensureMarker(); err != nil {
 		return err
-	} else if !ours {
+	} else if !ours { // somebody has replaced data/
 		return p.exchange(img, done, nil)
 	}
 	if len(b.paths) == 0 {

@@ -38,20 +38,20 @@ func (s *Store) Check() (faults []error, err error) {
 	for i := first; i > 0 && i <= last && len(faults) < maxFaults; i++ {
 		at, err := s.link(i)
 		if errors.Is(err, raft.ErrLogNotFound) { // the entry was deleted concurrently, or the log has a gap
-			f, l, ends := s.Bounds()
+			firstNow, lastNow, boundsErr := s.Bounds()
 			switch {
-			case ends != nil:
-				return faults, ends
-			case l == 0 || i > l:
+			case boundsErr != nil:
+				return faults, boundsErr
+			case lastNow == 0 || i > lastNow: // the end of the log was truncated
 				return faults, nil
-			case i < f:
-				i, before = f-1, nil
+			case i < firstNow: // the start of the log was compacted
+				i, before = firstNow-1, nil
 				continue
 			}
 
 			at, err = s.link(i)
 			if errors.Is(err, raft.ErrLogNotFound) { // still missing, so this is a real gap
-				err = damageError(s.path, "entry %d is missing, but the log continues to entry %d", i, l)
+				err = damageError(s.path, "entry %d is missing, but the log continues to entry %d", i, lastNow)
 			}
 		}
 

@@ -158,7 +158,7 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 		all = append(all, candidate{match, e.Hash, e.Mark})
 	}
 
-	hint, noHint := pki.SecretHint(s.Secret), pki.SecretHint("")
+	hint, hintPrefix := pki.SecretHint(s.Secret), pki.SecretHint("")
 	for _, slug := range query.Tenants(s.Image) {
 		if s.Tenant != "" && slug != s.Tenant {
 			continue
@@ -173,7 +173,7 @@ func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
 				return nil, err
 			}
 			for _, secret := range client.Secrets {
-				hasHint := len(secret.Hint) > len(noHint) && strings.HasPrefix(secret.Hint, noHint)
+				hasHint := len(secret.Hint) > len(hintPrefix) && strings.HasPrefix(secret.Hint, hintPrefix)
 				if hasHint && secret.Hint != hint {
 					continue
 				}

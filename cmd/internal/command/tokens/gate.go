@@ -158,15 +158,15 @@ func (f *gateOptions) serverConfig(env *cli.Env) (c gateserver.Config, warnings 
 	if err := missing.Err(); err != nil {
 		return c, nil, err
 	}
-	hint := func(withoutTo string) string {
+	hint := func(withoutAPIs string) string {
 		if f.apisFile != "" {
 			return "with --apis, set it in the API's entry"
 		}
-		return withoutTo
+		return withoutAPIs
 	}
-	describesOne := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.optionalScopes != nil || f.to != "" || f.corsOrigins != nil
+	hasFlagOfOneAPI := env.Flags.TenantGiven || f.resource != "" || f.scopes != nil || f.optionalScopes != nil || f.to != "" || f.corsOrigins != nil
 	switch {
-	case f.apisFile != "" && describesOne:
+	case f.apisFile != "" && hasFlagOfOneAPI:
 		return c, nil, cli.Usagef("--apis cannot be combined with --tenant, --resource, --scope, --optional-scope, --to or --cors-origin").WithHint("set them in each API's entry")
 	case f.passToken && f.to == "":
 		return c, nil, cli.Usagef("--pass-token requires --to").WithHint("%s", hint("with subrequests, the proxy decides which headers the API receives"))

@@ -69,11 +69,12 @@ func (s *Service) History(ctx context.Context, by local.Caller, a cluster.Histor
 		hasNews := len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More
 		mustWait := watching && !hasNews && a.Last <= 0
 		if mustWait && !hasSlot { // the limit does not apply to an answer that is ready
-			switch hasSlot = s.watchers.Take(by.Actor); {
+			hasSlot = s.watchers.Take(by.Actor)
+			switch {
 			case hasSlot:
 				defer s.watchers.Give(by.Actor)
 			case a.After.Revision > 0 && answer.Next.Revision > a.After.Revision:
-				// Advance the watcher's cursor, or each retry would search the same changes of others.
+				// Advance the watcher's cursor, or each retry would search again the changes that its filter rejects.
 				time.Sleep(watcherPause)
 				mustWait = false
 			default:

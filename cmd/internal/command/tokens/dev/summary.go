@@ -78,7 +78,10 @@ func summarize(env *cli.Env, p *platform, base, listen string, users users) (*su
 		if err := cmp.Or(err, idsErr); err != nil {
 			return nil, err
 		}
-		tenant := tenantSummary{slug, t.Issuer, t.Issuer + "/oauth/token", t.State, t.Login != nil, cmp.Or(t.Registration, "off"), []string{}, []clientSummary{}}
+		tenant := tenantSummary{
+			Slug: slug, Issuer: t.Issuer, TokenEndpoint: t.Issuer + "/oauth/token", State: t.State, Login: t.Login != nil,
+			Registration: cmp.Or(t.Registration, "off"), Resources: []string{}, Clients: []clientSummary{},
+		}
 		for _, resource := range t.Resources {
 			tenant.Resources = append(tenant.Resources, resource.URI)
 		}
@@ -87,7 +90,10 @@ func summarize(env *cli.Env, p *platform, base, listen string, users users) (*su
 			if err != nil {
 				return nil, err
 			}
-			client := clientSummary{id, "", c.TokenEndpointAuthMethod, c.Enabled, c.GrantTypes, c.RedirectURIs, loginrules.UnsupportedFields(c)}
+			client := clientSummary{
+				ID: id, Method: c.TokenEndpointAuthMethod, Enabled: c.Enabled, GrantTypes: c.GrantTypes,
+				RedirectURIs: c.RedirectURIs, Unsupported: loginrules.UnsupportedFields(c),
+			}
 			if len(c.Secrets) > 0 {
 				client.Secret = testSecret
 			}

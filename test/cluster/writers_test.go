@@ -22,11 +22,11 @@ const writers = 16
 // number of items started so far.
 func (c *cluster) create(items []dataset.Item, commands int, before func(begun int)) *load.Ledger {
 	c.t.Helper()
-	w := load.NewWriters(c.t, load.Open(c.t, c.Cluster))
+	group := load.NewWriters(c.t, load.Open(c.t, c.Cluster))
 	begun := 0
-	for at := 0; at < len(items); {
-		end := at
-		for end < len(items) && items[end].Stage == items[at].Stage {
+	for start := 0; start < len(items); { // one stage at a time
+		end := start
+		for end < len(items) && items[end].Stage == items[start].Stage {
 			end++
 		}
 		work := make(chan dataset.Item)
@@ -37,37 +37,37 @@ func (c *cluster) create(items []dataset.Item, commands int, before func(begun i
 			return nil
 		}
 		for i := range writers {
-			k := load.Writer{Name: fmt.Sprintf("writer %d", i), Next: next}
+			writer := load.Writer{Name: fmt.Sprintf("writer %d", i), Next: next}
 			servers := c.Servers(i)
 			if i%2 == 0 {
-				k.Only = c.Nodes[i%len(c.Nodes)]
-				servers = k.Only.Server()
+				writer.Only = c.Nodes[i%len(c.Nodes)]
+				servers = writer.Only.Server()
 			}
-			k.Client = load.Command{Home: c.Dir, Servers: servers}
+			writer.Client = load.Command{Home: c.Dir, Servers: servers}
 			if i >= commands {
-				k.Client = rpc.NewClient(rpc.Options{Servers: strings.Split(servers, ",")})
+				writer.Client = rpc.NewClient(rpc.Options{Servers: strings.Split(servers, ",")})
 			}
-			w.Go(k)
+			group.Go(writer)
 		}
 
-		for _, item := range items[at:end] {
+		for _, item := range items[start:end] {
 			if before != nil {
 				before(begun)
 			}
 			select {
 			case work <- item:
-			case <-w.Failed():
+			case <-group.Failed():
 				close(work)
 				c.t.FailNow()
 			}
 			begun++
 		}
 		close(work)
-		w.Wait()
+		group.Wait()
 		if c.t.Failed() {
 			c.t.FailNow()
 		}
-		at = end
+		start = end
 	}
-	return w.Ledger
+	return group.Ledger
 }

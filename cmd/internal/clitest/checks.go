@@ -21,6 +21,7 @@ func WantOutput(t *testing.T, r Result, code int, parts ...string) {
 	}
 }
 
+// WantFile checks a file's text, that its mode is 0600, and that no temporary file is left next to it.
 func WantFile(t *testing.T, path, text string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -39,6 +40,7 @@ func WantFile(t *testing.T, path, text string) {
 	}
 }
 
+// WantEmpty checks that a directory exists and is empty.
 func WantEmpty(t *testing.T, dir string) {
 	t.Helper()
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 0 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// SaveFile creates a private file in a new directory, and returns its path.
 func SaveFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)

@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// ThreeNodes is a status that lists the leader n1 and the lost follower n3.
 var ThreeNodes = &cluster.Status{
 	FormatVersion: "1.0", Kind: "cluster_status", ClusterID: "c1", Leader: "n1", Term: 4, CommitIndex: 10482, CanLose: 1,
 	Counts: store.Counts{Tenants: 128, Clients: 1904, Scopes: 700, Keys: 256},

@@ -12,6 +12,7 @@ func Words(line string) []string {
 	return all
 }
 
+// UTF16LE encodes s without a byte order mark.
 func UTF16LE(s string) string {
 	var b strings.Builder
 	for _, r := range s { // assumes no surrogate pairs are needed
@@ -21,4 +22,5 @@ func UTF16LE(s string) string {
 	return b.String()
 }
 
+// CompactText removes spaces, tabs and line breaks.
 func CompactText(s string) string { return strings.NewReplacer(" ", "", "\n", "", "\t", "").Replace(s) }

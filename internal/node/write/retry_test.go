@@ -16,36 +16,49 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// createWithID returns a request for a client. It always has the same ID, and seed stands for the sending process.
+func createWithID(name, seed string) *mutation.Request {
+	r := clientNamed("acme", name)
+	r.ID, r.Seed = "the-request", []byte(strings.Repeat(seed, 32))
+	return r
+}
+
 func TestRetryReturnsTheFirstResponse(t *testing.T) {
 	c := newWorld(t)
 	c.must(tenantNamed("acme"))
-	first := c.must(clientNamed("acme", "web"))
-	req := func() *mutation.Request {
-		r := clientNamed("acme", "api")
-		r.ID, r.Seed = "the-request", []byte(strings.Repeat("s", 32))
-		return r
-	}
-	one := c.must(req())
-	two := c.must(req())
-	assert.False(t, one.Replayed, "Replayed of the first attempt")
-	assert.True(t, two.Replayed, "Replayed of the retry")
-	assert.Equal(t, one.Revision, two.Revision, "Revision")
-	assert.Equal(t, one.Index, two.Index, "Index")
-	assert.NotEmpty(t, one.Secret)
-	assert.Equal(t, one.Secret, two.Secret, "the secret that the retry returns")
-	assert.NotEqual(t, first.Secret, one.Secret, "two clients must not share a secret")
-	later := req()
-	later.Seed = []byte(strings.Repeat("x", 32)) // a retry from another process
-	three := c.must(later)
-	assert.True(t, three.Replayed, "Replayed for another process")
-	assert.Empty(t, three.Secret, "the secret for another process")
-	assert.NotNil(t, three.Document, "Document")
-	other := clientNamed("acme", "other")
-	other.ID = "the-request"
-	if _, err := c.write(other); !errors.Is(err, store.ErrRequestReused) {
-		t.Errorf("the same id for another change: %v", err)
-	}
+	otherClient := c.must(clientNamed("acme", "web"))
+	first := c.must(createWithID("api", "s"))
+	retry := c.must(createWithID("api", "s"))
+	assert.False(t, first.Replayed, "Replayed of the first attempt")
+	assert.True(t, retry.Replayed, "Replayed of the retry")
+	assert.Equal(t, first.Revision, retry.Revision, "Revision")
+	assert.Equal(t, first.Index, retry.Index, "Index")
+	assert.NotEmpty(t, first.Secret)
+	assert.Equal(t, first.Secret, retry.Secret, "the secret that the retry returns")
+	assert.NotEqual(t, otherClient.Secret, first.Secret, "two clients must not share a secret")
+}
 
+func TestRetryFromAnotherProcessGetsNoSecret(t *testing.T) {
+	c := newWorld(t)
+	c.must(tenantNamed("acme"))
+	c.must(createWithID("api", "s"))
+	retry := c.must(createWithID("api", "x"))
+	assert.True(t, retry.Replayed, "Replayed")
+	assert.Empty(t, retry.Secret, "Secret")
+	assert.NotNil(t, retry.Document, "Document")
+}
+
+func TestRetryWithAnotherChangeIsRejected(t *testing.T) {
+	c := newWorld(t)
+	c.must(tenantNamed("acme"))
+	c.must(createWithID("api", "s"))
+	_, err := c.write(createWithID("other", "s"))
+	assert.ErrorIs(t, err, store.ErrRequestReused)
+}
+
+func TestRetryAfterItsRecordHasExpiredIsRejected(t *testing.T) {
+	c := newWorld(t)
+	c.must(tenantNamed("acme"))
 	c.leader.ClockOffset.Add(int64(20 * time.Minute))
 	for i := range 2 { // the first write advances the state's timestamp, which expires old request records
 		c.must(clientNamed("acme", fmt.Sprintf("tick%d", i)))

@@ -14,7 +14,7 @@ type checkRequest struct {
 	img    *store.Image // state to compare with; nil selects the one last published
 	repair bool
 	done   chan struct{}
-	faults []Fault
+	faults []Mismatch
 	err    error
 }
 
@@ -30,7 +30,7 @@ func (r *checkRequest) fail(why string) {
 // If img is not nil, Check first waits up to a second for img to be published. If img is still not
 // published by then, the files are compared with img anyway. The error has CodeUnavailable while the
 // files are unverified or cannot be written.
-func (p *Publisher) Check(img *store.Image, repair bool) ([]Fault, error) {
+func (p *Publisher) Check(img *store.Image, repair bool) ([]Mismatch, error) {
 	if img != nil { // img is probably being published right now
 		ctx, cancel := context.WithTimeout(context.Background(), p.handoverTimeout)
 		_ = p.Wait(ctx, img.Index) // the check below reports errors in more detail
@@ -100,22 +100,22 @@ func (p *Publisher) startComparison(r *checkRequest) {
 }
 
 // rootFaults checks the directory data/ itself and the file data/.applied.
-func (p *Publisher) rootFaults() (faults []Fault) {
+func (p *Publisher) rootFaults() (faults []Mismatch) {
 	if !sameFile(p.dir, dataName, p.root.fd) {
-		return []Fault{{".", ProblemForeign}}
+		return []Mismatch{{".", ProblemForeign}}
 	}
 
 	var st unix.Stat_t
 	if err := unix.Fstat(p.root.fd, &st); err != nil || p.perm.differ(&st, p.perm.dir) {
-		faults = append(faults, Fault{".", ProblemMode})
+		faults = append(faults, Mismatch{".", ProblemMode})
 	}
 	switch {
 	case !sameFile(p.root.fd, appliedName, p.marker.FD):
-		faults = append(faults, Fault{appliedName, ProblemForeign})
+		faults = append(faults, Mismatch{appliedName, ProblemForeign})
 	case p.marker.Fault() != "":
-		faults = append(faults, Fault{appliedName, ProblemChanged})
+		faults = append(faults, Mismatch{appliedName, ProblemChanged})
 	case unix.Fstat(p.marker.FD, &st) != nil || p.perm.differ(&st, p.perm.file):
-		faults = append(faults, Fault{appliedName, ProblemMode})
+		faults = append(faults, Mismatch{appliedName, ProblemMode})
 	}
 
 	return faults
@@ -123,7 +123,7 @@ func (p *Publisher) rootFaults() (faults []Fault) {
 
 // closeDamagedMarker closes the marker file if it is listed in faults, so that the next batch
 // recreates it.
-func (p *Publisher) closeDamagedMarker(faults []Fault) {
+func (p *Publisher) closeDamagedMarker(faults []Mismatch) {
 	for _, f := range faults {
 		if f.Path == appliedName && p.marker != nil {
 			_ = p.retireMarker() // best effort: the file may be gone or the disk may be failing

@@ -19,28 +19,28 @@ func TestCheckFindsAndRepairsDamagedFiles(t *testing.T) {
 		struct {
 			fact   string
 			damage func(data string) error
-			faults []Fault
-		}{"a lost marker", func(d string) error { return os.Remove(d + "/.applied") }, []Fault{{".applied", ProblemForeign}}},
+			faults []Mismatch
+		}{"a lost marker", func(d string) error { return os.Remove(d + "/.applied") }, []Mismatch{{".applied", ProblemForeign}}},
 		struct {
 			fact   string
 			damage func(data string) error
-			faults []Fault
-		}{"a data/ that was taken away", func(d string) error { return os.Rename(d, d+".away") }, []Fault{{".", ProblemForeign}}},
+			faults []Mismatch
+		}{"a data/ that was taken away", func(d string) error { return os.Rename(d, d+".away") }, []Mismatch{{".", ProblemForeign}}},
 		struct {
 			fact   string
 			damage func(data string) error
-			faults []Fault
+			faults []Mismatch
 		}{"a data/ that was put in its place", func(d string) error {
 			if err := os.Rename(d, d+".away"); err != nil {
 				return err
 			}
 			return os.CopyFS(d, os.DirFS(d+".away"))
-		}, []Fault{{".", ProblemForeign}}},
+		}, []Mismatch{{".", ProblemForeign}}},
 		struct {
 			fact   string
 			damage func(data string) error
-			faults []Fault
-		}{"a data/ that all may enter", func(d string) error { return os.Chmod(d, 0o755) }, []Fault{{".", ProblemMode}}},
+			faults []Mismatch
+		}{"a data/ that all may enter", func(d string) error { return os.Chmod(d, 0o755) }, []Mismatch{{".", ProblemMode}}},
 	) {
 		w := acme(t)
 		dir := t.TempDir()
@@ -103,7 +103,7 @@ func TestCheckFindsADamagedMarkerFile(t *testing.T) {
 		if err := c.damage(); err != nil {
 			t.Fatal(err)
 		}
-		want := []Fault{{appliedName, c.problem}}
+		want := []Mismatch{{appliedName, c.problem}}
 		for _, repair := range []bool{false, true} {
 			if got, err := p.Check(img, repair); err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s, repair %v: %v, %v, want %v", c.fact, repair, got, err, want)
@@ -128,7 +128,7 @@ func TestCheckFindsAWrongFileOwner(t *testing.T) {
 	if err := os.Chown(path, 65534, -1); err != nil {
 		t.Fatal(err)
 	}
-	want := []Fault{{store.TenantPath("acme"), ProblemMode}}
+	want := []Mismatch{{store.TenantPath("acme"), ProblemMode}}
 	if got, err := p.Check(img, true); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
@@ -146,7 +146,7 @@ func TestCheckComparesFilesWithAnUnpublishedState(t *testing.T) {
 	w.drop("beta")
 	w.set(store.ClientPath("acme", "web"), 2)
 	img, _ := w.image()
-	want := []Fault{{"keys/beta", ProblemForeign}, {"tenants/acme/clients/web.json", ProblemChanged}, {"tenants/beta", ProblemForeign}}
+	want := []Mismatch{{"keys/beta", ProblemForeign}, {"tenants/acme/clients/web.json", ProblemChanged}, {"tenants/beta", ProblemForeign}}
 	got, err := p.Check(img, true)
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)

@@ -377,7 +377,7 @@ func TestLargeTreeIsWrittenAndComparedCompletely(t *testing.T) {
 	wantFiles(t, dir, img)
 	p.Close()
 
-	want := []Fault{{client(0), ProblemMissing}, {client(2 * filesPerBatch), ProblemMissing}}
+	want := []Mismatch{{client(0), ProblemMissing}, {client(2 * filesPerBatch), ProblemMissing}}
 	for _, fault := range want {
 		if err := os.Remove(filepath.Join(dir, dataName, fault.Path)); err != nil {
 			t.Fatal(err)

@@ -93,11 +93,11 @@ func TestStartRewritesAZeroedMarkerFile(t *testing.T) {
 var damages = []struct {
 	fact   string
 	damage func(data string) error
-	faults []Fault
+	faults []Mismatch
 }{
 	{"an edited file", func(d string) error {
 		return os.WriteFile(d+"/tenants/acme/clients/web.json", []byte("{}\n"), 0o600)
-	}, []Fault{{"tenants/acme/clients/web.json", ProblemChanged}}},
+	}, []Mismatch{{"tenants/acme/clients/web.json", ProblemChanged}}},
 	{"a file with one other byte", func(d string) error {
 		f, err := os.OpenFile(d+"/keys/beta/jwks.json", os.O_WRONLY, 0)
 		if err != nil {
@@ -105,36 +105,36 @@ var damages = []struct {
 		}
 		_, err = f.WriteAt([]byte("#"), 50)
 		return errors.Join(err, f.Close())
-	}, []Fault{{"keys/beta/jwks.json", ProblemChanged}}},
+	}, []Mismatch{{"keys/beta/jwks.json", ProblemChanged}}},
 	{"an emptied file", func(d string) error {
 		return os.Truncate(d+"/tenants/acme/tenant.json", 0)
-	}, []Fault{{"tenants/acme/tenant.json", ProblemChanged}}},
+	}, []Mismatch{{"tenants/acme/tenant.json", ProblemChanged}}},
 	{"a lost file", func(d string) error { return os.Remove(d + "/keys/acme/keyset.json") },
-		[]Fault{{"keys/acme/keyset.json", ProblemMissing}}},
+		[]Mismatch{{"keys/acme/keyset.json", ProblemMissing}}},
 	{"a lost directory", func(d string) error { return os.RemoveAll(d + "/tenants/acme/clients") },
-		[]Fault{{"tenants/acme/clients/cli.json", ProblemMissing}, {"tenants/acme/clients/web.json", ProblemMissing}}},
+		[]Mismatch{{"tenants/acme/clients/cli.json", ProblemMissing}, {"tenants/acme/clients/web.json", ProblemMissing}}},
 	{"a file of somebody's own", func(d string) error { return os.WriteFile(d+"/notes.txt", nil, 0o600) },
-		[]Fault{{"notes.txt", ProblemForeign}}},
+		[]Mismatch{{"notes.txt", ProblemForeign}}},
 	{"a client that nobody created", func(d string) error {
 		return os.WriteFile(d+"/tenants/acme/clients/evil.json", []byte("{}\n"), 0o600)
-	}, []Fault{{"tenants/acme/clients/evil.json", ProblemForeign}}},
+	}, []Mismatch{{"tenants/acme/clients/evil.json", ProblemForeign}}},
 	{"a tree of somebody's own", func(d string) error {
 		return errors.Join(os.MkdirAll(d+"/tenants/mine/clients", 0o700), os.WriteFile(d+"/tenants/mine/clients/a.json", nil, 0o600))
-	}, []Fault{{"tenants/mine", ProblemForeign}}},
+	}, []Mismatch{{"tenants/mine", ProblemForeign}}},
 	{"a directory with the name of a system document", func(d string) error { return os.Mkdir(d+"/system", 0o700) },
-		[]Fault{{"system", ProblemForeign}}},
+		[]Mismatch{{"system", ProblemForeign}}},
 	{"an empty directory", func(d string) error { return os.Mkdir(d+"/keys/empty", 0o700) },
-		[]Fault{{"keys/empty", ProblemForeign}}},
+		[]Mismatch{{"keys/empty", ProblemForeign}}},
 	{"a scratch file of a crash", func(d string) error { return os.WriteFile(d+"/tenants/.tmp", nil, 0o600) },
-		[]Fault{{"tenants/.tmp", ProblemForeign}}},
+		[]Mismatch{{"tenants/.tmp", ProblemForeign}}},
 	{"a file that became a link", func(d string) error {
 		name := d + "/tenants/acme/clients/web.json"
 		return errors.Join(os.Rename(name, d+"/../copy.json"), os.Symlink("../../../../copy.json", name))
-	}, []Fault{{"tenants/acme/clients/web.json", ProblemChanged}}},
+	}, []Mismatch{{"tenants/acme/clients/web.json", ProblemChanged}}},
 	{"a directory that became a link", func(d string) error {
 		name := d + "/tenants/acme"
 		return errors.Join(os.Rename(name, d+"/../copy"), os.Symlink("../../copy", name))
-	}, []Fault{
+	}, []Mismatch{
 		{"tenants/acme", ProblemForeign}, {"tenants/acme/clients/cli.json", ProblemMissing},
 		{"tenants/acme/clients/web.json", ProblemMissing}, {"tenants/acme/scopes/read%3A%41ll.json", ProblemMissing},
 		{"tenants/acme/tenant.json", ProblemMissing},
@@ -142,26 +142,26 @@ var damages = []struct {
 	{"a file that became a directory", func(d string) error {
 		name := d + "/keys/beta/keyset.json"
 		return errors.Join(os.Remove(name), os.MkdirAll(name+"/in/it", 0o700))
-	}, []Fault{{"keys/beta/keyset.json", ProblemChanged}}},
+	}, []Mismatch{{"keys/beta/keyset.json", ProblemChanged}}},
 	{"a directory that became a file", func(d string) error {
 		return errors.Join(os.RemoveAll(d+"/keys"), os.WriteFile(d+"/keys", nil, 0o600))
-	}, []Fault{
+	}, []Mismatch{
 		{"keys", ProblemForeign}, {"keys/acme/jwks.json", ProblemMissing}, {"keys/acme/keyset.json", ProblemMissing},
 		{"keys/beta/jwks.json", ProblemMissing}, {"keys/beta/keyset.json", ProblemMissing},
 	}},
 	{"a pipe in the place of a file", func(d string) error {
 		name := d + "/tenants/beta/tenant.json"
 		return errors.Join(os.Remove(name), unix.Mkfifo(name, 0o600))
-	}, []Fault{{"tenants/beta/tenant.json", ProblemChanged}}},
+	}, []Mismatch{{"tenants/beta/tenant.json", ProblemChanged}}},
 	{"a file that all may read", func(d string) error { return os.Chmod(d+"/keys/acme/keyset.json", 0o644) },
-		[]Fault{{"keys/acme/keyset.json", ProblemMode}}},
+		[]Mismatch{{"keys/acme/keyset.json", ProblemMode}}},
 	{"a directory that all may enter", func(d string) error { return os.Chmod(d+"/tenants/acme", 0o755) },
-		[]Fault{{"tenants/acme", ProblemMode}}},
+		[]Mismatch{{"tenants/acme", ProblemMode}}},
 	{"a link to a file outside, added", func(d string) error { return os.Symlink("/etc/passwd", d+"/tenants/acme/clients/p.json") },
-		[]Fault{{"tenants/acme/clients/p.json", ProblemForeign}}},
+		[]Mismatch{{"tenants/acme/clients/p.json", ProblemForeign}}},
 	{"a second name of a document", func(d string) error {
 		return os.Link(d+"/tenants/acme/tenant.json", d+"/tenants/acme/clients/tenant.json")
-	}, []Fault{{"tenants/acme/clients/tenant.json", ProblemForeign}}},
+	}, []Mismatch{{"tenants/acme/clients/tenant.json", ProblemForeign}}},
 	{"nothing", func(string) error { return nil }, nil},
 }
 

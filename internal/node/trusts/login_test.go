@@ -305,7 +305,7 @@ func TestExpiredLoginsLeaveNoState(t *testing.T) {
 		login := func(i int) error {
 			trust := trusts[i%len(trusts)]
 			expiry := w.Now().Add(store.Duration(time.Duration(1+i/5000) * 10 * time.Minute))
-			_, err := w.service.use(t.Context(), trust, &verdict{subject: "test",
+			_, err := w.service.use(t.Context(), trust, &verification{subject: "test",
 				login: mutation.Login{Trust: trust.ID, Hash: fmt.Sprintf("%064x", i), ExpiresAt: expiry, NotAfter: expiry}})
 			return err
 		}

@@ -61,7 +61,7 @@ func closedTrusts(change Change, moved map[string]bool) (findings []Finding) {
 		switch slug := ExposingTenant(after, teams, &t.Trust); {
 		case slug != "" && moved[slug]:
 			f = Finding{Kind: GuardRemoved, Object: store.Ref{Kind: kinds.Tenant, Tenant: slug}, Message: issuerHandedOver}
-			// If the tenant and its issuer both return from a deletion, nobody could log in before either.
+			// A restore that brings back both the tenant and its issuer ends no logins, because none were possible.
 			f.endsLogins = before.Get(f.Object.Path()) != nil || len(before.TenantsAt(store.IssuerAddress(t.Issuer))) > 0
 		case slug != "" && moved[t.Tenant]: // taking a tenant from a team may be urgent, so it does not stop
 			f = Finding{Kind: Advice, Object: store.Ref{Kind: kinds.Tenant, Tenant: t.Tenant}, Message: issuerLeftBehind}

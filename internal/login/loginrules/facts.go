@@ -27,8 +27,8 @@ type facts struct {
 const (
 	tagSize = 5
 
-	// maxFacts does not count the facts of the kind factSubgroup, which would halve the number of groups that a user
-	// can have. It still limits them, because each of those is the last segment of a path that does count.
+	// maxFacts does not count the facts of the kind factSubgroup, because that would halve the number of groups that a
+	// user can have. They are still bounded, because each is the last segment of a path that does count.
 	maxFacts = 320
 )
 

@@ -58,8 +58,8 @@ func (m *Members) commitNothing(ctx context.Context) error {
 	return err
 }
 
-// checkOthersStore refuses the removal of a voter unless a majority of the others can store a new entry. It must
-// precede the decision, which cannot be canceled.
+// checkOthersStore refuses the removal of a voter unless a majority of the others can store a new entry. Call it
+// before the removal is recorded, because that cannot be canceled.
 func (m *Members) checkOthersStore(ctx context.Context, all []cluster.Member, gone cluster.Member) error {
 	if err := m.commitNothing(ctx); err != nil {
 		return err

@@ -78,8 +78,8 @@ func (g *WriterGate) leave() {
 // at a time, so propose can validate its command against a state in which all conflicting commands
 // have been applied.
 //
-// A writer stays inside, with its keys, until its command is no longer in flight, even if its caller has
-// left by then. For that, propose must return the outcome of its last [Proposer.Propose]. If the claim has
+// The writer stays in the gate and its keys stay reserved until Raft resolves the command, even if ctx is
+// canceled. For that, propose must return the outcome of its last [Proposer.Propose]. If the claim has
 // exclusive keys, propose may commit several commands, so the context that it gets is never canceled.
 // The wait is bounded, because Raft resolves every proposal, at the latest when this node loses leadership.
 func (g *WriterGate) Pass(ctx context.Context, claim Claim, propose func(context.Context) Outcome) (outcome Outcome) {

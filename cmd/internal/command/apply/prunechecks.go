@@ -42,8 +42,8 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 	return nil
 }
 
-// findUnread returns the first of the objects that a file which was skipped because of its name may define, and
-// that file. Both are empty if there is none.
+// findUnread looks for the objects in the files that were skipped because of their names. It returns the first
+// object that such a file may define, and that file. Both are empty if there is none.
 func (m *manifestFlags) findUnread(wanted *manifests, objects []string) (object, file string) {
 	docs, unclear := manifest.Unread(m.env, m.files, wanted.values)
 	files := map[string]string{} // keyed by object

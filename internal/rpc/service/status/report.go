@@ -266,8 +266,8 @@ func (s *Service) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports 
 	return n
 }
 
-// lags reports whether a member that has responded with p fails to keep up with the log. The periodic polls need
-// longer to find a member that stays behind than a member needs to notice that its own disk hangs.
+// lags reports whether a member that has responded with p fails to keep up with the log. It uses p.Hung too, because a
+// member notices its own hung disk before the periodic polls notice that it stays behind.
 func lags(p *cluster.Progress, last lastReport) bool { return p.Hung || last.Lagging }
 
 // level returns the cluster level l, treating 0 as the first level.

@@ -33,7 +33,7 @@ func convertAuth0Grants(o *Object, n *Note, _ any) {
 // auth0Access has the scopes that a client got at each API, for one kind of subject.
 type auth0Access map[string][]string
 
-// missing returns the APIs and scopes of all that a lacks.
+// missing returns the APIs and scopes that are in all, but not in a.
 func (a auth0Access) missing(all auth0Access) (apis, scopes []string) {
 	for _, api := range sortedKeys(all) {
 		if _, found := a[api]; !found {

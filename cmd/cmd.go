@@ -27,6 +27,7 @@ package cmd
 //go:generate go run .. docs ..
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/signal"
@@ -75,9 +76,7 @@ func execute(ctx context.Context, e *Env) int {
 	}
 
 	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		err = e.HelpError
-	}
+	err = cmp.Or(err, e.HelpError)
 	return e.End(ctx, misuse.ExplainSingleDash(e, cmd, err))
 }
 

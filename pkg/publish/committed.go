@@ -135,9 +135,7 @@ func (m *CommittedMarker) OnFail(fail func(error)) {
 // It makes a single system call and leaves the sync to the background. Once a write or sync has
 // failed, every later Write returns the same error.
 func (m *CommittedMarker) Write(c Committed) error {
-	if c.ClusterID == "" {
-		c.ClusterID = m.clusterID
-	}
+	c.ClusterID = cmp.Or(c.ClusterID, m.clusterID)
 	m.mu.Lock()
 	switch {
 	case m.err != nil:

@@ -3,18 +3,15 @@ package publish
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
 
 // isDiskError reports whether err is a possibly temporary disk error that is worth retrying.
 func isDiskError(err error) bool {
-	for _, e := range []unix.Errno{unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	causes := []unix.Errno{unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS}
+	return slices.ContainsFunc(causes, func(e unix.Errno) bool { return errors.Is(err, e) })
 }
 
 // prepare calls openData. On error, it closes whatever openData has opened.

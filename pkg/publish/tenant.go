@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -18,9 +19,7 @@ import (
 func (b *batch) soleTenant() (slug string) {
 	for name := range b.paths {
 		owner := slugOf(name)
-		if slug == "" {
-			slug = owner
-		}
+		slug = cmp.Or(slug, owner)
 		if owner == "" || owner != slug {
 			return ""
 		}

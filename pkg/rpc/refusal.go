@@ -54,8 +54,7 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		return nil
 	}
 
-	var dnsErr *net.DNSError
-	if errors.As(err, &dnsErr) && dnsErr.IsNotFound {
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsNotFound {
 		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: no such host", server).
 			WithHint("%s", c.suggestContext("check the host name"))
 	}
@@ -68,8 +67,7 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		return c.untrustedServer(server, theirs)
 	}
 
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "remote error" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return c.explainAlert(server, op.Err.Error())
 	}
 	return nil

@@ -53,8 +53,7 @@ func mark(err *store.Error, sentinel error) *store.Error {
 // timeoutError converts the error of a context whose deadline has passed. Typed errors
 // are returned unchanged.
 func (e *Env) timeoutError(err error) error {
-	var typed *store.Error
-	if errors.As(err, &typed) || !errors.Is(err, context.DeadlineExceeded) {
+	if errors.As(err, new(*store.Error)) || !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	servers, _ := e.Servers() // already checked before the call

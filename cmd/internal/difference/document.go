@@ -33,8 +33,7 @@ func New(a *cluster.Applied) *Document {
 	if a.DryRun {
 		d.Kind = "difference"
 	} else {
-		changed := a.Changes()
-		d.Changed = &changed
+		d.Changed = new(a.Changes())
 	}
 	if a.Published || (!a.DryRun && a.Changes()) {
 		d.Published = &a.Published

@@ -3,6 +3,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -114,10 +115,7 @@ func (l *Log) endsWithLastLineLocked(last *Line) bool {
 // in memory. size is the size of the file that was found at the log's path. If that file is not
 // empty, it is renamed first.
 func (l *Log) resumeLocked(size int64) error {
-	text := l.displacement
-	if text == "" {
-		text = fmt.Sprintf("%s no longer ends with audit record %d", current, l.lastSeq)
-	}
+	text := cmp.Or(l.displacement, fmt.Sprintf("%s no longer ends with audit record %d", current, l.lastSeq))
 
 	if size > 0 {
 		name, err := l.setAsideLocked()

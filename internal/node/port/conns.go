@@ -168,8 +168,7 @@ func (c *Conns) met(id pki.Identity, err error) {
 
 // refusedPeer returns the unverified identity in a certificate that was rejected with err.
 func refusedPeer(err error) (id pki.Identity) {
-	var refused *tls.CertificateVerificationError
-	if errors.As(err, &refused) && len(refused.UnverifiedCertificates) > 0 {
+	if refused, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(refused.UnverifiedCertificates) > 0 {
 		id, _ = pki.IdentityOf(refused.UnverifiedCertificates[0])
 	}
 	return id

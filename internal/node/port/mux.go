@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -257,13 +258,8 @@ func IsNoise(err error) bool {
 		return true
 	}
 
-	for _, lost := range []error{io.EOF, net.ErrClosed, os.ErrDeadlineExceeded, context.DeadlineExceeded} {
-		if errors.Is(err, lost) {
-			return true
-		}
-	}
-
-	return false
+	causes := []error{io.EOF, net.ErrClosed, os.ErrDeadlineExceeded, context.DeadlineExceeded}
+	return slices.ContainsFunc(causes, func(lost error) bool { return errors.Is(err, lost) })
 }
 
 // NodeOf returns the identity of a connection's peer, or an error if the peer is not a node.

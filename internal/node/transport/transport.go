@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -240,10 +241,6 @@ func retryOnDisconnect(call func() error) (err error) {
 
 // isDisconnect reports whether err means that the peer closed the connection.
 func isDisconnect(err error) bool {
-	for _, e := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.EPIPE, syscall.ECONNRESET} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	causes := []error{io.EOF, io.ErrUnexpectedEOF, syscall.EPIPE, syscall.ECONNRESET}
+	return slices.ContainsFunc(causes, func(e error) bool { return errors.Is(err, e) })
 }

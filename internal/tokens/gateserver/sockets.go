@@ -1,6 +1,7 @@
 package gateserver
 
 import (
+	"cmp"
 	"container/list"
 	"crypto/tls"
 	"math"
@@ -35,9 +36,7 @@ type callerConn struct {
 // newSockets divides maxFiles descriptors, where zero means no limit. It also returns how many of the reserved
 // ones may be idle connections to the API.
 func newSockets(maxFiles int) (s *sockets, idleToAPI int) {
-	if maxFiles == 0 {
-		maxFiles = math.MaxInt
-	}
+	maxFiles = cmp.Or(maxFiles, math.MaxInt)
 	reserved := min(max(maxFiles/8, minReservedFiles), maxFiles/2)
 	return &sockets{free: maxFiles - reserved, conns: map[net.Conn]callerConn{}}, min(reserved/4, maxIdleToAPI)
 }

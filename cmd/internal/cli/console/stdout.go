@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"syscall"
@@ -57,9 +58,7 @@ func (c *Console) StdoutResult(err error) error {
 	if !ok || out.err == nil {
 		return err
 	}
-	if err == nil {
-		err = out.err
-	}
+	err = cmp.Or(err, out.err)
 	if c.StoppedByReader(err) {
 		return nil
 	}

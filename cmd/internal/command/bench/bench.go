@@ -2,6 +2,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -232,9 +233,7 @@ func (b *bench) runLevel(ctx context.Context, name string, clients int, call fun
 				d, err := timed(ctx, c, i, call)
 				if err != nil && ctx.Err() == nil {
 					mu.Lock()
-					if b.first == nil {
-						b.first = err
-					}
+					b.first = cmp.Or(b.first, err)
 					mu.Unlock()
 				}
 				took[i] = d

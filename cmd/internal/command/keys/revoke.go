@@ -92,8 +92,7 @@ func runKeyRevoke(ctx context.Context, env *cli.Env, owner *keyOwner, w *writing
 	}
 	err := env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
 		for i := range refs {
-			refs[i], err = fullKID(ctx, c, refs[i])
-			if err != nil {
+			if refs[i], err = fullKID(ctx, c, refs[i]); err != nil {
 				return err
 			}
 		}

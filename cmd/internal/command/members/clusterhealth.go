@@ -51,8 +51,7 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 		}
 		var canLose *int
 		if cmd.Flags().Changed("can-lose") {
-			n := int(min(spare, math.MaxInt32))
-			canLose = &n
+			canLose = new(int(min(spare, math.MaxInt32)))
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			return runClusterHealth(ctx, env, c, *wait, canLose)

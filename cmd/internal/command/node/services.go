@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"strings"
@@ -26,10 +27,7 @@ const (
 
 // checkBackup validates the backup flags and applies the default interval.
 func (f *Options) checkBackup() error {
-	f.Backup.Every = time.Duration(f.BackupEvery)
-	if f.Backup.Every == 0 {
-		f.Backup.Every = defaultBackupEvery
-	}
+	f.Backup.Every = cmp.Or(time.Duration(f.BackupEvery), defaultBackupEvery)
 
 	switch {
 	case f.Backup.Dir == "" && (f.BackupEvery != 0 || f.Backup.OnChange || f.Backup.Exec != ""):

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -25,9 +26,7 @@ const (
 // History returns the changes that the caller may read. A watcher (a.WaitMS > 0) receives changes
 // only after this node has published them.
 func (s *Service) History(ctx context.Context, by local.Caller, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
-	if a.Tenant == "" {
-		a.Tenant = by.Tenant
-	}
+	a.Tenant = cmp.Or(a.Tenant, by.Tenant)
 	if err := mayReadHistory(by.Actor, a.Query); err != nil {
 		return nil, err
 	}

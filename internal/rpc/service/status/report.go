@@ -85,8 +85,7 @@ func (s *Service) memberStatus(ctx context.Context) (*cluster.Status, error) {
 	})
 	relaying.Wait()
 	for _, err := range errs {
-		var goodbye *wire.Goodbye
-		if errors.As(err, &goodbye) && goodbye.Removed {
+		if goodbye, ok := errors.AsType[*wire.Goodbye](err); ok && goodbye.Removed {
 			return nil, store.Errorf(store.CodeUnavailable, "node %q was removed from the cluster", s.Node.Name())
 		}
 	}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -79,12 +80,7 @@ func settable(f fields.Field) bool {
 // hasLists reports whether object contains a list field. Settings have no schema, so lists inside
 // them do not count.
 func hasLists(object fields.Field) bool {
-	for _, f := range fields.Of(object.Kind) {
-		if f.List && f.IsBelow(object.Path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(fields.Of(object.Kind), func(f fields.Field) bool { return f.List && f.IsBelow(object.Path) })
 }
 
 func completeValue(kind, path, value string, lists bool) []cobra.Completion {

@@ -261,7 +261,7 @@ func exitCodes() (rows []output.Pair) {
 }
 
 const exitCodesNote = "A command given several names tries all of them and exits with the code of the first failure. " +
-	"The changes to the other names are made."
+	"The changes that succeed stay in effect."
 
 // newHelp replaces cobra's help command, which accepts unknown words.
 func newHelp(env *cli.Env) *cobra.Command {

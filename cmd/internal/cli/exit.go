@@ -19,7 +19,7 @@ var ExitCodes = []struct {
 }{
 	{"", 0, "success, or nothing to do"},
 	{store.CodeInternal, 1, "any other failure"},
-	{console.CodeUsage, 2, "invalid usage or input; nothing was changed, except for the other objects of a command that was given several"},
+	{console.CodeUsage, 2, "invalid usage or input; nothing was changed, but a command given several names may have changed the valid ones"},
 	{store.CodeInvalid, 2, ""},
 	{store.CodeNotFound, 3, "not found"},
 	{store.CodeExists, 4, "already exists"},

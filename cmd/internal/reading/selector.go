@@ -18,7 +18,8 @@ import (
 // FieldSelectorHelp describes --field-selector, for the help of a command.
 const FieldSelectorHelp = `-l matches only labels. --field-selector matches the columns and fields that --columns accepts.
 Write NAME=VALUE, NAME==VALUE or NAME!=VALUE, and separate several terms with commas. All of them
-must match. A list matches if any entry does, and with != if none does.
+must match. For a field that is a list, = matches if any entry has the value, and != matches if no
+entry has it.
 
 NAME alone finds the objects that have a value, and !NAME those that have none. In a value, *
 matches any text. Booleans are true, false, yes or no. Put a backslash before a literal comma,

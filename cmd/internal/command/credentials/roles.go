@@ -57,8 +57,8 @@ platform's own keys (--global) or the cluster.
 
 "cpctl trust create" and "cpctl token create" can bind an operator to an owner with --owner NAME.
 Such a login is a reader everywhere, and an operator in the tenants that belong to that owner or
-to one below it, such as NAME/pr/7. It adds tenants by applying them. It can neither take a tenant
-nor give one away.
+to one below it, such as NAME/pr/7. It creates tenants with "cpctl apply". It can neither
+take over another owner's tenant nor give a tenant away.
 
 The verifier role is for authorization servers that cannot check secret hashes themselves and
 ask a node whether a client secret is valid.

@@ -29,8 +29,8 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"The output is a private JWK (RFC 7517): the key's entry in \"cpctl key jwks\", plus the private\n" +
 			"fields. Anyone who has it can sign tokens for the tenant until the key is revoked.\n\n" +
 			"--all writes the active keys of all tenants to a directory, such as acme.jwk for the default\n" +
-			"algorithm and acme.ES256.jwk for an additional one. It skips files that are up to date, and\n" +
-			"removes those of revoked keys and deleted tenants, but only if they are from this cluster.\n\n" +
+			"algorithm and acme.ES256.jwk for an additional one. It skips files that are up to date. It removes\n" +
+			"the files of revoked keys and deleted tenants, but never a file from another cluster.\n\n" +
 			"Export again after each rotation, or use --follow to keep running and replace a file whenever\n" +
 			"the active key changes. --follow watches the node's published files, or polls every five seconds\n" +
 			"if it cannot read them. It also restores a file that was removed or emptied. Use --exec to\n" +

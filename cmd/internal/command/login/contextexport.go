@@ -18,7 +18,8 @@ func newContextExport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export [NAME]", Short: "Export a context's key and certificates to a PEM file",
 		Long: "Write a context's private key, certificate and CA certificate to one PEM file (mode 0600), for\n" +
-			"programs that use a node's HTTP API. Without --force, it replaces only an export of the same login.\n\n" +
+			"programs that use a node's HTTP API. If the file holds anything but an export of the same login,\n" +
+			"replacing it needs --force.\n\n" +
 			"The certificate expires after 90 days. cpctl renews the context's certificate when you run a\n" +
 			"command after two thirds of that time. The exported file is not updated, so export it again.\n" +
 			"A certificate from a trust has a shorter lifetime and is not renewed.",

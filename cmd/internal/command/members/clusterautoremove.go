@@ -18,9 +18,10 @@ func newClusterAutoremove(env *cli.Env) *cobra.Command {
 		Use: "autoremove", Short: "Show or configure automatic removal of lost members",
 		Long: "Configure automatic removal of lost members. Without flags, show the current settings.\n\n" +
 			"When enabled, the leader removes members that have been unreachable for the given time, one\n" +
-			"at a time. It is off by default. Enable it if lost machines are replaced by new ones that join\n" +
-			"automatically, because a removed member cannot rejoin with its old data. Stop the servers that\n" +
-			"read its files: they get no more revocations, and --wait-all no longer covers them.\n\n" +
+			"at a time. Automatic removal is off by default. A removed member cannot rejoin with its old data, so\n" +
+			"enable this only if lost machines are replaced by new ones that join automatically. Stop the servers\n" +
+			"that read a removed member's files: they get no more revocations, and --wait-all no longer covers\n" +
+			"them.\n\n" +
 			"A voter is removed only if at least --min-voters other voters are reachable and they form a\n" +
 			"majority of the remaining voters. The timer restarts when the leader changes.",
 		Example: "  cpctl cluster autoremove --after 10m --min-voters 3\n  cpctl cluster autoremove --off",

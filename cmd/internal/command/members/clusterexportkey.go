@@ -22,8 +22,9 @@ func newClusterExportKey(env *cli.Env) *cobra.Command {
 		Long: "Write the cluster key in plaintext to a file that only you can read (--out), to a pipe (--out -)\n" +
 			"or to an open file descriptor (--fd). The result works with --cluster-key-file, and needs no\n" +
 			"unlock file. Anyone who has it can decrypt the private keys in archives and data directories.\n" +
-			"Never use --out - in a container's or service's own command, whose output goes to a log.\n\n" +
-			"If FILE has another key, which earlier archives may need, it is first copied to FILE.KEYID.\n\n" +
+			"Never use --out - in the main command of a container or service, because its output goes to a log.\n\n" +
+			"If FILE already holds another key, the command first copies that key to FILE.KEYID, because earlier\n" +
+			"archives may need it.\n\n" +
 			"The command works only through a node's socket, and the node records the export in its audit\n" +
 			"log. It needs no leader. During a rekey, the result contains the old and the new key.",
 		Example: "  cpctl cluster export-key --out /safe/cluster.key\n  cpctl cluster export-key --out - | gpg --encrypt --recipient ana >\"cluster-$(date +%s).key.gpg\"",

@@ -25,8 +25,9 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 		Long: "Check whether a write through the contacted node would succeed. Exits with 0 if it would, and\n" +
 			"with 10 if not. With --wait, the command waits until the cluster is healthy or --timeout expires.\n" +
 			"If the node cannot write its published files, writes still succeed, and a note gives the reason\n" +
-			"(\"files\" in JSON output). A sole member whose --join or join token belongs to another cluster\n" +
-			"exits with 10 if it has no tenants, and otherwise prints a note (\"warning\").\n\n" +
+			"(\"files\" in JSON output). The command also detects a node that is the only member of its cluster,\n" +
+			"although its --join or join token points to another cluster. It then exits with 10 if the node has\n" +
+			"no tenants, and otherwise prints a note (\"warning\").\n\n" +
 			"A cluster with a bare quorum counts as healthy. If you may view the members, a note names those\n" +
 			"that are lost (\"lost\", separated by commas). That list can be a few seconds old.\n" +
 			"For monitoring, add --can-lose 1: the command\n" +

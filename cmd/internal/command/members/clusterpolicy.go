@@ -15,8 +15,8 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 		Use: "policy", Short: "Show or set who may import signing keys",
 		Long: "Show or change the cluster policy. Only admins can change it.\n\n" +
 			"Operators cannot export private keys, but an operator who imports a key can sign tokens with\n" +
-			"it. So only admins may run \"key import\", even with --verify-until, unless you set\n" +
-			"--key-import operators. Keys that were already imported stay valid.",
+			"it. By default, only admins may therefore run \"key import\", even with --verify-until. To let\n" +
+			"operators run it too, set --key-import operators. Keys that were already imported stay valid.",
 		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import operators",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

@@ -25,7 +25,7 @@ Exits with 0 if NAME is already the leader ("unchanged"), and with 3 if NAME is 
 Exits with 8 if the leader changed after the command started, or if NAME cannot become the
 leader: it is a non-voter, is unreachable, does not accept log entries, is degraded, is too far
 behind, or recently failed to take over leadership. The error gives the reason.
-A voter that was asked and has not responded may still take over later.
+If the chosen voter does not respond in time, it may still become the leader later.
 
 JSON output has the fields from, leader (the new leader), term, index and changed.`,
 		Example: `  cpctl cluster transfer

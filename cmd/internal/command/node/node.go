@@ -32,9 +32,9 @@ mode 0600, or be a secret that Kubernetes, Docker or systemd supplies. Joining t
 of a member on the same machine (--join unix:PATH) needs no token.
 
 Later starts in the same directory resume as the same member. Pass the same flags at every start,
-because the node remembers only --history-keep and --history-size. A member ignores --token-file
-and uses --join only to find the other members, so both flags can stay in a unit file.
-The flags can also be set with environment variables, such as CPCTL_LISTEN for --listen.
+because the node remembers only --history-keep and --history-size. A node that has already joined
+ignores --token-file and uses --join only to find the other members, so both flags can stay in a
+unit file. The flags can also be set with environment variables, such as CPCTL_LISTEN for --listen.
 
 With --unlock-file FILE, the cluster key and the node's TLS key are encrypted on disk. FILE has
 32 random bytes, raw or in hex or base64, and must be outside the data directory. An existing
@@ -84,7 +84,7 @@ reopens the audit log.`,
 	fs.Var(&f.HeartbeatTimeout, "heartbeat-timeout", "start an election after `DURATION` without a heartbeat from the leader (default 500ms)")
 	fs.Var(&f.ElectionTimeout, "election-timeout", "retry an election after `DURATION` without a majority (default 500ms, or the heartbeat timeout if that is longer)")
 	fs.Var(&f.CertTTL, "cert-ttl", "issue certificates that are valid for `DURATION` (default 90d); they are renewed automatically")
-	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster level at or below `LEVEL` while this node is a member, so that you can still downgrade; a level below 9 has no effect once this version leads")
+	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster level at or below `LEVEL` while this node is a member, so that you can still downgrade; a leader of this version always raises the level to at least 9")
 	fs.BoolVar(&f.DecryptKeys, "decrypt-keys", false, "decrypt the keys in the data directory with --unlock-file, so that later starts need no unlock file")
 	fs.BoolVar(&f.AuditRequired, "audit-required", false, "reject a request if its audit record cannot be written before the request runs")
 	fs.Var(&f.HistoryKeep, "history-keep", "keep changes for `DURATION` so that they can be shown and undone; 0 disables the history")
@@ -95,7 +95,7 @@ reopens the audit log.`,
 	fs.StringVar(&f.PublicProxy, "public-proxy", "", "trust X-Forwarded headers from proxies in `CIDR` that connect to --public (comma-separated)")
 	fs.StringVar(&f.Backup.Dir, "backup-dir", "", "save scheduled backups to `DIR`")
 	fs.Var(&f.BackupEvery, "backup-every", "save a backup every `DURATION` (default 1h)")
-	fs.BoolVar(&f.Backup.OnChange, "backup-on-change", false, "also save and copy a backup within seconds of each change, to two files latest-* that --backup-exec must overwrite")
+	fs.BoolVar(&f.Backup.OnChange, "backup-on-change", false, "also save and copy a backup within seconds of each change, alternating between two files named latest-*; --backup-exec must overwrite their earlier copies")
 	fs.IntVar(&f.Backup.Keep, "backup-keep", 48, "keep the newest `N` backups")
 	fs.StringVar(&f.Backup.Exec, "backup-exec", "", "copy each backup with the shell `COMMAND`, which gets the path as $1 or as its last argument, and cannot prompt; the backup fails if the command fails")
 	fs.StringVar(&f.LogLevel, "log-level", "info", "log messages at `LEVEL` and above: debug, info, warn or error")

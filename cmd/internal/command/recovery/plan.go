@@ -30,7 +30,7 @@ If members were reverted to older copies of their disks, no directory may have e
 The plan then reports a "conflict" (in JSON, "forked"), and you have to choose a node.
 
 The command tries each member's last known address for up to two seconds, and lists the nodes
-that respond ("running"). If any does, "recover run" refuses to recover the cluster. It also
+that respond ("running"). If any does, "recover run" refuses to recover the cluster. The plan also
 lists directories that end at the same log entry but have different states ("mismatch").
 
 For encrypted directories, pass --unlock-file, once for each node that has its own unlock file.

@@ -61,9 +61,9 @@ acknowledged changes would be lost, or if two directories end at the same log en
 different states. Use --node to override these checks.
 
 Exits with 8 regardless of flags if a node of the cluster responds within two seconds at a
-member's last known address. Stop that node first, or start the stopped nodes without recovering. The
-same applies if the directory belongs to a node that left or was removed, or if two directories
-have unfinished recoveries.`,
+member's last known address. Stop that node first, or start the stopped nodes without recovering.
+The command also exits with 8 regardless of flags if the directory belongs to a node that left or
+was removed, or if two directories have unfinished recoveries.`,
 		Example: `  cpctl recover run --dir /srv/n1 --dir /mnt/from-n2/cpctl
   cpctl recover run --dir /var/lib/cpctl --yes`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,

@@ -67,7 +67,7 @@ optional_scopes, listen, to, pass_token, stream_grace and cors_origins. They wor
 and an entry inherits nothing. Entries without listen are checked at /check/NAME on --listen. The
 file has at most 1 MiB, and is read at startup. The TLS flags apply to all listeners.
 
-Before a restart, add --check to the gate's settings, and run that as the gate's user. It validates
+Before a restart, run the gate's command line with --check added, as the gate's user. This validates
 the flags, --apis, the TLS files and the token file, and does not disturb a running gate. It does
 not contact the cluster, or test whether the addresses are available.
 
@@ -76,25 +76,27 @@ someone at your SSO, their new requests fail once their token has expired. Their
 still receive notifications for those 12 hours, unless you run "cpctl session revoke".
 
 The gate keeps a copy of the state in --data-dir (by default, a node's data directory with "-gate"
-appended). It uses that copy while the cluster is unreachable, and at startup, after waiting five
-seconds for the cluster. If its token expires, or it restarts with an unusable token file, it
-responds with 503 until that file has a valid token.
+appended). It uses that copy while the cluster is unreachable. At startup, it first waits five
+seconds for the cluster. If the gate token expires, or the gate restarts with an unusable token
+file, the gate responds with 503 until that file has a valid token.
 
-By default, the gate also responds with 503 once its copy is 72 hours old. A --max-age that you set
-is stricter: the gate then refuses a copy of unknown age, as after a reboot, and --wait-all stops
-waiting for a lost gate after that time.
+By default, the gate also responds with 503 once its copy is 72 hours old. Setting --max-age
+yourself has two more effects. The gate also responds with 503 if the age of its copy is unknown, as
+after a reboot. And --wait-all waits for a lost gate only until that age is reached.
 
-The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, a line
-of JSON follows for each request, with those of these fields that apply: time, event, resource,
-subject, client, earlier_clients, token_id, address, forwarded_for, method, path, status, duration_ms
-and reason. The event is "request" when a response has ended, "stream" when an event stream or a
-WebSocket begins, or "subrequest", which has only the caller and the verdict. The address is that
-of the connection. If that is your proxy's, see forwarded_for, the last item of X-Forwarded-For.
+The gate logs to stderr, and prints one line to stdout when it is ready. With --access-log, it also
+prints a line of JSON for each request. The line has the following fields, where they apply: time,
+event, resource, subject, client, earlier_clients, token_id, address, forwarded_for, method, path,
+status, duration_ms and reason. The event is "request" when a response has ended, "stream" when an
+event stream or a WebSocket begins, or "subrequest", which has only the caller and the verdict. The
+field address shows where the connection came from. Behind a proxy, use forwarded_for, which is the
+last item of X-Forwarded-For.
 
 After Ctrl-C or SIGTERM, MCP's notification streams end cleanly, other GET event streams are
 aborted, and the remaining requests have ten seconds to finish. --wait-all then fails until the
-gate returns or is dismissed. With --withdraw-on-stop, it does not wait for the gate, whose next
-start then needs the cluster. A second signal stops the gate at once, without withdrawing.`,
+gate returns or is dismissed. With --withdraw-on-stop, the gate deletes its copy of the state, and
+--wait-all does not wait for it. The gate then needs the cluster for its next start. A second signal
+stops the gate at once, without withdrawing.`,
 		Example: `  cpctl token create --role gate --name ledger -t acme --out gate.token
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token -t acme --listen :8081 --resource https://ledger.acme.example --to http://127.0.0.1:3000
   cpctl gate --server 10.0.0.1:7700 --token-file gate.token --listen 127.0.0.1:8081 --apis apis.yaml

@@ -59,8 +59,8 @@ state in --data-dir (by default, a node's data directory with "-mirror" appended
 serving that copy while the cluster is unreachable, also after a reboot.
 
 With --keys-dir and a token created with --signing-keys, the mirror also writes the active
-private keys, as files such as acme.jwk and acme.ES256.jwk. It keeps no other plaintext copy, so
-they survive a reboot only if --keys-dir does.
+private keys, as files such as acme.jwk and acme.ES256.jwk. It keeps no other plaintext copy, so the
+keys survive a reboot only if --keys-dir does.
 
 If the token is revoked and the token file holds no replacement, the mirror deletes its keys and
 withdraws its files. It resumes when the file holds a new token. A mirror that restarts with an
@@ -68,8 +68,9 @@ unusable token file keeps its files, but fails /readyz until you fix that file.
 
 The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
 SIGTERM stops it and leaves the files and keys in place, so --wait-all fails until it returns or is
-dismissed. With --withdraw-on-stop, the mirror withdraws the files, deletes the keys and its copy,
-and no longer counts. Stop its server first. The next start then needs the cluster.`,
+dismissed. With --withdraw-on-stop, the mirror withdraws the files and deletes the keys and its copy
+of the state, and --wait-all does not wait for it. Stop the authorization server before such a
+mirror. The mirror then needs the cluster for its next start.`,
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,7 +111,7 @@ func (f *mirrorOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokenFile, "token-file", "", "read the "+f.role()+" token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread when it changes")
 	f.trust.Add(fs)
 	fs.StringVar(&f.config.Host, "name", "", "list this "+f.role()+" in the cluster as `NAME` (default: the host name)")
-	fs.BoolVar(&f.config.Permanent, "permanent", true, "after a stop without --withdraw-on-stop, make --wait-all wait until this "+f.role()+" returns or is dismissed; if false, for only ten minutes")
+	fs.BoolVar(&f.config.Permanent, "permanent", true, "after a stop without --withdraw-on-stop, make --wait-all wait until this "+f.role()+" returns or is dismissed; with =false, --wait-all waits for at most ten minutes after the stop")
 	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
 	fs.StringVar(&f.logLevel, "log-level", "info", "log messages at `LEVEL` and above: debug, info, warn or error")
 	fs.StringVar(&f.logFormat, "log-format", "text", "write the log to stderr in `FORMAT`: text or json")

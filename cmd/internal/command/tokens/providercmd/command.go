@@ -92,8 +92,8 @@ Services get tokens with a secret, a key or the JWT of their platform. People
 log in through an SSO that is listed in --upstreams, if their tenant's "login"
 field allows them. The request's host and path select the tenant by its issuer.
 
-One replica needs no proxy, and keeps its sessions in --state-dir. Without that,
-a restart logs everybody out. Several replicas need --redis and the same
+One replica needs no proxy, and keeps its sessions in --state-dir. Without that
+flag, a restart logs everybody out. Several replicas need --redis and the same
 --secret-key-file. For Sentinel, list the sentinels in --redis:
 redis://HOST1:26379?master_name=NAME&addr=HOST2:26379&addr=HOST3:26379
 

@@ -50,7 +50,7 @@ func (c *config) define(f *pflag.FlagSet) {
 	f.StringVar(&c.redisPasswordFile, "redis-password-file", "", "read the password for --redis from `FILE`")
 	f.BoolVar(&c.redisAllowNoAOF, "redis-allow-no-aof", false, "accept a Redis without an append-only file, whose crash makes recently revoked tokens active again")
 	f.StringVar(&c.SecretKeyFile, "secret-key-file", "", "read the key that all replicas share from `FILE`; required with --redis")
-	f.DurationVar(&c.MaxAge, "max-age", freshness.DefaultMaxAge, "refuse requests if the mirror's files are older than `DURATION`, and if you set this flag, also if their age is unknown; 0 for no limit")
+	f.DurationVar(&c.MaxAge, "max-age", freshness.DefaultMaxAge, "refuse requests if the mirror's files are older than `DURATION`; setting this flag also refuses requests while the age is unknown; 0 for no limit")
 	f.Lookup("max-age").DefValue = "72h"
 	f.IntVar(&c.LoginRate, "login-rate", 300, "let one address start `N` logins per minute; 0 for no limit")
 	f.DurationVar(&c.RefreshRetryPeriod, "refresh-retry", 2*time.Minute, "accept a replaced refresh token for `DURATION` while its successor is unused; a longer time detects theft later")

@@ -28,7 +28,7 @@ func NewAccess(env *cli.Env, resolve func(*cli.Env, string) (store.Ref, error)) 
 		Use: "access SLUG", Short: "Show who may use each client, scope and resource",
 		Long: `Show which people may log in to a tenant through cpctl-provider, and who of them may use each
 client, scope and resource. Services are not affected by these rules. For a client with the token
-exchange grant, also show which tokens it may exchange, and what it reaches with them.
+exchange grant, also show which tokens it may exchange, and what the new tokens give access to.
 
 With --claim, show what a person with exactly those claims gets, and which rule decides. Repeat a
 name for a claim that is a list. An email address counts as verified, unless you also pass

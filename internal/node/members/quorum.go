@@ -18,7 +18,7 @@ type quorum struct {
 	full      []string // remaining voters that respond but have no disk space for changes
 	silent    []string
 
-	helps   bool // the member to remove responds, keeps up and has disk space
+	helps   bool // the member to remove responds, and its disk is neither full nor hung
 	storing int  // number of voters in the full list that can still store the removal itself
 	lagging int  // number of voters in the answering list that lag
 }
@@ -30,7 +30,7 @@ func (q *quorum) left() int { return len(q.answering) + len(q.full) + len(q.sile
 func (q *quorum) needed() int { return q.left()/2 + 1 }
 
 // holds reports whether the remaining voters would have a quorum. Voters with full disks normally
-// do not count. They do count if the member to remove is itself unresponsive, lagging or full, because
+// do not count. They do count if the member to remove is itself unresponsive, hung or full, because
 // the removal then makes nothing worse.
 func (q *quorum) holds() bool {
 	able := len(q.answering)
@@ -82,7 +82,7 @@ func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quor
 	answered := m.pollResponsive(all, gone)
 
 	last, _ := m.Peers.LastHeard(gone.ID)
-	q := &quorum{without: nameOf(gone), answers: answered[gone.ID], helps: answered[gone.ID] && !last.Short && !last.Lagging}
+	q := &quorum{without: nameOf(gone), answers: answered[gone.ID], helps: answered[gone.ID] && !last.Short && !last.Hung}
 	for _, member := range all {
 		if !member.Voter {
 			continue

@@ -75,7 +75,7 @@ func (t *transcript) capture(prefix string) (path string) {
 
 // expand replaces the variables in a text with their values.
 func (t *transcript) expand(text string) string {
-	return os.Expand(text, func(name string) string { return t.values[name] })
+	return variable.ReplaceAllStringFunc(text, func(name string) string { return t.values[name[1:]] })
 }
 
 // script returns the transcript as a bash script. It needs cpctl, curl, jq and openssl.

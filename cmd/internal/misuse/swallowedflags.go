@@ -45,7 +45,7 @@ func CheckSwallowedFlags(e *cli.Env, cmd *cobra.Command) error {
 }
 
 // checkSwallowedDamagedFlag is [CheckSwallowedFlags] for a value that is a flag with typographic hyphens. Ordinary
-// text can begin with one long dash, so that always has an override.
+// text can begin with one long dash, so the user can always override the error for such a value.
 func checkSwallowedDamagedFlag(e *cli.Env, cmd *cobra.Command, typed cli.TypedFlag) error {
 	lost, dashes := damagedFlag(cmd, typed.Value)
 	if lost == nil {

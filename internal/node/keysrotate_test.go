@@ -121,11 +121,18 @@ func TestFirstKeysSurviveAChangeOfLeader(t *testing.T) {
 	simnet.Run(t, func(t *testing.T) {
 		c := newTrio(t, "n1", "n2", "n3")
 		first, others := c.leader(), c.others()
-		c.slowCommits()
+		isRotation := func(m mutation.Mutation) bool { return m.Kind == mutation.KeyRotate }
+		lost := make(chan store.Time, 1)
+		c.before.Store(new(func(name string, command *mutation.Command) {
+			if name == first.Name() && slices.ContainsFunc(command.Mutations, isRotation) {
+				c.cutOff(name)
+				lost <- store.TimeOf(time.Now())
+			}
+		}))
 		req := tenantNamed("acme")
 		req.Patch = json.RawMessage(`{"key_policy":{"alg":"ES256","auto_rotate":true}}`)
 		c.must(req)
-		c.cutOff(first.Name())
+		lostAt := <-lost
 		c.close(first.Name())
 
 		created := func(n *Node) (store.Time, error) {
@@ -136,7 +143,6 @@ func TestFirstKeysSurviveAChangeOfLeader(t *testing.T) {
 			keys, err := store.Stored[store.Keyset](doc)
 			return keys.CreatedAt, err
 		}
-		lostAt := store.TimeOf(time.Now())
 		var createdAt store.Time
 		c.until("the first keys", func() (err error) {
 			createdAt, err = created(others[0])

@@ -1,0 +1,64 @@
+package write
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// announceKeyless passes the tenants that need first keys to [KeyKeeper.rotateNew]. names are the objects that a
+// command has changed. It never blocks, and leaves the rest of a bulk import to the next scan.
+func (w *Writer) announceKeyless(names []string) {
+	img := w.Node.Image()
+	for _, name := range names {
+		slug, isTenant := strings.CutPrefix(name, kinds.Tenant+"/")
+		if !isTenant || img.Get(store.KeysetPath(slug)) != nil {
+			continue
+		}
+		if doc := img.Get(store.TenantPath(slug)); doc != nil && doc.Head.(*store.Tenant).KeyPolicy.Rotates {
+			select {
+			case w.keyless <- dueKeyset{owner: slug, created: doc.CreateRevision, slow: mayUseRSA(doc.Head.(*store.Tenant), nil)}:
+			default:
+				return
+			}
+		}
+	}
+}
+
+// rotateNew generates first keys without a scan, for the given keyset and the other announced ones. Slow ones
+// go to the front of the queue, so the limits on RSA keys hold for them too. The others pass the queue.
+func (k *KeyKeeper) rotateNew(first dueKeyset) {
+	ctx, cancel := context.WithTimeout(context.Background(), tendTimeout)
+	defer cancel()
+	_, err := k.writer.Node.Lead(ctx)
+	now, ok := k.now()
+	if err != nil || !ok {
+		return
+	}
+
+	var fast []dueKeyset
+	queued := len(k.due)
+	add := func(keyset dueKeyset) {
+		if keyset.slow {
+			k.due = slices.Insert(k.due, 0, keyset)
+		} else {
+			fast = append(fast, keyset)
+		}
+	}
+	add(first)
+	for range tendBatch - 1 {
+		select {
+		case keyset := <-k.writer.keyless:
+			add(keyset)
+		default:
+		}
+	}
+
+	k.tend(fast, now)
+	if len(k.due) > queued && !now.Before(k.nextChange) {
+		k.tend(k.nextBatch(), now)
+	}
+}

@@ -9,21 +9,31 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// maxAnnounced is the number of new tenants that can wait for their first keys. Further ones are left to the next scan.
+const maxAnnounced = 8 * tendBatch
+
 // announceKeyless passes the tenants that need first keys to [KeyKeeper.rotateNew]. names are the objects that a
-// command has changed. It never blocks, and leaves the rest of a bulk import to the next scan.
+// command has changed. It never blocks. It announces at most one batch, and leaves the rest of a bulk import to the next scan.
 func (w *Writer) announceKeyless(names []string) {
 	img := w.Node.Image()
+	announced := 0
 	for _, name := range names {
 		slug, isTenant := strings.CutPrefix(name, kinds.Tenant+"/")
 		if !isTenant || img.Get(store.KeysetPath(slug)) != nil {
 			continue
 		}
-		if doc := img.Get(store.TenantPath(slug)); doc != nil && doc.Head.(*store.Tenant).KeyPolicy.Rotates {
-			select {
-			case w.keyless <- dueKeyset{owner: slug, created: doc.CreateRevision, slow: mayUseRSA(doc.Head.(*store.Tenant), nil)}:
-			default:
-				return
-			}
+		doc := img.Get(store.TenantPath(slug))
+		if doc == nil || !doc.Head.(*store.Tenant).KeyPolicy.Rotates {
+			continue
+		}
+
+		select {
+		case w.keyless <- dueKeyset{owner: slug, created: doc.CreateRevision, slow: mayUseRSA(doc.Head.(*store.Tenant), nil)}:
+		default:
+			return
+		}
+		if announced++; announced == tendBatch {
+			return
 		}
 	}
 }

@@ -87,6 +87,7 @@ func TestSignUpsAndABulkImportDoNotStarveEachOther(t *testing.T) {
 	keeper := c.KeyKeeper()
 	keeper.nextChange = c.leader.Clock().Add(time.Hour) // as after an RSA key
 	c.announceKeyless(names)
+	assert.Len(t, c.keyless, tendBatch, "the announcements of one command")
 	keeper.rotateNew(<-c.keyless)
 	if keys := c.leader.Image().Counts().Keys; keys != 0 || len(keeper.due) != tendBatch {
 		t.Fatalf("during a pause, there are %d keys and %d queued keysets", keys, len(keeper.due))
@@ -102,6 +103,23 @@ func TestSignUpsAndABulkImportDoNotStarveEachOther(t *testing.T) {
 	if len(keeper.due) != tendBatch {
 		t.Errorf("the sign-up has changed the queue to %d keysets", len(keeper.due))
 	}
+}
+
+// More customers may sign up at once than fit in a batch. None of them waits for a scan.
+func TestSimultaneousSignUpsGetKeysWithoutAScan(t *testing.T) {
+	t.Parallel()
+	c := newWorld(t)
+	const customers = 3 * tendBatch
+	for i := range customers {
+		c.addRotatingTenant(fmt.Sprint("customer-", i), "ES256")
+		c.announceKeyless([]string{fmt.Sprint("tenant/customer-", i)})
+	}
+
+	keeper := c.KeyKeeper()
+	for len(c.keyless) > 0 {
+		keeper.rotateNew(<-c.keyless)
+	}
+	assert.Equal(t, 2*customers, c.leader.Image().Counts().Keys, "an active and a next key for each customer")
 }
 
 // An announcement can wait in the queue for long, and even for this node's next term.

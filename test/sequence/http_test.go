@@ -5,6 +5,13 @@ package sequence
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // An etag is the ETag of a client, with the document that the client had at the time.
@@ -13,7 +20,7 @@ type etag struct {
 	document string
 }
 
-// httpSteps use the routes that change one object.
+// httpSteps use the routes that change one object, and those that sign up a customer.
 var httpSteps = []step{
 	{"DELETE and POST a client", weights{secrets: 1, undo: 1}, func(w *world) bool {
 		body := fmt.Sprintf(`{"client_id": "%s", "redirect_uris": ["https://app.example/cb"]}`, w.client)
@@ -42,6 +49,9 @@ var httpSteps = []step{
 		return w.needTenant() &&
 			w.mutate(func() result { return w.api(http.MethodDelete, w.tenantPath(), "") }).ok() &&
 			w.mutate(func() result { return w.api(http.MethodPost, "/v1/tenants", body) }).ok()
+	}},
+	{"sign up", weights{registration: 1}, func(w *world) bool {
+		return w.needTenant() && w.signUpWithTakenSlug() && w.signUpAndOffboard()
 	}},
 }
 
@@ -93,4 +103,52 @@ func (w *world) changeClientIfMatch() bool {
 		w.violate(staleETag, "%s differs from the version of the ETag: %t, but the response has %s", w.ref(), changed, r)
 	}
 	return r.ok()
+}
+
+// postSignUp sends a create-only apply of a tenant and its client.
+func (w *world) postSignUp(slug string) result {
+	body := fmt.Sprintf(`[{"kind": "tenant", "slug": "%s", "issuer": "https://%[1]s.example", "key_policy": {"auto_rotate": true, "alg": "ES256"}}, `+
+		`{"kind": "client", "tenant": "%[1]s", "client_id": "app", "token_endpoint_auth_method": "none", "redirect_uris": ["https://app.example/cb"]}]`, slug)
+	return w.api(http.MethodPost, "/v1/apply?create_only=true&owner=signup/"+w.unique("id"), body)
+}
+
+// signUpWithTakenSlug checks that a sign-up cannot change the current tenant, whatever its state and owner.
+func (w *world) signUpWithTakenSlug() bool {
+	r := w.mutate(func() result { return w.postSignUp(w.tenant) })
+	rejected := r.code == http.StatusConflict && strings.Contains(r.stdout, `"already_exists"`)
+	if paths := changedPaths(w.before, w.now); !rejected || len(paths) > 0 {
+		w.violate(createOnly, "want status 409 with already_exists and no change, but the sign-up changed %v and returned %s", paths, r)
+	}
+	return rejected
+}
+
+// signUpAndOffboard signs up a customer with an unused slug, checks the keys, and deletes the tenant.
+//
+// The model sees all of that as one write without an effect, so that no undo or restore can bring the tenant back. The
+// leader would generate its keys in the background, and other steps would take that for their own change.
+func (w *world) signUpAndOffboard() bool {
+	slug := fmt.Sprintf("%s-%d", w.unique("customer"), w.id)
+	path := "/v1/tenants/" + slug
+	return w.mutate(func() result {
+		if r := w.postSignUp(slug); !r.ok() {
+			w.violate(createOnly, "the slug %s is free, but the sign-up returns %s", slug, r)
+			return r
+		}
+
+		var waited result
+		poll.Until(w.t, live.Patience, "the wait for "+slug+" ends", func() bool {
+			waited = w.api(http.MethodGet, path+"/wait", "")
+			return waited.code != http.StatusServiceUnavailable
+		})
+		if !waited.ok() {
+			w.violate(firstKeys, "the wait for %s returns %s", slug, waited)
+		}
+		for _, n := range w.Nodes {
+			jwks, err := os.ReadFile(filepath.Join(n.Data(), store.JWKSPath(slug)))
+			if err != nil || len(decode[struct{ Keys []jwk }](w, result{stdout: string(jwks)}).Keys) == 0 {
+				w.violate(firstKeys, "%s publishes no keys of %s after the wait (error: %v)", n.Name, slug, err)
+			}
+		}
+		return w.api(http.MethodDelete, path, "")
+	}).ok()
 }

@@ -36,6 +36,8 @@ const (
 	changedField      rule = "changed-field"      // apply reports "changed" only with a revision that it created
 	stopOnWarning     rule = "stop-on-warning"    // a command that a warning or the guard stops changes and prints nothing
 	getRevision       rule = "get-revision"       // get --revision returns the object as it was
+	createOnly        rule = "create-only"        // a create-only apply creates a free slug, and changes nothing if it is taken
+	firstKeys         rule = "first-keys"         // after the wait for a new tenant, every node publishes its keys
 
 	revokedMirrorToken rule = "revoked-mirror-token" // a revoked mirror token never works again
 	mirrorBinding      rule = "mirror-binding"       // a mirror token covers its tenant, but never a later one with the same slug
@@ -56,7 +58,7 @@ var rules = []rule{
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
 	historyComplete, driftReport, exportedKey, revokedSession, guardedLogin, undoTenant, changedField, stopOnWarning,
-	lockoutKept, teamBoundary,
+	lockoutKept, teamBoundary, createOnly, firstKeys,
 }
 
 type violation struct {

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cpctl/cpctl/internal/state/revocation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -173,6 +175,23 @@ func TestArchivedKeysAreMerged(t *testing.T) {
 		if strings.TrimSpace(got) != c.want {
 			t.Errorf("%s: %s, want %s", c.fact, got, c.want)
 		}
+	}
+}
+
+// A later restore of all keys, to repair another tenant, must not bring back keys that were left out on purpose.
+func TestArchivedKeysFollowTheirTenantOnlyForAnHour(t *testing.T) {
+	for age, wantAdded := range map[time.Duration]bool{59 * time.Minute: true, 61 * time.Minute: false} {
+		w := newWorld(t)
+		w.apply(mine, acme)
+		first, err := store.Stored[store.Keyset](keyset(t, "b:active"))
+		require.NoError(t, err)
+		first.Meta = store.Meta{CreatedAt: start, UpdatedAt: start, UpdatedBy: "system"}
+		w.source.now = first.CreatedAt.Add(store.Duration(age))
+
+		p := &planner{img: w.img, source: w.source, revoked: revocation.In(w.img, 0)}
+		merged, err := p.mergeArchivedKeys(keyset(t, "a:active"), &store.Doc{Path: store.KeysetPath("acme"), Bytes: store.Encode(first)})
+		require.NoError(t, err)
+		assert.Equal(t, wantAdded, merged != nil, "whether the archived key is added after %s", age)
 	}
 }
 

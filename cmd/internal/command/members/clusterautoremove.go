@@ -22,8 +22,8 @@ func newClusterAutoremove(env *cli.Env) *cobra.Command {
 			"enable this only if lost machines are replaced by new ones that join automatically. Stop the servers\n" +
 			"that read a removed member's files: they get no more revocations, and --wait-all no longer covers\n" +
 			"them.\n\n" +
-			"A voter is removed only if at least --min-voters other voters are reachable and they form a\n" +
-			"majority of the remaining voters. The timer restarts when the leader changes.",
+			"A voter is removed only if at least --min-voters other voters are reachable and not lagging, and a\n" +
+			"majority of the remaining voters stores new changes. The timer restarts when the leader changes.",
 		Example: "  cpctl cluster autoremove --after 10m --min-voters 3\n  cpctl cluster autoremove --off",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

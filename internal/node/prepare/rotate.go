@@ -15,7 +15,7 @@ import (
 // relying parties will have fetched the keys in state "next". If that time has passed, the rotation
 // is immediate.
 func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
-	if r.Request.Safe && r.Request.Alg == "" && justGenerated(ks, now) {
+	if r.Request.Safe && r.Request.Alg == "" && justGenerated(ks, policy, now) {
 		c.effectiveAt = now
 		c.addNote("no rotation is needed: the cluster has just generated the first signing keys")
 		return nil
@@ -60,10 +60,10 @@ func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, n
 }
 
 // justGenerated reports whether the cluster automatically generated the keyset's first keys within
-// the last minute. A rotation request in that period is treated as a request to create the first
-// keys.
-func justGenerated(ks *store.Keyset, now store.Time) bool {
-	return ks.HasFirstAutomaticKeys() && now < ks.CreatedAt.Add(minute)
+// the last minute, with the algorithm that the policy still has. A rotation request in that period is
+// treated as a request to create the first keys.
+func justGenerated(ks *store.Keyset, policy store.KeyPolicy, now store.Time) bool {
+	return ks.HasFirstAutomaticKeys() && now < ks.CreatedAt.Add(minute) && keyIn(ks.Keys, store.KeyActive).Alg == policy.Alg
 }
 
 const minute = store.Duration(time.Minute)

@@ -39,7 +39,7 @@ func (w *Writer) announceKeyless(names []string) {
 }
 
 // rotateNew generates first keys without a scan, for the given keyset and the other announced ones. Slow ones
-// go to the front of the queue, so that only one RSA key is generated at a time. The others pass the queue.
+// go to the front of the queue, so that only one RSA key is generated at a time. The others bypass the queue.
 func (k *KeyKeeper) rotateNew(first dueKeyset) {
 	ctx, cancel := context.WithTimeout(context.Background(), tendTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ func newClusterAutoremove(env *cli.Env) *cobra.Command {
 	fs := cmd.Flags()
 	fs.Var(&after, "after", "remove members that have been unreachable for `DURATION` (at least 10s)")
 	fs.Lookup("after").DefValue = ""
-	minVoters := fs.Int("min-voters", 3, "remove a voter only if at least `N` other voters are reachable")
+	minVoters := fs.Int("min-voters", 3, "remove a voter only if at least `N` other voters are reachable and not lagging")
 	fs.BoolVar(&off, "off", false, "disable automatic removal")
 	cmd.MarkFlagsMutuallyExclusive("off", "after")
 	cmd.MarkFlagsMutuallyExclusive("off", "min-voters")

@@ -60,8 +60,8 @@ func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, n
 }
 
 // justGenerated reports whether the cluster automatically generated the keyset's first keys within
-// the last minute, with the algorithm that the policy still has. A rotation request in that period is
-// treated as a request to create the first keys.
+// the last minute, and they still match the policy's algorithm. A rotation request is then treated as
+// a request to create the first keys.
 func justGenerated(ks *store.Keyset, policy store.KeyPolicy, now store.Time) bool {
 	return ks.HasFirstAutomaticKeys() && now < ks.CreatedAt.Add(minute) && keyIn(ks.Keys, store.KeyActive).Alg == policy.Alg
 }

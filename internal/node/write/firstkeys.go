@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxAnnounced is the number of new tenants that can wait for their first keys. Further ones are left to the next scan.
+// maxAnnounced is the capacity of the queue of new tenants. If the queue is full, the next scan generates a tenant's keys.
 const maxAnnounced = 8 * tendBatch
 
 // announceKeyless passes the tenants that need first keys to [KeyKeeper.rotateNew]. names are the objects that a

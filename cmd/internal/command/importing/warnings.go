@@ -45,8 +45,8 @@ func warnOfWithdrawnClients(e *cli.Env, r *convert.Result, tree *manifest.Tree, 
 }
 
 // warnOfNewClosures warns if the import closes what an earlier one has left open. An edited manifest would stay open, and
-// replacing an unedited one could lock out the users of a client that has already moved. What the operator has opened by hand
-// does not count, because its field is unchanged since the earlier import.
+// replacing an unedited one could lock out the users of a client that has already moved. A field that the operator
+// has opened manually causes no warning, because both imports produce the same value for it.
 func warnOfNewClosures(e *cli.Env, r *convert.Result, tree *manifest.Tree) error {
 	var found []string
 	for _, o := range r.Objects {
